@@ -68,7 +68,7 @@ impl Console {
         let views = vec![Arc::new(first), Arc::new(second)];
         let mut state = State::new(views[0].clone(), views::ALL);
         update(&mut state, UiEvent::Resize { width, height });
-        for observation in views::story() {
+        for observation in views::failover_events() {
             update(&mut state, UiEvent::Observed(observation));
         }
         state.layout.show_diagram(shows_diagram);

@@ -8,7 +8,7 @@
 use std::time::{Duration, Instant};
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use raft_tui::engine::native::{RunScript, Spec, start_exact};
+use raft_tui::engine::native::{RunScript, Spec, start_replayable};
 use raft_tui::model::{Answer, ClusterView, NodeView, Pace, grammar};
 use raft_tui::raft::TICK_US;
 use raft_tui::raft::rng::Rng;
@@ -43,7 +43,7 @@ const REWINDS: (u64, usize) = (100_000, 200);
 
 /// Estimates the number of events so far, as received messages plus ticks.
 fn events(view: &ClusterView) -> u64 {
-    let messages = |node: &NodeView| node.own.as_ref().map_or(0, |own| own.metrics.messages_in);
+    let messages = |node: &NodeView| node.native.as_ref().map_or(0, |own| own.metrics.messages_in);
     view.nodes.iter().map(messages).sum::<u64>() + view.now_us / TICK_US * view.nodes.len() as u64
 }
 
@@ -61,7 +61,7 @@ fn rewinds(_: &mut Criterion) {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("the runtime should start");
     runtime.block_on(async {
         let script = RunScript::new(7, 5, Pace { cluster: 10, real: 1 });
-        let (mut session, guard, _) = start_exact(Spec::new(5), script).expect("the simulation should start");
+        let (mut session, guard, _) = start_replayable(Spec::new(5), script).expect("the simulation should start");
         ask(&mut session, "load 50/s").await;
         // Each request also drains the session's events. The simulation stalls if they are not
         // drained.
@@ -80,7 +80,7 @@ fn rewinds(_: &mut Criterion) {
             let started = Instant::now();
             let answer = ask(&mut session, &format!("rewind {to_us}us at-{number}")).await;
             took_ms.push(started.elapsed().as_secs_f64() * 1e3);
-            assert!(answer.is_good(), "{answer:?}");
+            assert!(answer.is_ok(), "{answer:?}");
             ask(&mut session, "branch main").await;
             // A user would spend at least a second between rewinds.
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -89,7 +89,7 @@ fn rewinds(_: &mut Criterion) {
         let at = |part: usize| took_ms[(took_ms.len() * part / 100).min(took_ms.len() - 1)];
         println!("rewind: p50 {:.0} ms, p99 {:.0} ms of {instants} moments in {wanted} events", at(50), at(99));
         ask(&mut session, "quit").await;
-        guard.ended().await;
+        guard.join().await;
     });
 }
 

@@ -24,14 +24,14 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use raft_tui::cli::headless::load::{self, LoadArguments};
-use raft_tui::cli::headless::{End, Endpoints, SessionNeeds, connect};
+use raft_tui::cli::headless::{Endpoints, SessionOptions, ShutdownSignal, connect};
 use raft_tui::cli::target::ConnectArgs;
 use raft_tui::engine::native::{Disks, Spec};
 use raft_tui::machine::kv::KvCommand;
 use raft_tui::model::{Access, Answer, Condition, Operation};
 use raft_tui::raft::{Configuration, NodeId, Options};
 use raft_tui::server::control::client::{Connection, ConnectionSpec};
-use raft_tui::server::control::protocol::FollowDetail;
+use raft_tui::server::control::protocol::SubscriptionLevel;
 use raft_tui::server::control::tokens::Tokens;
 use raft_tui::session::{Guard, NoReply, Session};
 use raft_tui::transport::net::Tcp;
@@ -191,9 +191,9 @@ fn load_in_process(runtime: &Runtime, disks: &Disks, clients: u64, size: &Size) 
         let warm = Operation::Load { per_second: 1_000, duration_us: Some(size.warm_up.as_micros() as u64) };
         session.request(warm, None).await.expect("the system under test should be running");
         let mut json = Vec::new();
-        let loaded = load::run(session, &parsed.load, &mut json, &mut std::io::sink(), &End::never()).await;
+        let loaded = load::run(session, &parsed.load, &mut json, &mut std::io::sink(), &ShutdownSignal::never()).await;
         loaded.expect("the load runs");
-        guard.ended().await;
+        guard.join().await;
         json
     })
 }
@@ -295,7 +295,7 @@ async fn wait_for_catch_up(session: &Session, node: NodeId, before: raft_tui::ra
                 && node.status().is_some_and(|status| status.epoch > before)
                 && (node.leader, node.term) == (Some(leader.id), leader.term)
                 && node.applied.map(|applied| applied.0 + 200) >= leader.applied.map(|applied| applied.0)
-                && view.running() == view.nodes.len()
+                && view.running_count() == view.nodes.len()
         }),
     );
     waited.await.expect("the node should catch up").expect("the session lasts");
@@ -334,14 +334,14 @@ async fn fail_over(count: u64, kills: u64) -> Spread {
     }
     client.abort();
     drop((session, acks));
-    let _ = timeout(TIMEOUT, guard.ended()).await;
+    let _ = timeout(TIMEOUT, guard.join()).await;
     took
 }
 
 async fn connect_when_up(endpoints: &Endpoints) -> (Session, Guard) {
     let started = Instant::now();
     loop {
-        match connect(endpoints, Access::Operator, SessionNeeds::default()).await {
+        match connect(endpoints, Access::Operator, SessionOptions::default()).await {
             Ok(connected) => return connected,
             Err(error) => assert!(started.elapsed() < TIMEOUT, "no node is reached: {error}"),
         }
@@ -402,7 +402,7 @@ async fn console_bytes(nodes: &Nodes) -> u64 {
             token: token.clone(),
             token_file: None,
             tls: None,
-            detail: FollowDetail::States { every_ms: 60_000 },
+            detail: SubscriptionLevel::States { interval_ms: 60_000 },
         });
         let mut snapshot = line.snapshot();
         let state = timeout(TIMEOUT, snapshot.wait_for(|snapshot| snapshot.node_state.is_some())).await;

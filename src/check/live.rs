@@ -195,7 +195,7 @@ impl LiveChecker {
         }
         last.at_us = report.at_us;
         self.record_check(
-            SafetyRule::OwnChecks,
+            SafetyRule::NodeChecks,
             id,
             status.halted.as_ref().map_or(Ok(()), |evidence| halted(id, evidence)),
         );
@@ -423,7 +423,7 @@ impl LiveChecker {
 
     /// Records that a node detected a safety violation and halted.
     pub(crate) fn record_halt(&mut self, node: NodeId, evidence: &str) {
-        self.record_check(SafetyRule::OwnChecks, node, halted(node, evidence));
+        self.record_check(SafetyRule::NodeChecks, node, halted(node, evidence));
     }
 
     /// Records that `count` node events were missed. They may have included an election or a vote.
@@ -543,7 +543,7 @@ const fn no_data_reason(rule: SafetyRule) -> &'static str {
         | SafetyRule::StateMachineSafety
         | SafetyRule::EqualStates
         | SafetyRule::Monotonic
-        | SafetyRule::OwnChecks => "nothing to compare yet",
+        | SafetyRule::NodeChecks => "nothing to compare yet",
     }
 }
 

@@ -7,12 +7,12 @@ use std::time::Duration;
 use clap::Args;
 
 use super::Exit;
-use super::contexts::{Settings, TargetError};
+use super::contexts::{ContextsFile, TargetError};
 use super::frontend::FrontendArguments;
 use super::target::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
 use crate::engine::{AttachSpec, attach};
 use crate::model::values;
-use crate::session::{FaultsLast, Guard, Session};
+use crate::session::{FaultDuration, Guard, Session};
 use crate::tui::attachment::Attachment;
 use crate::tui::{ExitReason, TuiOptions};
 
@@ -59,7 +59,7 @@ impl AttachArguments {
             return Err(TargetError::Lab(nodes).into());
         }
         Ok(AttachSpec {
-            faults_last: self.fault_ttl.map_or(FaultsLast::Usual, FaultsLast::For),
+            fault_duration: self.fault_ttl.map_or(FaultDuration::Default, FaultDuration::Fixed),
             mask_values: self.masking.mask_values,
             ..target.spec(TokenChoice::Best)?
         })
@@ -68,11 +68,11 @@ impl AttachArguments {
 
 /// Attaches to the cluster and runs the dashboard until the user quits.
 pub fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
-    let target = arguments.connect.find(&arguments.addresses, &Environment::here())?;
+    let target = arguments.connect.resolve(&arguments.addresses, &Environment::from_process())?;
     let spec = arguments.spec(&target)?;
-    let contexts = Settings::path()
+    let contexts = ContextsFile::path()
         .ok()
-        .and_then(|path| Settings::load(&path).ok())
+        .and_then(|path| ContextsFile::load(&path).ok())
         .unwrap_or_default()
         .contexts
         .into_keys()
@@ -119,7 +119,7 @@ impl AttachArguments {
                     // Credentials from the command line belong to the first cluster.
                     let name = attachment.contexts[index].clone();
                     let connect = ConnectArgs { context: Some(name.clone()), ..ConnectArgs::default() };
-                    (name, connect.find(&[], &Environment::default()))
+                    (name, connect.resolve(&[], &Environment::default()))
                 }
                 ExitReason::OpenGroup(name) => {
                     let mut next = target.clone();
@@ -149,7 +149,7 @@ impl AttachArguments {
                     attach(spec.clone()).await?
                 }
             };
-            options = FrontendArguments { attachment, tour: false, ..self.show.clone() }.screen();
+            options = FrontendArguments { attachment, tour: false, ..self.show.clone() }.tui_options();
         }
     }
 }

@@ -90,7 +90,7 @@ pub fn run(arguments: &CertsArguments, out: &mut dyn Write) -> anyhow::Result<Ex
     writeln!(out, "  ca.key               signs certificates: do not copy it to nodes")?;
     writeln!(out, "  {:<20} each node's certificate (--tls-cert)", node_files("pem"))?;
     writeln!(out, "  {:<20} each node's private key (--tls-key)", node_files("key"))?;
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }
 
 fn check_absent(dir: &Path, names: &[String]) -> anyhow::Result<()> {
@@ -137,7 +137,7 @@ fn add(dir: &Path, nodes: &[NodeId], out: &mut dyn Write) -> anyhow::Result<Exit
         issue(dir, name, &issuer)?;
         writeln!(out, "added {} and {}", pem(dir, name).display(), key(dir, name).display())?;
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }
 
 /// Writes a new key and certificate for a node.
@@ -168,7 +168,7 @@ fn renew(dir: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let files: Vec<_> = renewed.iter().map(|(name, _)| format!("{name}.pem")).collect();
     writeln!(out, "  {}", files.join(" "))?;
     writeln!(out, "  Deploy the new certificates; running nodes reload them within seconds.")?;
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }
 
 /// Returns the names of the nodes that have a certificate in the directory.

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 
-use super::contexts::Settings;
+use super::contexts::ContextsFile;
 use super::errors::{ConfigError, with_causes};
 use super::parse::read_settings_file;
 use super::preferences::{self, Preferences};
-use super::target::{ClusterTarget, TokenChoice, check_cluster, listed};
+use super::target::{ClusterTarget, TokenChoice, check_cluster, split_endpoints};
 use super::{Exit, node};
 
 /// The examples at the end of `--help`.
@@ -41,11 +41,11 @@ enum ConfigAction {
 
 /// Checks that the tokens and certificates of every context can be read, without connecting.
 fn check_contexts(path: &Path) -> anyhow::Result<()> {
-    let settings = Settings::load(path)?;
+    let settings = ContextsFile::load(path)?;
     for name in settings.current.iter().chain(settings.contexts.keys()) {
         let check = || {
             let mut cluster = settings.get(name, path)?.resolved(path);
-            cluster.endpoints = listed(cluster.endpoints.iter().map(String::as_str));
+            cluster.endpoints = split_endpoints(cluster.endpoints.iter().map(String::as_str));
             anyhow::ensure!(!cluster.endpoints.is_empty(), "no endpoints are set");
             check_cluster(&cluster)?;
             ClusterTarget { cluster, context: Some(name.clone()) }.spec(TokenChoice::Best)
@@ -55,7 +55,7 @@ fn check_contexts(path: &Path) -> anyhow::Result<()> {
             let line =
                 read_settings_file(path)?.lines().position(|line| line.trim().starts_with(&header)).unwrap_or(0) + 1;
             let message = format!("context `{name}`: {}", with_causes(&error));
-            return Err(ConfigError::Line { path: path.to_owned(), line, why: message }.into());
+            return Err(ConfigError::Line { path: path.to_owned(), line, message }.into());
         }
     }
     Ok(())
@@ -85,7 +85,7 @@ pub fn run(arguments: &ConfigArguments, out: &mut dyn Write) -> anyhow::Result<E
         ConfigAction::Show => write!(out, "{}", preferences::example())?,
         ConfigAction::Check { file: Some(path) } => writeln!(out, "{} is fine{}", path.display(), check(path)?)?,
         ConfigAction::Check { file: None } => {
-            if let Some(problem) = Preferences::here()?.problems.into_iter().next() {
+            if let Some(problem) = Preferences::load()?.problems.into_iter().next() {
                 return Err(problem.into());
             }
             // Invalid contexts only cause a warning. The dashboard does not need them, and a token
@@ -93,7 +93,7 @@ pub fn run(arguments: &ConfigArguments, out: &mut dyn Write) -> anyhow::Result<E
             let is_valid = |path: &PathBuf| {
                 check_contexts(path).inspect_err(|error| super::stdio::warn(&with_causes(error))).is_ok()
             };
-            let contexts = Settings::path().ok().filter(is_valid);
+            let contexts = ContextsFile::path().ok().filter(is_valid);
             let files: Vec<_> = preferences::default_paths().into_iter().chain(contexts).collect();
             if files.is_empty() {
                 writeln!(out, "cannot locate the settings: HOME is not set")?;
@@ -103,5 +103,5 @@ pub fn run(arguments: &ConfigArguments, out: &mut dyn Write) -> anyhow::Result<E
             }
         }
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }

@@ -110,7 +110,7 @@ impl ClusterContext {
 /// The contents of the contexts file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Settings {
+pub struct ContextsFile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current: Option<String>,
     #[serde(default)]
@@ -161,12 +161,12 @@ pub enum TargetError {
     #[error("`{}` is not a valid context name: use 1 to 64 letters, digits, `.`, `_` or `-`", sanitize_str(.0))]
     Name(String),
     /// The contexts file cannot be parsed.
-    #[error("{file}, line {line}: {why}")]
+    #[error("{file}, line {line}: {message}")]
     File {
         file: String,
         /// The line, counted from 1.
         line: usize,
-        why: String,
+        message: String,
     },
     /// The environment gives no location for the contexts file.
     #[error("cannot locate the contexts file: set RAFT_TUI_CONFIG to a file, or HOME to your home directory")]
@@ -214,7 +214,7 @@ fn context_hint(names: &[String]) -> String {
     }
 }
 
-impl Settings {
+impl ContextsFile {
     /// Returns the path of the contexts file, which may not exist.
     pub fn path() -> Result<PathBuf, TargetError> {
         let set = |name: &str| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
@@ -231,7 +231,7 @@ impl Settings {
         };
         Ok(toml::from_str(&text).map_err(|error| {
             let (line, message) = describe_toml_error(&text, &error, example);
-            TargetError::File { file: path.display().to_string(), line, why: message }
+            TargetError::File { file: path.display().to_string(), line, message }
         })?)
     }
 

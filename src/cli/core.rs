@@ -14,7 +14,7 @@ use crate::util::input::{self, COMMAND_LINE};
 /// Runs commands until the input ends or the output is closed.
 pub fn run(mut input: impl BufRead, mut output: impl Write) -> anyhow::Result<Exit> {
     let mut interpreter = Interpreter::default();
-    let mut exit = Exit::Fine;
+    let mut exit = Exit::Success;
     let mut line = Vec::new();
     for number in 1.. {
         if !input::next_line(&mut input, &mut line, COMMAND_LINE).context("reading commands")? {

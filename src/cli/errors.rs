@@ -5,12 +5,12 @@ use std::path::PathBuf;
 /// No node responded.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct NotReached(pub String);
+pub struct UnreachableError(pub String);
 
-impl NotReached {
+impl UnreachableError {
     /// Returns the error for a timeout.
     #[must_use]
-    pub fn in_time() -> Self {
+    pub fn timed_out() -> Self {
         Self("no node responded in time; check that the nodes are running and the control addresses are correct".into())
     }
 }
@@ -36,15 +36,15 @@ pub enum ConfigError {
         source: std::io::Error,
     },
     /// A line cannot be parsed.
-    #[error("{path}:{line}: {why}")]
-    Line { path: PathBuf, line: usize, why: String },
+    #[error("{path}:{line}: {message}")]
+    Line { path: PathBuf, line: usize, message: String },
     /// A value is not valid.
-    #[error("{place}`{key}`: {why}")]
+    #[error("{location}`{key}`: {message}")]
     Value {
         /// The prefix `FILE:LINE: `, or an empty string if the value came from a flag.
-        place: String,
+        location: String,
         key: &'static str,
-        why: String,
+        message: String,
     },
     /// A required setting is missing.
     #[error("--{0} is missing: set it as a flag or in the --config file")]
@@ -55,7 +55,7 @@ impl ConfigError {
     /// An error about the value of a flag.
     #[must_use]
     pub const fn flag(key: &'static str, message: String) -> Self {
-        Self::Value { place: String::new(), key, why: message }
+        Self::Value { location: String::new(), key, message }
     }
 }
 

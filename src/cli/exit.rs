@@ -7,7 +7,7 @@ use std::io;
 use std::process::ExitCode;
 
 use super::contexts::TargetError;
-use super::errors::{ConfigError, NotAllowed, NotReached, UsageError};
+use super::errors::{ConfigError, NotAllowed, UnreachableError, UsageError};
 use crate::model::grammar::GrammarError;
 use crate::node::driver::HaltReason;
 use crate::recording::file::RecordingError;
@@ -21,7 +21,7 @@ use crate::tui::theme::ThemeError;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Exit {
-    Fine = 0,
+    Success = 0,
     /// A command or an expectation failed.
     Failed = 1,
     /// `check` found a critical problem, such as a lost majority or stalled writes.
@@ -31,7 +31,7 @@ pub enum Exit {
     /// `check --sysexits` found a critical problem, such as a lost majority or stalled writes.
     NoQuorum = 4,
     /// No node responded in time.
-    NotReached = 5,
+    Unreachable = 5,
     /// A drill was aborted by one of its guards.
     Aborted = 6,
     /// A drill was inconclusive, because its fault was not verified or the cluster was unstable.
@@ -43,9 +43,9 @@ pub enum Exit {
     /// An address to listen on is in use.
     AddressInUse = 69,
     /// A Raft safety property was violated, or the program panicked.
-    Broken = 70,
+    Violation = 70,
     /// The data directory is in use or cannot be created.
-    NoDataFolder = 73,
+    DataDirUnavailable = 73,
     /// Reading or writing failed.
     Io = 74,
     /// No space is left.
@@ -70,7 +70,7 @@ impl Exit {
 
     /// Returns the exit code for the first recognized cause in an error's chain.
     #[must_use]
-    pub fn of(error: &anyhow::Error) -> Self {
+    pub fn from_error(error: &anyhow::Error) -> Self {
         let exit = |cause: &(dyn std::error::Error + 'static)| {
             let cluster = cause.downcast_ref::<ClusterError>().map(Self::from_cluster_error);
             let screen = || cause.downcast_ref::<TuiError>().map(Self::from_tui_error);
@@ -104,11 +104,11 @@ impl Exit {
             HaltReason::Disk => Self::Io,
             HaltReason::NoSpace => Self::NoSpace,
             HaltReason::Corrupt => Self::CorruptData,
-            HaltReason::Locked => Self::NoDataFolder,
+            HaltReason::Locked => Self::DataDirUnavailable,
             HaltReason::WrongStore | HaltReason::Removed => Self::WrongIdentity,
             HaltReason::Newer | HaltReason::Settings => Self::Configuration,
-            HaltReason::Violation => Self::Broken,
-            HaltReason::Injected => Self::Fine,
+            HaltReason::Violation => Self::Violation,
+            HaltReason::Injected => Self::Success,
         }
     }
 
@@ -132,7 +132,7 @@ impl Exit {
         }
         let usage = (cause.is::<GrammarError>() || cause.is::<UsageError>()).then_some(Self::Usage);
         let refused = || cause.is::<NotAllowed>().then_some(Self::Refused);
-        usage.or_else(refused).or_else(|| cause.is::<NotReached>().then_some(Self::NotReached))
+        usage.or_else(refused).or_else(|| cause.is::<UnreachableError>().then_some(Self::Unreachable))
     }
 
     /// Returns `None` if the error's source should determine the exit code.
@@ -145,8 +145,8 @@ impl Exit {
             | HostError::NoChaos { .. }
             | HostError::Tokens(_)
             | HostError::Tls(_) => Some(Self::Configuration),
-            HostError::JoinUnreachable { .. } => Some(Self::NotReached),
-            HostError::DataDir { .. } => Some(Self::NoDataFolder),
+            HostError::JoinUnreachable { .. } => Some(Self::Unreachable),
+            HostError::DataDir { .. } => Some(Self::DataDirUnavailable),
             HostError::NotBootstrapped { .. } | HostError::DataLost { .. } | HostError::OtherCluster { .. } => {
                 Some(Self::WrongIdentity)
             }
@@ -158,8 +158,8 @@ impl Exit {
     fn from_recording_error(error: &RecordingError) -> Self {
         match error {
             RecordingError::Io { source, .. } => Self::from_io_error(source),
-            RecordingError::OtherFormat { .. } => Self::Configuration,
-            RecordingError::NoRecording { .. } | RecordingError::Empty { .. } => Self::CorruptData,
+            RecordingError::UnsupportedFormat { .. } => Self::Configuration,
+            RecordingError::NotARecording { .. } | RecordingError::Empty { .. } => Self::CorruptData,
         }
     }
 
@@ -173,12 +173,14 @@ impl Exit {
 
     fn from_cluster_error(error: &ClusterError) -> Self {
         match error {
-            ClusterError::Nodes { .. } | ClusterError::MemoryProcesses => Self::Usage,
-            ClusterError::NoAnswer { .. } | ClusterError::NoState { .. } => Self::NotReached,
-            ClusterError::NotLetIn { .. } => Self::Refused,
-            ClusterError::OtherMembers { .. } | ClusterError::Newer { .. } => Self::Configuration,
-            ClusterError::Locked { .. } | ClusterError::Open { .. } | ClusterError::Create { .. } => Self::NoDataFolder,
-            ClusterError::NotOurs { .. }
+            ClusterError::InvalidNodeCount { .. } | ClusterError::MemoryProcesses => Self::Usage,
+            ClusterError::Unreachable { .. } | ClusterError::NoRaftState { .. } => Self::Unreachable,
+            ClusterError::AccessDenied { .. } => Self::Refused,
+            ClusterError::NodeCountMismatch { .. } | ClusterError::NewerFormat { .. } => Self::Configuration,
+            ClusterError::Locked { .. } | ClusterError::WorldWritable { .. } | ClusterError::Create { .. } => {
+                Self::DataDirUnavailable
+            }
+            ClusterError::NotAClusterDir { .. }
             | ClusterError::SeveralClusters { .. }
             | ClusterError::UncertainCluster { .. } => Self::WrongIdentity,
             ClusterError::Stores(error) => Self::from_halt_reason(HaltReason::from_storage_error(error)),
@@ -195,7 +197,7 @@ impl Exit {
             io::ErrorKind::PermissionDenied
             | io::ErrorKind::ReadOnlyFilesystem
             | io::ErrorKind::NotADirectory
-            | io::ErrorKind::AlreadyExists => Self::NoDataFolder,
+            | io::ErrorKind::AlreadyExists => Self::DataDirUnavailable,
             _ => Self::Io,
         }
     }

@@ -70,7 +70,7 @@ pub struct AppearanceArguments {
 impl AppearanceArguments {
     /// Converts the flags into dashboard options.
     #[must_use]
-    pub fn screen(&self) -> TuiOptions {
+    pub fn tui_options(&self) -> TuiOptions {
         let depth = match self.color {
             Color::Auto => None,
             Color::Truecolor => Some(Depth::True),
@@ -82,7 +82,7 @@ impl AppearanceArguments {
             theme: self.theme.clone(),
             depth,
             ascii: self.ascii,
-            picture: (self.layout != NodeLayout::Auto).then_some(self.layout == NodeLayout::Picture),
+            diagram: (self.layout != NodeLayout::Auto).then_some(self.layout == NodeLayout::Picture),
             columns: self.columns.clone(),
             motion: !self.no_motion,
             mouse: !self.no_mouse,
@@ -165,8 +165,8 @@ pub enum Color {
 
 impl FrontendArguments {
     /// Converts the flags into dashboard options.
-    pub(super) fn screen(&self) -> TuiOptions {
-        let mut options = self.look.screen();
+    pub(super) fn tui_options(&self) -> TuiOptions {
+        let mut options = self.look.tui_options();
         if self.attachment.is_production && options.theme == tui::current_theme::AUTO {
             "prod-red".clone_into(&mut options.theme);
         }
@@ -191,8 +191,8 @@ impl FrontendArguments {
                 let logs_to_screen =
                     self.log_file.as_deref().is_some_and(telemetry::is_stderr) && io::stderr().is_terminal();
                 anyhow::ensure!(!logs_to_screen, UsageError("the log would overwrite the dashboard: redirect standard error, or name a file with --log-file".into()));
-                tui::check(&self.screen())?;
-                return Ok(Some(self.screen()));
+                tui::check(&self.tui_options())?;
+                return Ok(Some(self.tui_options()));
             }
             let term = sanitize_str(term.as_deref().unwrap_or_default());
             stdio::report(&format!("a terminal with TERM={term} cannot show the dashboard: type commands, or `help`"));
@@ -244,19 +244,19 @@ impl FrontendArguments {
             if let Err(error) = telemetry.open(&log_file) {
                 drop(session);
                 // Wait for the cluster to stop, so that its temporary data directory is removed.
-                let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, guard.ended()).await;
+                let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, guard.join()).await;
                 return Err(error.into());
             }
             telemetry::install_panic_hook(log_file, tui::restore);
             if let Some(options) = screen {
                 return show(options, session, guard).await;
             }
-            let form = if self.json { lines::Form::Json } else { lines::Form::for_people() };
+            let form = if self.json { lines::LineFormat::Json } else { lines::LineFormat::text_for_locale() };
             let plain_exit = print_lines(session, form, end).await;
             // Plain mode has already waited for the cluster to stop, so a short timeout is enough.
-            let halt_reason = tokio::time::timeout(RUNTIME_SHUTDOWN_TIMEOUT, guard.ended()).await.ok().flatten();
+            let halt_reason = tokio::time::timeout(RUNTIME_SHUTDOWN_TIMEOUT, guard.join()).await.ok().flatten();
             anyhow::Ok(match halt_reason {
-                Some(halt_reason) if matches!(plain_exit, Exit::Fine | Exit::Failed) => {
+                Some(halt_reason) if matches!(plain_exit, Exit::Success | Exit::Failed) => {
                     Exit::from_halt_reason(halt_reason)
                 }
                 _ => plain_exit,
@@ -264,16 +264,16 @@ impl FrontendArguments {
         });
         runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
         let exit = match (finish(), exit) {
-            (Some(Err(error)), Ok(Exit::Fine | Exit::Failed)) => Err(error),
+            (Some(Err(error)), Ok(Exit::Success | Exit::Failed)) => Err(error),
             (Some(_) | None, exit) => exit,
         };
-        telemetry.close(matches!(exit, Ok(Exit::Fine)));
+        telemetry.close(matches!(exit, Ok(Exit::Success)));
         exit
     }
 }
 
 /// Runs the commands on standard input. Fails if standard output is closed before they finish.
-async fn print_lines(session: Session, form: lines::Form, end: impl Future<Output = ()>) -> Exit {
+async fn print_lines(session: Session, form: lines::LineFormat, end: impl Future<Output = ()>) -> Exit {
     let mut is_abandoned = false;
     let end = async {
         tokio::select! {
@@ -283,7 +283,7 @@ async fn print_lines(session: Session, form: lines::Form, end: impl Future<Outpu
     };
     let input = tokio::io::BufReader::new(tokio::io::stdin());
     let exit = plain::run_plain(session, input, tokio::io::stdout(), form, end).await;
-    if is_abandoned && exit == Exit::Fine { Exit::Io } else { exit }
+    if is_abandoned && exit == Exit::Success { Exit::Io } else { exit }
 }
 
 /// Runs the dashboard, and then waits for the cluster to stop.
@@ -295,6 +295,6 @@ pub(super) async fn show(
     let ended = tui::run(session, options).await?;
     // The dashboard has dropped the session, so the cluster is already stopping.
     let timeout = if ended == tui::ExitReason::Quit { SHUTDOWN_TIMEOUT } else { INTERRUPTED_SHUTDOWN_TIMEOUT };
-    let halt_reason = tokio::time::timeout(timeout, guard.ended()).await.ok().flatten();
-    Ok((ended, halt_reason.map_or(Exit::Fine, Exit::from_halt_reason)))
+    let halt_reason = tokio::time::timeout(timeout, guard.join()).await.ok().flatten();
+    Ok((ended, halt_reason.map_or(Exit::Success, Exit::from_halt_reason)))
 }

@@ -135,7 +135,7 @@ fn arrange(mut command: Command, path: &str) -> Command {
 
 /// Adds help headings and examples to the whole command line.
 #[must_use]
-pub fn arranged(command: Command) -> Command {
+pub fn with_help_layout(command: Command) -> Command {
     arrange(command, "")
 }
 

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::errors::UsageError;
 use super::headless::{Output, OutputArguments};
-use super::lines::Form;
+use super::lines::LineFormat;
 use super::{Exit, stdio};
 use crate::insight::report::VERSION;
 use crate::model::{ClusterEvent, ClusterEventKind, narrate};
@@ -52,8 +52,8 @@ fn journal_rows(directory: &Path) -> impl Iterator<Item = Row> {
         stdio::warn(&format!("{} entries of the journal are damaged or were dropped", part.missing));
     }
     part.entries.into_iter().filter_map(|entry| {
-        let event = ClusterEvent { number: 0, at_us: entry.at_us, what: entry.what };
-        let text = narrate::sentence(&event).or_else(|| match &event.what {
+        let event = ClusterEvent { number: 0, at_us: entry.at_us, kind: entry.kind };
+        let text = narrate::describe_event(&event).or_else(|| match &event.kind {
             ClusterEventKind::RunState { node, run_state } => Some(format!("{node} is {}", run_state.name())),
             ClusterEventKind::Node { node, event } => Some(safe(&format!("{node}: {}", event.kind))),
             _ => None,
@@ -113,13 +113,14 @@ pub fn run(arguments: &JournalArguments, out: &mut dyn Write) -> anyhow::Result<
         rows.extend(journal_rows(directory));
         rows.sort_by(|one, other| one.at.cmp(&other.at));
     }
-    let form = Form::for_people();
+    let form = LineFormat::text_for_locale();
     match arguments.output.output {
         Output::Table => {
-            rows.iter().try_for_each(|row| writeln!(out, "{} {:<7} {}", row.at, row.source, form.spell(&row.text)))?;
+            rows.iter()
+                .try_for_each(|row| writeln!(out, "{} {:<7} {}", row.at, row.source, form.transliterate(&row.text)))?;
         }
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&rows)?)?,
         Output::Jsonl => rows.iter().try_for_each(|row| writeln!(out, "{}", serde_json::to_string(row)?))?,
     }
-    Ok(if is_intact { Exit::Fine } else { Exit::CorruptData })
+    Ok(if is_intact { Exit::Success } else { Exit::CorruptData })
 }

@@ -21,7 +21,7 @@ use crate::insight::report::status::StatusDocument;
 use crate::insight::report::table::table;
 use crate::machine::{CommandSet, ReplyValue};
 use crate::model::grammar::Grammar;
-use crate::model::narrate::{self, safe, sentence, severity};
+use crate::model::narrate::{self, describe_event, safe, severity};
 use crate::model::{Answer, ClusterEvent, ClusterEventKind, ClusterView, RefusalCode, RunState};
 use crate::node::ClientOutcome;
 use crate::raft::NodeId;
@@ -34,10 +34,10 @@ const COMMAND_CELLS: usize = 400;
 
 /// The format of output lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Form {
-    Sentences,
+pub enum LineFormat {
+    Text,
     /// Text for terminals without Unicode. Values stored in the cluster are not transliterated.
-    AsciiSentences,
+    AsciiText,
     Json,
 }
 
@@ -49,18 +49,18 @@ pub struct InputLine {
     pub text: String,
 }
 
-impl Form {
+impl LineFormat {
     /// Returns the text format that the locale and the terminal support.
     #[must_use]
-    pub fn for_people() -> Self {
+    pub fn text_for_locale() -> Self {
         let has_unicode = glyphs::has_unicode(|name| std::env::var(name).ok());
-        if has_unicode { Self::Sentences } else { Self::AsciiSentences }
+        if has_unicode { Self::Text } else { Self::AsciiText }
     }
 
     /// Replaces the Unicode symbols in a message if this format is limited to ASCII.
     #[must_use]
-    pub fn spell(self, text: &str) -> Cow<'_, str> {
-        Glyphs::of(self == Self::AsciiSentences).spell(text)
+    pub fn transliterate(self, text: &str) -> Cow<'_, str> {
+        Glyphs::of(self == Self::AsciiText).transliterate(text)
     }
 
     /// Formats the first line of output, which describes the cluster.
@@ -70,7 +70,7 @@ impl Form {
         let name = safe(&view.name);
         let data = safe(&view.data_dir);
         match self {
-            Self::Sentences | Self::AsciiSentences => format!(
+            Self::Text | Self::AsciiText => format!(
                 "raft-tui {program}: cluster {name} of {}, pace {}, seed {}, data in {data}{}",
                 counted(view.nodes.len(), "node", "nodes"),
                 view.pace,
@@ -94,23 +94,23 @@ impl Form {
     /// Formats an event, or returns `None` if the event is not shown. `before` is the node's
     /// previous run state, and `unix_us` is the wall-clock time.
     #[must_use]
-    pub fn happened(
+    pub fn event(
         self,
         cluster_event: &ClusterEvent,
         before: Option<&RunState>,
         unix_us: Option<u64>,
     ) -> Option<String> {
-        let returned = || match (&cluster_event.what, before) {
+        let returned = || match (&cluster_event.kind, before) {
             (ClusterEventKind::RunState { node, run_state }, Some(before)) => {
-                narrate::returned(*node, before, run_state)
+                narrate::describe_return(*node, before, run_state)
             }
             _ => None,
         };
-        let text = sentence(cluster_event).or_else(returned)?;
+        let text = describe_event(cluster_event).or_else(returned)?;
         Some(match self {
-            Self::Sentences | Self::AsciiSentences => format!("{} {}", clock(cluster_event.at_us), self.spell(&text)),
+            Self::Text | Self::AsciiText => format!("{} {}", clock(cluster_event.at_us), self.transliterate(&text)),
             Self::Json => {
-                let (node, term, what) = match &cluster_event.what {
+                let (node, term, what) = match &cluster_event.kind {
                     ClusterEventKind::Node { node, event } => {
                         (Some(*node), Some(event.term.0), safe(&event.kind.to_string()))
                     }
@@ -123,7 +123,7 @@ impl Form {
                         (None, None, format!("dropped {from}>{to} {kind} {count}"))
                     }
                     ClusterEventKind::Clock { .. } => (None, None, "clock".to_owned()),
-                    ClusterEventKind::Outage(outage) => (None, None, format!("outage {}", outage.for_us)),
+                    ClusterEventKind::Outage(outage) => (None, None, format!("outage {}", outage.duration_us)),
                     ClusterEventKind::Forecast { .. } => (None, None, "forecast".to_owned()),
                 };
                 json(&Event {
@@ -144,7 +144,7 @@ impl Form {
 
     /// Formats the response to a command. `commands` formats the replies of the state machine.
     #[must_use]
-    pub fn answered(self, input: &InputLine, answer: &Answer, commands: &'static dyn CommandSet) -> String {
+    pub fn response(self, input: &InputLine, answer: &Answer, commands: &'static dyn CommandSet) -> String {
         self.response_with_forecast(None, input, answer, commands)
     }
 
@@ -159,26 +159,33 @@ impl Form {
     ) -> String {
         let text = match answer {
             Answer::Status(view) => insight::summary(view),
-            answer => narrate::answer_with(answer, commands),
+            answer => narrate::describe_answer_with(answer, commands),
         };
         match self {
-            Self::Sentences | Self::AsciiSentences => {
+            Self::Text | Self::AsciiText => {
                 let mark = if answer.is_success(commands) { '=' } else { '!' };
                 let mut lines = format!("{mark} {}: {text}", clip(&echo(input, commands), COMMAND_CELLS));
                 if let Answer::Status(view) = answer {
                     for line in table(view) {
                         lines.push_str("\n= ");
-                        lines.push_str(&self.spell(line.trim_end()));
+                        lines.push_str(&self.transliterate(line.trim_end()));
                     }
                 }
                 lines
             }
             Self::Json => {
-                let mut object =
-                    Answered::new(echo(input, commands), input.line, answer.is_success(commands), kind(answer), text);
+                let mut object = ResponseLine::new(
+                    echo(input, commands),
+                    input.line,
+                    answer.is_success(commands),
+                    kind(answer),
+                    text,
+                );
                 object.forecast = forecast;
                 match answer {
-                    Answer::Client { outcome, node, took_us } => object.add_outcome(outcome, *node, *took_us, commands),
+                    Answer::Client { outcome, node, elapsed_us } => {
+                        object.add_outcome(outcome, *node, *elapsed_us, commands)
+                    }
                     Answer::Status(view) => object.status = Some(StatusDocument::for_answer(view)),
                     Answer::Done(_) => {}
                     Answer::TimedOut { .. } => object.code = Some(RefusalCode::TimedOut.name()),
@@ -192,15 +199,15 @@ impl Form {
     /// Formats the error for an invalid or rejected input line. The message must already be
     /// sanitized.
     #[must_use]
-    pub fn wrong(self, input: &InputLine, message: &str) -> String {
+    pub fn rejection(self, input: &InputLine, message: &str) -> String {
         match self {
-            Self::Sentences | Self::AsciiSentences => {
+            Self::Text | Self::AsciiText => {
                 format!("! {}: {message}", clip(&safe(input.text.trim()), COMMAND_CELLS))
             }
             Self::Json => {
                 let command = safe(input.text.trim());
-                let answered = Answered::new(command, input.line, false, "wrong", message.to_owned());
-                json(&Answered { code: Some(RefusalCode::Invalid.name()), ..answered })
+                let answered = ResponseLine::new(command, input.line, false, "wrong", message.to_owned());
+                json(&ResponseLine { code: Some(RefusalCode::Invalid.name()), ..answered })
             }
         }
     }
@@ -218,12 +225,12 @@ impl Form {
         let width = all().map(|(usage, _)| usage.len()).max().unwrap_or_default();
         let lines = all().map(|(usage, meaning)| format!("{usage:width$}  {meaning}"));
         Some(match self {
-            Self::Sentences | Self::AsciiSentences => {
-                lines.map(|line| format!("= {}", self.spell(&line))).collect::<Vec<_>>().join("\n")
+            Self::Text | Self::AsciiText => {
+                lines.map(|line| format!("= {}", self.transliterate(&line))).collect::<Vec<_>>().join("\n")
             }
             Self::Json => {
                 let lines = lines.collect::<Vec<_>>().join("\n");
-                json(&Answered::new(safe(input.text.trim()), input.line, true, "done", lines))
+                json(&ResponseLine::new(safe(input.text.trim()), input.line, true, "done", lines))
             }
         })
     }
@@ -232,7 +239,7 @@ impl Form {
     #[must_use]
     pub fn missed(self, count: u64) -> String {
         match self {
-            Self::Sentences | Self::AsciiSentences => {
+            Self::Text | Self::AsciiText => {
                 format!("({count} events were dropped: the output is read too slowly)")
             }
             Self::Json => json(&Missed { e: "missed", version: VERSION, count }),
@@ -311,7 +318,7 @@ struct Missed {
 }
 
 #[derive(Serialize)]
-struct Answered {
+struct ResponseLine {
     e: &'static str,
     version: u32,
     line: u64,
@@ -339,7 +346,7 @@ struct Answered {
     forecast: Option<ForecastDocument>,
 }
 
-impl Answered {
+impl ResponseLine {
     fn add_outcome(&mut self, outcome: &ClientOutcome, node: Option<NodeId>, took_us: u64, commands: &dyn CommandSet) {
         let (index, reply) = match outcome {
             ClientOutcome::Applied { position, reply } => {
@@ -351,7 +358,7 @@ impl Answered {
                 (*index, reply)
             }
             _ => {
-                self.code = RefusalCode::of_client(outcome).map(RefusalCode::name);
+                self.code = RefusalCode::from_outcome(outcome).map(RefusalCode::name);
                 return;
             }
         };

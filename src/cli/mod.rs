@@ -62,7 +62,7 @@ use errors::with_causes;
 
 pub use exit::Exit;
 use frontend::FrontendArguments;
-use lines::Form;
+use lines::LineFormat;
 use paths::CommandPaths;
 use preferences::Preferences;
 use stdio::Printer;
@@ -272,7 +272,7 @@ impl Arguments {
                     Exit::UNKNOWN
                 }
                 true => Exit::Usage,
-                false => Exit::Fine,
+                false => Exit::Success,
             }
         })
     }
@@ -280,7 +280,7 @@ impl Arguments {
     /// Returns the initial speed of cluster time.
     #[must_use]
     pub fn pace(&self) -> Pace {
-        self.pace.unwrap_or(Pace::PEOPLE)
+        self.pace.unwrap_or(Pace::INTERACTIVE)
     }
 
     fn timing(&self) -> Result<Timing, String> {
@@ -296,7 +296,7 @@ impl Arguments {
         let link_delay_us = if pace == Pace::REAL { 0 } else { LINK_DELAY_US };
         let disks = match &self.data_dir {
             _ if self.memory => Disks::Memory,
-            Some(dir) => Disks::Folder(dir.clone()),
+            Some(dir) => Disks::Directory(dir.clone()),
             None => Disks::Temporary,
         };
         // Scenes need frequent snapshots, so that the audience does not wait for one.
@@ -318,7 +318,7 @@ impl Arguments {
 /// The definition of the whole command line.
 #[must_use]
 pub fn definition() -> clap::Command {
-    help::arranged(Arguments::command().mut_subcommand("node", node::with_variables))
+    help::with_help_layout(Arguments::command().mut_subcommand("node", node::with_variables))
 }
 
 /// Prints the top-level help, or a hint for an unknown subcommand. Returns `None` for other errors.
@@ -328,7 +328,9 @@ fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsStrin
     let first = words.first().filter(|word| is_member_change || command.find_subcommand(word).is_none())?;
     if error.kind() == ErrorKind::DisplayHelp {
         let text = help::overview(definition(), !words.contains(&"-h"));
-        return write!(Printer::Stdout, "{}", Form::for_people().spell(&text)).ok().map(|()| Exit::Fine);
+        return write!(Printer::Stdout, "{}", LineFormat::text_for_locale().transliterate(&text))
+            .ok()
+            .map(|()| Exit::Success);
     }
     let hint = help::hint(&words).filter(|_| !first.starts_with('-'))?;
     stdio::report(&format!("`{}` is not a command; try `{hint}`", words[..=usize::from(is_member_change)].join(" ")));
@@ -371,7 +373,7 @@ fn blame_variable(mut error: clap::Error, line: &[OsString]) -> clap::Error {
 /// Prints an error or a help text, in ASCII if the locale lacks Unicode.
 fn print(error: &clap::Error) -> io::Result<()> {
     let text = error.render().to_string();
-    match Form::for_people().spell(&text) {
+    match LineFormat::text_for_locale().transliterate(&text) {
         Cow::Borrowed(_) => error.print(),
         Cow::Owned(text) if error.use_stderr() => io::stderr().write_all(text.as_bytes()),
         Cow::Owned(text) => io::stdout().write_all(text.as_bytes()),
@@ -415,14 +417,16 @@ pub fn main(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Exit
     }
     crate::util::process::raise_open_file_limit();
     // After a panic, the panic hook has already printed the message.
-    let Ok(result) = std::panic::catch_unwind(AssertUnwindSafe(|| dispatch(&arguments))) else { return Exit::Broken };
+    let Ok(result) = std::panic::catch_unwind(AssertUnwindSafe(|| dispatch(&arguments))) else {
+        return Exit::Violation;
+    };
     let failed = |error: anyhow::Error| {
         stdio::report(&with_causes(&error));
-        Exit::of(&error)
+        Exit::from_error(&error)
     };
     let exit = result.unwrap_or_else(failed);
     match stdio::finish().context("cannot write to standard output").map_err(failed) {
-        Err(unwritten) if exit == Exit::Fine => unwritten,
+        Err(unwritten) if exit == Exit::Success => unwritten,
         _ => exit,
     }
 }
@@ -461,9 +465,9 @@ fn with_preferences(arguments: Arguments, line: &[OsString]) -> Result<Arguments
     if !is_simulated && !matches!(arguments.command, None | Some(Command::Attach(_) | Command::Replay(_))) {
         return Ok(arguments);
     }
-    let preferences = Preferences::here().map_err(|error| {
+    let preferences = Preferences::load().map_err(|error| {
         stdio::report(&error.to_string());
-        Exit::of(&error.into())
+        Exit::from_error(&error.into())
     })?;
     for problem in &preferences.problems {
         stdio::warn(&problem.to_string());

@@ -19,7 +19,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::Exit;
-use super::lines::{Form, InputLine};
+use super::lines::{InputLine, LineFormat};
 use super::repeats::EventCollapser;
 use crate::machine::CommandSet;
 use crate::model::grammar::Grammar;
@@ -55,9 +55,15 @@ enum EndReason {
 
 /// Runs a session until the input ends, `quit` completes, the output closes or `end` completes.
 ///
-/// Returns [`Exit::Broken`] after a safety violation, [`Exit::Failed`] if a command failed or got
+/// Returns [`Exit::Violation`] after a safety violation, [`Exit::Failed`] if a command failed or got
 /// no response, and [`Exit::Io`] if the output could not be written.
-pub async fn run_plain<R, W>(session: Session, input: R, output: W, form: Form, end: impl Future<Output = ()>) -> Exit
+pub async fn run_plain<R, W>(
+    session: Session,
+    input: R,
+    output: W,
+    form: LineFormat,
+    end: impl Future<Output = ()>,
+) -> Exit
 where
     R: AsyncBufRead + Send + Unpin + 'static,
     W: AsyncWrite + Send + Unpin + 'static,
@@ -73,7 +79,7 @@ where
         channels: session.into_channels(),
         form,
         lines,
-        waiting: None,
+        pending: None,
         repeats: EventCollapser::new(form),
         last_id: 0,
         last_event_number: 0,
@@ -98,9 +104,9 @@ struct Plain {
     channels: Channels,
     view: watch::Receiver<Arc<ClusterView>>,
     commands: &'static dyn CommandSet,
-    form: Form,
+    form: LineFormat,
     lines: mpsc::Sender<String>,
-    waiting: Option<PendingCommand>,
+    pending: Option<PendingCommand>,
     repeats: EventCollapser,
     last_id: OperationId,
     last_event_number: u64,
@@ -110,7 +116,7 @@ struct Plain {
 }
 
 impl Plain {
-    async fn serve(&mut self, mut commands: mpsc::Receiver<Read>, end: impl Future<Output = ()>) -> EndReason {
+    async fn serve(&mut self, mut commands: mpsc::Receiver<ReadLine>, end: impl Future<Output = ()>) -> EndReason {
         let mut end = pin!(end);
         let output = self.lines.clone();
         loop {
@@ -123,10 +129,10 @@ impl Plain {
                             return EndReason::Quit;
                         }
                     }
-                    None if matches!(self.waiting, Some(PendingCommand { is_quit: true, .. })) => return EndReason::Quit,
+                    None if matches!(self.pending, Some(PendingCommand { is_quit: true, .. })) => return EndReason::Quit,
                     None => return EndReason::ClusterGone,
                 },
-                read = next_command(&output, &mut commands), if self.waiting.is_none() => match read {
+                read = next_command(&output, &mut commands), if self.pending.is_none() => match read {
                     Some(read) => self.begin(read),
                     None => return EndReason::InputEnded,
                 },
@@ -135,10 +141,10 @@ impl Plain {
     }
 
     /// Starts the command on an input line, or prints why the line is rejected.
-    fn begin(&mut self, read: Read) {
+    fn begin(&mut self, read: ReadLine) {
         let input_line = match read {
-            Read::Line(input_line) => input_line,
-            Read::Wrong(input_line, message) => return self.refuse(&input_line, &message),
+            ReadLine::Line(input_line) => input_line,
+            ReadLine::Invalid(input_line, message) => return self.refuse(&input_line, &message),
         };
         let grammar = Grammar::new(self.commands);
         let mut words = input_line.text.split_whitespace();
@@ -153,7 +159,7 @@ impl Plain {
         let operation = match grammar.read_line(&input_line.text) {
             Ok(Some(operation)) => operation,
             Ok(None) => return,
-            Err(error) => return self.refuse(&input_line, &error.sentence),
+            Err(error) => return self.refuse(&input_line, &error.message),
         };
         if let Some(message) = self.unconfirmed(&operation) {
             return self.refuse(&input_line, &message);
@@ -169,7 +175,7 @@ impl Plain {
         let is_quit = operation == Operation::Quit;
         self.last_id += 1;
         match self.channels.requests.try_send(Request::new(self.last_id, operation)) {
-            Ok(()) => self.waiting = Some(PendingCommand { id: self.last_id, input_line, is_quit }),
+            Ok(()) => self.pending = Some(PendingCommand { id: self.last_id, input_line, is_quit }),
             Err(_) => self.refuse(&input_line, "the cluster is not accepting commands right now"),
         }
     }
@@ -181,13 +187,18 @@ impl Plain {
         if !matches!(operation, Operation::Members(_)) || view.session.hosting != Hosting::Attached {
             return None;
         }
-        let Impact { line, count, wants, .. } = impact::of(&view, operation).filter(|impact| !impact.is_mild())?;
-        Some(format!("{count}; to proceed, use `raft-tui ctl {} --confirm {}`", shell_word(&line), shell_word(&wants)))
+        let Impact { line, count, confirmation, .. } =
+            impact::estimate(&view, operation).filter(|impact| !impact.is_mild())?;
+        Some(format!(
+            "{count}; to proceed, use `raft-tui ctl {} --confirm {}`",
+            shell_word(&line),
+            shell_word(&confirmation)
+        ))
     }
 
     fn refuse(&mut self, input_line: &InputLine, message: &str) {
         self.failed = true;
-        self.print(self.form.wrong(input_line, message));
+        self.print(self.form.rejection(input_line, message));
     }
 
     /// Prints an event or a response. Returns true if `quit` has completed.
@@ -199,7 +210,7 @@ impl Plain {
                     self.missed += cluster_event.number.saturating_sub(self.last_event_number + 1);
                 }
                 self.last_event_number = cluster_event.number;
-                if let ClusterEventKind::Node { event, .. } = &cluster_event.what {
+                if let ClusterEventKind::Node { event, .. } = &cluster_event.kind {
                     self.has_violation |= matches!(event.kind, EventKind::Violated { .. });
                 }
                 let unix_us = self.view.borrow().unix_us_at(cluster_event.at_us);
@@ -210,13 +221,13 @@ impl Plain {
             }
             Observation::Branch { .. } => false,
             Observation::Answered { id, answer } => {
-                let Some(PendingCommand { input_line, is_quit, .. }) = self.waiting.take_if(|command| command.id == id)
+                let Some(PendingCommand { input_line, is_quit, .. }) = self.pending.take_if(|command| command.id == id)
                 else {
                     return false;
                 };
                 self.failed |= !answer.is_success(self.commands);
-                self.print(self.form.answered(&input_line, &answer, self.commands));
-                is_quit && answer.is_good()
+                self.print(self.form.response(&input_line, &answer, self.commands));
+                is_quit && answer.is_ok()
             }
         }
     }
@@ -247,20 +258,20 @@ impl Plain {
         };
         match ending {
             EndReason::InputEnded | EndReason::Interrupted | EndReason::OutputClosed => {
-                if let Some(PendingCommand { input_line, .. }) = self.waiting.take() {
+                if let Some(PendingCommand { input_line, .. }) = self.pending.take() {
                     self.refuse(&input_line, "interrupted before the response arrived");
                 }
                 // If the cluster does not stop in time, it ends when the process exits.
                 let _ = timeout(stop_timeout, self.stop()).await;
             }
             EndReason::ClusterGone => {
-                let input_line = self.waiting.take().map(|command| command.input_line);
+                let input_line = self.pending.take().map(|command| command.input_line);
                 let input_line = input_line.unwrap_or_else(|| InputLine { line: 0, text: String::new() });
                 self.refuse(&input_line, "the cluster has stopped");
             }
             EndReason::Quit => {}
         }
-        for line in self.repeats.rest() {
+        for line in self.repeats.finish() {
             self.print_event(line);
         }
         let Self { lines, failed, has_violation, .. } = self;
@@ -268,12 +279,12 @@ impl Plain {
         let written = timeout(write_timeout, writer).await;
         let broken_pipe = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
         match written {
-            _ if has_violation => Exit::Broken,
+            _ if has_violation => Exit::Violation,
             Ok(Ok(Err(error))) if !broken_pipe(&error) => Exit::Io,
             _ if failed => Exit::Failed,
             // A closed output is a failure, because the remaining commands were not run.
             _ if ending == EndReason::OutputClosed => Exit::Io,
-            _ => Exit::Fine,
+            _ => Exit::Success,
         }
     }
 
@@ -295,15 +306,15 @@ impl Plain {
 
 /// A line of the input.
 #[derive(Debug)]
-pub(super) enum Read {
+pub(super) enum ReadLine {
     Line(InputLine),
     /// A line that is unreadable, too long or not UTF-8, with the error message.
-    Wrong(InputLine, String),
+    Invalid(InputLine, String),
 }
 
 /// Waits until the output queue has space for a response, and returns the next command. This
 /// function is cancel-safe.
-async fn next_command(output: &mpsc::Sender<String>, commands: &mut mpsc::Receiver<Read>) -> Option<Read> {
+async fn next_command(output: &mpsc::Sender<String>, commands: &mut mpsc::Receiver<ReadLine>) -> Option<ReadLine> {
     match output.reserve_many(RESERVED_FOR_RESPONSES).await {
         Ok(permits) => drop(permits),
         // The caller's `select!` detects the closed output in another branch.
@@ -315,7 +326,7 @@ async fn next_command(output: &mpsc::Sender<String>, commands: &mut mpsc::Receiv
 /// Sends each input line to `commands`. `encoding_hint` is the hint shown for invalid UTF-8.
 pub(super) async fn read_lines(
     mut input: impl AsyncBufRead + Unpin,
-    commands: mpsc::Sender<Read>,
+    commands: mpsc::Sender<ReadLine>,
     encoding_hint: &'static str,
 ) {
     let mut bytes = Vec::new();
@@ -325,16 +336,17 @@ pub(super) async fn read_lines(
         let read = match (&mut input).take(COMMAND_LINE.bytes + 1).read_until(b'\n', &mut bytes).await {
             Ok(0) => return,
             Ok(_) => match check_line(line, &bytes, COMMAND_LINE).map(str::from_utf8) {
-                Ok(Ok(text)) => Read::Line(input_line(text)),
-                Ok(Err(_)) => Read::Wrong(
+                Ok(Ok(text)) => ReadLine::Line(input_line(text)),
+                Ok(Err(_)) => ReadLine::Invalid(
                     input_line(&String::from_utf8_lossy(&bytes)),
                     format!("the line is not UTF-8; {encoding_hint}"),
                 ),
-                Err(error) => Read::Wrong(input_line("..."), error.to_string()),
+                Err(error) => ReadLine::Invalid(input_line("..."), error.to_string()),
             },
             Err(error) => {
-                let _ =
-                    commands.send(Read::Wrong(input_line("..."), format!("reading commands failed: {error}"))).await;
+                let _ = commands
+                    .send(ReadLine::Invalid(input_line("..."), format!("reading commands failed: {error}")))
+                    .await;
                 return;
             }
         };

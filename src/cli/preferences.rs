@@ -12,7 +12,7 @@ use toml::{Table, Value};
 use super::Arguments;
 use super::errors::ConfigError;
 use super::parse::read_settings_file;
-use crate::tui::action::TABLE;
+use crate::tui::action::BINDINGS;
 use crate::tui::keymap::Keymap;
 use crate::tui::{self, TuiOptions};
 use crate::util::text::{nearest, sanitize_str};
@@ -53,7 +53,7 @@ pub(super) fn default_paths() -> Vec<PathBuf> {
 
 impl Preferences {
     /// Loads the preferences from the default paths, and skips missing files.
-    pub fn here() -> Result<Self, ConfigError> {
+    pub fn load() -> Result<Self, ConfigError> {
         let mut all = Self::default();
         for path in default_paths().into_iter().filter(|path| path.is_file()) {
             let Self { flags, keymap, problems } = Self::parse(&path, &read_settings_file(&path)?)?;
@@ -64,7 +64,7 @@ impl Preferences {
             } else if keymap != Keymap::default() {
                 let message =
                     String::from("config.toml also defines key bindings: keep them in only one of the two files");
-                return Err(ConfigError::Line { path, line: 1, why: message });
+                return Err(ConfigError::Line { path, line: 1, message });
             }
         }
         Ok(all)
@@ -76,12 +76,12 @@ impl Preferences {
             let is_match =
                 |line: &str| line.split_once('=').is_some_and(|(known, _)| known.trim().trim_matches('"') == name);
             let line = text.lines().position(is_match).map_or(1, |line| line + 1);
-            ConfigError::Line { path: path.to_owned(), line, why: message }
+            ConfigError::Line { path: path.to_owned(), line, message }
         };
         let mut table: Table = toml::from_str(text).map_err(|error| {
             let (line, message) =
                 crate::util::settings::describe_toml_error(text, &error, |_| Some(String::from("theme = \"nord\"")));
-            ConfigError::Line { path: path.to_owned(), line, why: message }
+            ConfigError::Line { path: path.to_owned(), line, message }
         })?;
         if path.ends_with(KEYS_FILE) && !table.contains_key("keys") {
             table = Table::from_iter([(String::from("keys"), Value::Table(table))]);
@@ -97,7 +97,8 @@ impl Preferences {
                         format!("`{action}` takes a key or a list of keys: write {action} = [\"x\", \"g x\"]"),
                     )
                 })?;
-                preferences.keymap = Keymap::with(&keys).map_err(|(action, message)| invalid(&action, message))?;
+                preferences.keymap =
+                    Keymap::with_overrides(&keys).map_err(|(action, message)| invalid(&action, message))?;
                 let changed: Vec<_> = keys.iter().map(|(action, _)| *action).collect();
                 let problem = |action: &&str| Some(invalid(action, preferences.keymap.problem(action, &changed)?));
                 preferences.problems.extend(changed.iter().filter_map(problem));
@@ -113,7 +114,7 @@ impl Preferences {
                 Value::Boolean(false) if *example == "true" => continue,
                 Value::Boolean(true) if *example == "true" => None,
                 Value::String(text) if *flag == "theme" => {
-                    let (theme, warning) = tui::theme::named_in(path, text);
+                    let (theme, warning) = tui::theme::resolve_name(path, text);
                     warning.inspect(|warning| super::stdio::warn(warning));
                     let loaded = tui::check(&TuiOptions { theme: theme.clone(), ..TuiOptions::default() });
                     preferences.problems.extend(loaded.err().map(|error| invalid(name, error.to_string())));
@@ -177,7 +178,7 @@ pub(super) fn example() -> String {
     }
     out += "\n# Key bindings. See docs/reference/keys.md for action names. Write a key sequence as \"g x\".\n";
     out += "# You can also put these lines in keys.toml, next to this file.\n[keys]\n";
-    for row in TABLE {
+    for row in BINDINGS {
         let keys: Vec<String> = row.keys.iter().map(|key| format!("{key:?}")).collect();
         out += &["# ", row.name, " = [", &keys.join(", "), "]\n"].concat();
     }

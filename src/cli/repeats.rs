@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use super::lines::Form;
-use crate::model::narrate::{Vain, in_vain, sentence};
+use super::lines::LineFormat;
+use crate::model::narrate::{ElectionRetry, describe_event, election_retry};
 use crate::model::{ClusterEvent, ClusterEventKind, RunState};
 use crate::raft::{NodeId, Term};
 use crate::util::units::clock;
@@ -44,32 +44,32 @@ impl Series {
 /// Formats events as lines, and collapses repetitions.
 #[derive(Debug)]
 pub struct EventCollapser {
-    form: Form,
+    form: LineFormat,
     run_states: BTreeMap<NodeId, RunState>,
-    series: BTreeMap<(NodeId, Vain), Series>,
+    series: BTreeMap<(NodeId, ElectionRetry), Series>,
 }
 
 impl EventCollapser {
     #[must_use]
-    pub const fn new(form: Form) -> Self {
+    pub const fn new(form: LineFormat) -> Self {
         Self { form, run_states: BTreeMap::new(), series: BTreeMap::new() }
     }
 
     /// Returns the lines to print for an event. `unix_us` is the wall-clock time, if known.
     pub fn lines(&mut self, event: &ClusterEvent, unix_us: Option<u64>) -> Vec<String> {
-        let before = match &event.what {
+        let before = match &event.kind {
             ClusterEventKind::RunState { node, run_state } => self.run_states.insert(*node, run_state.clone()),
             _ => None,
         };
-        let line = self.form.happened(event, before.as_ref(), unix_us);
-        if self.form == Form::Json {
+        let line = self.form.event(event, before.as_ref(), unix_us);
+        if self.form == LineFormat::Json {
             return line.into_iter().collect();
         }
         let Some(line) = line else { return Vec::new() };
-        if let Some((node, term, kind)) = in_vain(event) {
+        if let Some((node, term, kind)) = election_retry(event) {
             return self.add_repeat(node, term, kind, event, line);
         }
-        let node = match &event.what {
+        let node = match &event.kind {
             ClusterEventKind::Node { node, .. }
             | ClusterEventKind::RunState { node, .. }
             | ClusterEventKind::Note { node, .. } => Some(*node),
@@ -87,11 +87,18 @@ impl EventCollapser {
     }
 
     /// Ends all series, and returns the final counts that have not been printed yet.
-    pub fn rest(&mut self) -> Vec<String> {
+    pub fn finish(&mut self) -> Vec<String> {
         self.end(None)
     }
 
-    fn add_repeat(&mut self, node: NodeId, term: Term, kind: Vain, event: &ClusterEvent, line: String) -> Vec<String> {
+    fn add_repeat(
+        &mut self,
+        node: NodeId,
+        term: Term,
+        kind: ElectionRetry,
+        event: &ClusterEvent,
+        line: String,
+    ) -> Vec<String> {
         let at_us = event.at_us;
         if let Some(series) = self.series.get_mut(&(node, kind))
             && series.term == term
@@ -99,12 +106,12 @@ impl EventCollapser {
         {
             series.count += 1;
             series.last_us = at_us;
-            series.text = sentence(event).unwrap_or_default();
+            series.text = describe_event(event).unwrap_or_default();
             let printed =
                 if series.count >= series.printed.saturating_mul(PRINT_FACTOR) { series.line() } else { None };
             return printed.into_iter().collect();
         }
-        let text = sentence(event).unwrap_or_default();
+        let text = describe_event(event).unwrap_or_default();
         let series = Series { term, text, since_us: at_us, last_us: at_us, count: 1, printed: 1 };
         let mut lines = if self.series.len() < SERIES_MAX { Vec::new() } else { self.end(None) };
         let former = self.series.insert((node, kind), series);
@@ -114,7 +121,7 @@ impl EventCollapser {
     }
 
     fn end(&mut self, node: Option<NodeId>) -> Vec<String> {
-        let of_node = |(of, _): &(NodeId, Vain), _: &mut Series| node.is_none_or(|node| node == *of);
+        let of_node = |(of, _): &(NodeId, ElectionRetry), _: &mut Series| node.is_none_or(|node| node == *of);
         let mut ended: Vec<_> = self.series.extract_if(.., of_node).map(|(_, series)| series).collect();
         ended.sort_by_key(|series| series.last_us);
         ended.iter_mut().filter_map(Series::line).collect()

@@ -10,7 +10,7 @@ use clap::Args;
 use super::frontend::AppearanceArguments;
 use super::headless::OutputArguments;
 use super::headless::status::write_status;
-use super::lines::Form;
+use super::lines::LineFormat;
 use super::{Exit, trace_check};
 use crate::check::traces::TraceChecker;
 use crate::model::grammar::Grammar;
@@ -49,7 +49,7 @@ pub struct ReplayArguments {
     pub save: Option<PathBuf>,
 
     /// Print the cluster state at this offset (90s) or event timestamp (00:01.230), then exit
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    #[arg(long, value_name = "TIME", value_parser = parse_position)]
     pub at: Option<Seek>,
 
     /// Print events, one per line [default without a terminal]
@@ -84,7 +84,7 @@ fn recording_from_traces(paths: &[PathBuf]) -> anyhow::Result<Recording> {
             checker.begin_file();
         }
         let error = trace_check::each_line(&path, |number, line, is_complete| {
-            match traces.line(line) {
+            match traces.add_line(line) {
                 // Ignore a truncated last line, which a killed process leaves behind.
                 Err(_) if !is_complete && number > 1 => return Ok(None),
                 Err(message) => return Ok(Some(format!("{name}:{number}: {message}"))),
@@ -92,7 +92,7 @@ fn recording_from_traces(paths: &[PathBuf]) -> anyhow::Result<Recording> {
             }
             match checker.as_mut().map(|checker| checker.line(line)) {
                 Some(Ok(Ok(()))) | None => return Ok(None),
-                Some(Ok(Err(violation))) => traces.broke(violation.to_string()),
+                Some(Ok(Err(violation))) => traces.mark_violation(violation.to_string()),
                 Some(Err(message)) => check_error = Some(format!("{name}:{number}: {message}")),
             }
             checker = None;
@@ -103,18 +103,18 @@ fn recording_from_traces(paths: &[PathBuf]) -> anyhow::Result<Recording> {
         }
     }
     if let Some(Err(violation)) = checker.map(TraceChecker::finish) {
-        traces.broke(violation.to_string());
+        traces.mark_violation(violation.to_string());
     }
     if let Some(message) = check_error {
         // A failure to write to standard error cannot be reported.
         let _ = writeln!(io::stderr(), "safety properties were not checked: {message}");
     }
-    Ok(traces.recording())
+    Ok(traces.into_recording())
 }
 
 /// Parses a position in a recording: an offset from its start, or an event timestamp such as
 /// `00:01.230`. The two differ if the cluster's clock was slowed down or stopped.
-pub(super) fn moment(text: &str) -> Result<Seek, ValueError> {
+pub(super) fn parse_position(text: &str) -> Result<Seek, ValueError> {
     let us = values::duration(text)?;
     Ok(if text.contains(':') && text.contains('.') { Seek::At(us) } else { Seek::By((us / 1_000).cast_signed()) })
 }
@@ -139,24 +139,24 @@ pub fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::Result<E
     };
     if let Some(file) = &arguments.save {
         recording.save(file)?;
-        return Ok(Exit::Fine);
+        return Ok(Exit::Success);
     }
     if let Some(at) = arguments.at {
-        let mut replay = Replay::of_file(recording, Grammar::default());
+        let mut replay = Replay::from_recording(recording, Grammar::default());
         seek_to(&mut replay, at);
         let view = replay.view();
         write_status(&view, arguments.output.output, out)?;
-        return Ok(Exit::Fine);
+        return Ok(Exit::Success);
     }
     if arguments.plain || !io::stdout().is_terminal() {
-        let form = Form::for_people();
-        for line in &Replay::of_file(recording, Grammar::default()).events().lines {
-            let times = if line.times > 1 { format!(" ({} similar events)", line.times) } else { String::new() };
-            writeln!(out, "{} {}{times}", clock(line.at_us), form.spell(&line.text))?;
+        let form = LineFormat::text_for_locale();
+        for line in &Replay::from_recording(recording, Grammar::default()).events().lines {
+            let times = if line.count > 1 { format!(" ({} similar events)", line.count) } else { String::new() };
+            writeln!(out, "{} {}{times}", clock(line.at_us), form.transliterate(&line.text))?;
         }
-        return Ok(Exit::Fine);
+        return Ok(Exit::Success);
     }
-    let options = arguments.look.screen();
+    let options = arguments.look.tui_options();
     crate::tui::check(&options)?;
     let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -165,5 +165,5 @@ pub fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::Result<E
     }));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("starting threads")?;
     runtime.block_on(crate::tui::replay(recording, options))?;
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }

@@ -116,7 +116,7 @@ pub fn find(requested: &[String]) -> anyhow::Result<Vec<Scene>> {
             let suggestion =
                 suggestion.unwrap_or_else(|| String::from("see `raft-tui scene list`, or pass a .toml file"));
             let message = format!("there is no scene `{}`: {suggestion}", sanitize_str(argument));
-            return Err(GrammarError { sentence: message, at: 0 }.into());
+            return Err(GrammarError { message, offset: 0 }.into());
         }
     }
     Ok(found)
@@ -128,7 +128,12 @@ pub fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Result<Ex
             for (name, text) in catalog::SCENES {
                 let scene = parse(Path::new(name), text)?;
                 let paper = scene.paper.map(|paper| format!(" ({paper})")).unwrap_or_default();
-                writeln!(out, "{name:<14}{}{}", scene.title, super::lines::Form::for_people().spell(&paper))?;
+                writeln!(
+                    out,
+                    "{name:<14}{}{}",
+                    scene.title,
+                    super::lines::LineFormat::text_for_locale().transliterate(&paper)
+                )?;
             }
         }
         SceneAction::Show { name } if let Some(text) = catalog::text(name) => write!(out, "{text}")?,
@@ -163,7 +168,7 @@ pub fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Result<Ex
             )?;
         }
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }
 
 /// Prints a file whenever it changes, until the file is removed or the output is closed.
@@ -185,7 +190,10 @@ fn follow(file: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
 }
 
 /// Plays the scenes on one simulated cluster. The inner error identifies a step that got stuck.
-pub fn play(scenes: &Arc<Vec<Scene>>, seed: u64) -> anyhow::Result<Result<(), crate::drill::scene::rehearsal::Stuck>> {
+pub fn play(
+    scenes: &Arc<Vec<Scene>>,
+    seed: u64,
+) -> anyhow::Result<Result<(), crate::drill::scene::rehearsal::RehearsalError>> {
     simulate(seed, async |session| rehearse(session, Arc::clone(scenes)).await.map(drop))
 }
 
@@ -195,7 +203,7 @@ fn simulate<T>(seed: u64, play: impl AsyncFnOnce(Session) -> T) -> anyhow::Resul
     in_virtual_time(async {
         let (session, guard) = native::start_simulated(&spec)?;
         let played = play(session).await;
-        guard.ended().await;
+        guard.join().await;
         anyhow::Ok(played)
     })?
 }

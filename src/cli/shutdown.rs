@@ -22,9 +22,9 @@ pub(super) fn termination_signal() -> io::Result<impl Future<Output = ()>> {
 
 /// Notifies a running command that it should shut down.
 #[derive(Clone, Debug)]
-pub struct End(Option<watch::Receiver<bool>>);
+pub struct ShutdownSignal(Option<watch::Receiver<bool>>);
 
-impl End {
+impl ShutdownSignal {
     /// Returns a signal that is never triggered.
     #[must_use]
     pub const fn never() -> Self {
@@ -40,12 +40,12 @@ impl End {
 
     /// Returns whether shutdown was requested.
     #[must_use]
-    pub fn has_come(&self) -> bool {
+    pub fn is_requested(&self) -> bool {
         self.0.as_ref().is_some_and(|requested| *requested.borrow())
     }
 
     /// Waits until shutdown is requested.
-    pub async fn came(&self) {
+    pub async fn requested(&self) {
         let mut requested = self.0.clone();
         let is_requested = match &mut requested {
             Some(requested) => requested.wait_for(|requested| *requested).await.is_ok(),
@@ -59,8 +59,8 @@ impl End {
 
 /// Requests shutdown on the first termination signal. After a second signal or the grace period,
 /// the process exits with the code `forced`.
-pub(super) fn shutdown_on_signal(grace_period: Duration, forced: Exit) -> anyhow::Result<End> {
-    let (trigger, end) = End::new();
+pub(super) fn shutdown_on_signal(grace_period: Duration, forced: Exit) -> anyhow::Result<ShutdownSignal> {
+    let (trigger, end) = ShutdownSignal::new();
     let first = termination_signal().context("installing signal handlers")?;
     tokio::spawn(async move {
         first.await;

@@ -304,7 +304,7 @@ fn run_recorded(arguments: &SimArguments, out: &mut (dyn Write + Send)) -> anyho
     for file in [trace, history].into_iter().flatten() {
         file.finish()?;
     }
-    let exit = if report.violation.is_some() { Exit::Broken } else { Exit::Fine };
+    let exit = if report.violation.is_some() { Exit::Violation } else { Exit::Success };
     let print_result = || -> io::Result<()> {
         closed?;
         if prints {
@@ -408,7 +408,11 @@ fn run_mutants(arguments: &SimArguments, names: &[String], out: &mut dyn Write) 
         writeln!(out, "median faults after shrinking: {median} (limit {MEDIAN_FAULTS_MAX})")?;
     }
     writeln!(out, "{missed} not found by the expected check")?;
-    Ok(if missed == 0 && median.is_none_or(|median| median <= MEDIAN_FAULTS_MAX) { Exit::Fine } else { Exit::Failed })
+    Ok(if missed == 0 && median.is_none_or(|median| median <= MEDIAN_FAULTS_MAX) {
+        Exit::Success
+    } else {
+        Exit::Failed
+    })
 }
 
 fn batch(arguments: &SimArguments, out: &mut dyn Write, err: &mut dyn Write) -> io::Result<Exit> {
@@ -470,9 +474,9 @@ fn batch(arguments: &SimArguments, out: &mut dyn Write, err: &mut dyn Write) -> 
     };
     print_totals(arguments, out, &totals, started.elapsed(), &missing)?;
     Ok(if !totals.failed.is_empty() {
-        Exit::Broken
+        Exit::Violation
     } else if missing.is_empty() {
-        Exit::Fine
+        Exit::Success
     } else {
         Exit::Failed
     })
@@ -576,7 +580,7 @@ pub fn run_dashboard(arguments: &SimArguments) -> anyhow::Result<Exit> {
     let spec = Spec::new(arguments.nodes.unwrap_or(DEFAULT_DASHBOARD_NODES));
     choose(arguments.mutants.as_ref().and_then(|names| names.first()));
     let new = || match arguments.seed_plan() {
-        Some(seed_plan) => RunScript::of_seed(arguments.seed, seed_plan, spec.pace),
+        Some(seed_plan) => RunScript::from_seed(arguments.seed, seed_plan, spec.pace),
         None => RunScript::new(arguments.seed, spec.nodes, spec.pace),
     };
     let mut script = arguments.replay.clone().unwrap_or_else(new);
@@ -598,7 +602,7 @@ pub fn run_dashboard(arguments: &SimArguments) -> anyhow::Result<Exit> {
     let runs = Arc::new(OnceLock::new());
     let slot = Arc::clone(&runs);
     let start = async move {
-        let (session, guard, runs) = native::start_exact(spec, script)?;
+        let (session, guard, runs) = native::start_replayable(spec, script)?;
         // This cannot fail, because nothing else sets the cell.
         let _ = slot.set(runs);
         Ok((session, guard))

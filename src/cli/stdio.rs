@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::lines::Form;
+use super::lines::LineFormat;
 use crate::util::sync::lock;
 use crate::util::text::safe;
 
@@ -82,7 +82,7 @@ pub(super) async fn reader_gone() {
 
 /// Prints a message on standard error, after the program's name.
 pub(super) fn report(message: &str) {
-    let line = format!("raft-tui: {}\n", Form::for_people().spell(&safe(message)));
+    let line = format!("raft-tui: {}\n", LineFormat::text_for_locale().transliterate(&safe(message)));
     Printer::Stderr.attempt(|stream| stream.write_all(line.as_bytes()));
 }
 

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use clap::builder::{EnumValueParser, PossibleValue, TypedValueParser};
 use clap::{Arg, Args, Command};
 
-use super::contexts::{AccessArg, ClusterContext, Settings, TargetError};
+use super::contexts::{AccessArg, ClusterContext, ContextsFile, TargetError};
 use super::engine_args;
 use super::engine_args::EngineArgs;
 use super::errors::NotAllowed;
@@ -113,15 +113,15 @@ pub struct Environment {
 impl Environment {
     /// Reads the variables of this process.
     #[must_use]
-    pub fn here() -> Self {
+    pub fn from_process() -> Self {
         let variable = |name: &str| env::var_os(name).map(|value| value.to_string_lossy().trim().to_owned());
         let text = |name: &str| variable(name).filter(|value| !value.is_empty());
         let endpoints = text("RAFT_TUI_ENDPOINTS").unwrap_or_default();
-        Self { endpoints: listed(endpoints.split(',')), context: text("RAFT_TUI_CONTEXT") }
+        Self { endpoints: split_endpoints(endpoints.split(',')), context: text("RAFT_TUI_CONTEXT") }
     }
 }
 
-pub(super) fn listed<'a>(endpoints: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+pub(super) fn split_endpoints<'a>(endpoints: impl IntoIterator<Item = &'a str>) -> Vec<String> {
     endpoints.into_iter().flat_map(list_parts).map(str::to_owned).collect()
 }
 
@@ -145,8 +145,8 @@ pub enum TokenChoice {
 
 impl ConnectArgs {
     /// Resolves the target cluster. `endpoints` are the addresses from the command line, if any.
-    pub fn find(&self, endpoints: &[String], environment: &Environment) -> anyhow::Result<ClusterTarget> {
-        let mut endpoints = listed(endpoints.iter().map(String::as_str));
+    pub fn resolve(&self, endpoints: &[String], environment: &Environment) -> anyhow::Result<ClusterTarget> {
+        let mut endpoints = split_endpoints(endpoints.iter().map(String::as_str));
         let mut name = self.context.as_ref();
         if endpoints.is_empty()
             && name.is_none()
@@ -161,12 +161,12 @@ impl ConnectArgs {
         }
         let mut target = ClusterTarget { cluster: ClusterContext::default(), context: None };
         if endpoints.is_empty() || name.is_some() {
-            let path = Settings::path()?;
-            let settings = Settings::load(&path)?;
+            let path = ContextsFile::path()?;
+            let settings = ContextsFile::load(&path)?;
             let name = name.or(settings.current.as_ref()).ok_or(TargetError::NoEndpoints)?;
             target = ClusterTarget { cluster: settings.get(name, &path)?.resolved(&path), context: Some(name.clone()) };
         }
-        target.cluster.endpoints = listed(target.cluster.endpoints.iter().map(String::as_str));
+        target.cluster.endpoints = split_endpoints(target.cluster.endpoints.iter().map(String::as_str));
         let ClusterContext { endpoints: to, token_file, access, name, .. } = &mut target.cluster;
         if !endpoints.is_empty() {
             *to = endpoints;

@@ -166,7 +166,7 @@ impl Telemetry {
             // Do not follow symbolic links, because the name is predictable and the directory is
             // shared.
             options.custom_flags(rustix::fs::OFlags::NOFOLLOW.bits().cast_signed());
-            sweep(&durable::temp_dir());
+            remove_stale_logs(&durable::temp_dir());
         }
         // Under systemd, standard error is a socket, which cannot be opened by its name.
         let opened = if is_stderr(file) {
@@ -246,7 +246,7 @@ fn pid_of_temporary_file(name: &str, uid: u32) -> Option<i32> {
 const RETENTION: Duration = Duration::from_hours(24);
 
 /// Removes this user's old temporary logs whose processes have exited.
-pub fn sweep(dir: &Path) {
+pub fn remove_stale_logs(dir: &Path) {
     for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
         let name = entry.file_name();
         let id = name.to_str().and_then(|name| pid_of_temporary_file(name, geteuid().as_raw()));

@@ -52,7 +52,7 @@ enum ThemeAction {
 }
 
 pub fn run(arguments: &ThemeArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let dirs = theme::usual_folders(|name| std::env::var(name).ok());
+    let dirs = theme::default_dirs(|name| std::env::var(name).ok());
     let dirs: Vec<&Path> = dirs.iter().map(AsRef::as_ref).collect();
     match &arguments.action {
         ThemeAction::List => {
@@ -65,16 +65,16 @@ pub fn run(arguments: &ThemeArguments, out: &mut dyn Write) -> anyhow::Result<Ex
                 let about = text.lines().next().unwrap_or_default().trim_start_matches("# ");
                 writeln!(out, "{name:22} {about}")?;
             }
-            Ok(Exit::Fine)
+            Ok(Exit::Success)
         }
         ThemeAction::Show { name } => {
             write!(out, "{}", theme::find(name, &dirs)?.1)?;
-            Ok(Exit::Fine)
+            Ok(Exit::Success)
         }
         ThemeAction::Preview { theme } => {
             let theme = Theme::load(theme, &dirs, Depth::detect(|name| std::env::var(name).ok()))?;
             write!(out, "{}", capture::ansi(&preview(&theme)))?;
-            Ok(Exit::Fine)
+            Ok(Exit::Success)
         }
         ThemeAction::Check { theme } => {
             let (source, _) = theme::find(theme, &dirs)?;
@@ -86,7 +86,7 @@ pub fn run(arguments: &ThemeArguments, out: &mut dyn Write) -> anyhow::Result<Ex
             if found.is_empty() {
                 writeln!(out, "{source} is fine")?;
             }
-            Ok(if found.is_empty() { Exit::Fine } else { Exit::Failed })
+            Ok(if found.is_empty() { Exit::Success } else { Exit::Failed })
         }
     }
 }

@@ -44,5 +44,5 @@ pub fn run(arguments: &TokenArguments, out: &mut dyn Write) -> anyhow::Result<Ex
             writeln!(out, "added {} {} to {}", holder.access, holder.name, file.display())?;
         }
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }

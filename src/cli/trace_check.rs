@@ -105,7 +105,7 @@ fn read(checker: &mut TraceChecker, path: &Path, out: &mut dyn Write) -> anyhow:
         Ok(Ok(())) => Ok(None),
         Ok(Err(violation)) => {
             writeln!(out, "{name}:{number}: {violation}")?;
-            Ok(Some(Exit::Broken))
+            Ok(Some(Exit::Violation))
         }
         // Ignore a truncated last line, which a killed process leaves behind.
         Err(_) if !is_complete && number > 1 => Ok(None),
@@ -143,11 +143,11 @@ pub fn run(arguments: &TraceArguments, out: &mut dyn Write) -> anyhow::Result<Ex
                 0 => writeln!(out)?,
                 gaps => writeln!(out, "; the trace has {gaps} gaps, where some checks were skipped")?,
             }
-            Ok(Exit::Fine)
+            Ok(Exit::Success)
         }
         Err(violation) => {
             writeln!(out, "{violation}")?;
-            Ok(Exit::Broken)
+            Ok(Exit::Violation)
         }
     }
 }

@@ -138,7 +138,7 @@ impl<W: Workload> Run<W> {
             }
             let Some((operation, pending)) = self.workload.begin(client, due) else { return };
             let response = self.session.request(operation, Some(self.request_timeout)).await;
-            let outcome = OperationOutcome::of(response, self.session.commands);
+            let outcome = OperationOutcome::from_result(response, self.session.commands);
             self.workload.end(pending, &outcome);
             if let Pacing::Pause(pause) = self.pacing {
                 sleep(pause).await;

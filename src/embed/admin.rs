@@ -33,7 +33,7 @@ fn validate_address(peer_address: impl Into<String>) -> Result<String, Operation
 pub(super) fn into_result(result: Reply) -> Result<(), OperationError> {
     match result {
         Ok(Answer::Done(_)) => Ok(()),
-        Ok(Answer::TimedOut { why }) => Err(OperationError::TimedOut(why)),
+        Ok(Answer::TimedOut { message }) => Err(OperationError::TimedOut(message)),
         Ok(answer) => Err(OperationError::Refused(failure_reason(&answer))),
         Err(_) => Err(OperationError::Ended),
     }
@@ -109,12 +109,12 @@ impl ClusterAdmin {
         let file = file.as_ref();
         let backups = &self.client.session.backups;
         let taken_at_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        let saved = backups.save(BackupSpec { file, replaces: false, via: None, within: TIMEOUT, taken_at_s }).await;
+        let saved = backups.save(BackupSpec { file, overwrite: false, via: None, timeout: TIMEOUT, taken_at_s }).await;
         saved.map(drop).map_err(|error| {
             OperationError::Refused(match error {
                 BackupError::Exists => format!("{} already exists; choose another name", file.display()),
                 BackupError::File(error) => error.to_string(),
-                BackupError::Refused(refused) => refused.why,
+                BackupError::Refused(refused) => refused.message,
             })
         })
     }

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use super::error::flags_to_methods;
 use crate::engine::{AttachSpec, attach};
 use crate::machine::PlainText;
-use crate::model::{Access, Answer, Level, Operation, RefusalCode, narrate};
+use crate::model::{Access, Answer, Operation, ReadLevel, RefusalCode, narrate};
 use crate::node::ClientOutcome;
 use crate::raft::{TICK_US, Ticks};
 use crate::server::control::tokens::Tokens;
@@ -115,8 +115,8 @@ impl Client {
             Ok(Answer::Client { outcome: ClientOutcome::Applied { position, reply }, .. }) => {
                 Ok(Applied { reply, index: position.index.0, term: position.term.0 })
             }
-            Ok(Answer::Client { outcome: ClientOutcome::Unknown { reason: why }, .. }) => {
-                Err(SubmitError::Unknown(why.to_string()))
+            Ok(Answer::Client { outcome: ClientOutcome::Unknown { reason }, .. }) => {
+                Err(SubmitError::Unknown(reason.to_string()))
             }
             Err(NoReply::OutcomeUnknown) => {
                 Err(SubmitError::Unknown("the cluster stopped before it responded".to_owned()))
@@ -131,7 +131,7 @@ impl Client {
     /// The reply reflects every command acknowledged before this call. This requires a leader that
     /// can reach a majority.
     pub async fn read(&self, query: impl Into<Bytes>) -> Result<Bytes, ReadError> {
-        self.read_at(query.into(), Level::Linearizable).await
+        self.read_at(query.into(), ReadLevel::Linearizable).await
     }
 
     /// Like [`read`](Self::read), but skips the round trip to a majority while the leader holds a
@@ -140,12 +140,12 @@ impl Client {
     /// The reply may be stale if the clock rates of two members differ by more than 20%. If lease
     /// reads are disabled, this is equivalent to `read`.
     pub async fn read_by_lease(&self, query: impl Into<Bytes>) -> Result<Bytes, ReadError> {
-        self.read_at(query.into(), Level::Lease).await
+        self.read_at(query.into(), ReadLevel::Lease).await
     }
 
     /// Reads from a single node, without requiring a leader or a majority. The reply may be stale.
     pub async fn read_stale(&self, query: impl Into<Bytes>) -> Result<Bytes, ReadError> {
-        self.read_at(query.into(), Level::Local).await
+        self.read_at(query.into(), ReadLevel::Local).await
     }
 
     /// Returns the interface for membership changes, leadership transfer and backups.
@@ -154,7 +154,7 @@ impl Client {
         super::ClusterAdmin { client: self.clone() }
     }
 
-    async fn read_at(&self, query: Bytes, level: Level) -> Result<Bytes, ReadError> {
+    async fn read_at(&self, query: Bytes, level: ReadLevel) -> Result<Bytes, ReadError> {
         match self.session.request(Operation::Read { query, via: None, level }, None).await {
             Ok(Answer::Client { outcome: ClientOutcome::Value { reply, .. }, .. }) => Ok(reply),
             Ok(answer) => Err(ReadError(failure_reason(&answer))),
@@ -183,11 +183,10 @@ pub(super) const fn ticks(timeout: Duration) -> Ticks {
 pub(super) fn failure_reason(answer: &Answer) -> String {
     match answer {
         Answer::Client {
-            outcome: ClientOutcome::NotApplied { reason: why } | ClientOutcome::ReadFailed { reason: why },
-            ..
-        } => why.to_string(),
-        Answer::Refused { why, .. } | Answer::TimedOut { why } => why.clone(),
-        answer => narrate::answer(answer),
+            outcome: ClientOutcome::NotApplied { reason } | ClientOutcome::ReadFailed { reason }, ..
+        } => reason.to_string(),
+        Answer::Refused { message: reason, .. } | Answer::TimedOut { message: reason } => reason.clone(),
+        answer => narrate::describe_answer(answer),
     }
 }
 

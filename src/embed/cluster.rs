@@ -161,7 +161,7 @@ impl Cluster {
     /// Stops all nodes and closes their logs. Later requests from remaining clients fail.
     pub async fn shut_down(self) -> Result<(), OperationError> {
         let result = self.operate(Operation::Quit).await;
-        match self.guard.ended().await {
+        match self.guard.join().await {
             Some(reason) => Err(OperationError::Halted(format!("{reason:?}"))),
             None => result,
         }
@@ -190,7 +190,7 @@ impl ClusterBuilder {
 
     /// Stores the logs in a directory that persists across runs. It is created if necessary.
     pub fn data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
-        self.spec.disks = Disks::Folder(dir.into());
+        self.spec.disks = Disks::Directory(dir.into());
         self
     }
 

@@ -31,18 +31,18 @@ impl From<ClusterError> for NodeError {
     fn from(error: ClusterError) -> Self {
         let text = flags_to_methods(&error.to_string());
         match error {
-            ClusterError::Nodes { .. } | ClusterError::OtherMembers { .. } | ClusterError::MemoryProcesses => {
-                Self::Settings(text)
-            }
-            ClusterError::NoAnswer { .. }
-            | ClusterError::NoState { .. }
-            | ClusterError::NotLetIn { .. }
+            ClusterError::InvalidNodeCount { .. }
+            | ClusterError::NodeCountMismatch { .. }
+            | ClusterError::MemoryProcesses => Self::Settings(text),
+            ClusterError::Unreachable { .. }
+            | ClusterError::NoRaftState { .. }
+            | ClusterError::AccessDenied { .. }
             | ClusterError::SeveralClusters { .. }
             | ClusterError::UncertainCluster { .. } => Self::Address(text),
             ClusterError::Locked { .. }
-            | ClusterError::NotOurs { .. }
-            | ClusterError::Open { .. }
-            | ClusterError::Newer { .. }
+            | ClusterError::NotAClusterDir { .. }
+            | ClusterError::WorldWritable { .. }
+            | ClusterError::NewerFormat { .. }
             | ClusterError::Unreadable { .. }
             | ClusterError::Stores(_)
             | ClusterError::Create { .. }

@@ -49,7 +49,7 @@ impl Notification {
     /// Converts a cluster event to a notification. Returns `None` for events that are never shown
     /// to users.
     pub(super) fn from_event(event: &ClusterEvent) -> Option<Self> {
-        let kind = match &event.what {
+        let kind = match &event.kind {
             ClusterEventKind::Node { node, event } if event.kind == EventKind::BecameLeader => {
                 NotificationKind::Elected { node: node.0, term: event.term.0 }
             }
@@ -59,7 +59,7 @@ impl Notification {
             }
             _ => NotificationKind::Other,
         };
-        let text = narrate::sentence(event)?;
+        let text = narrate::describe_event(event)?;
         Some(Self { at: Duration::from_micros(event.at_us), kind, text })
     }
 }

@@ -8,14 +8,14 @@ use std::sync::Arc;
 
 use super::native::member;
 use crate::machine::CommandSet;
-use crate::model::{Access, Can, Capabilities, EngineInfo, Hosting, Pace};
+use crate::model::{Access, Capabilities, EngineInfo, Hosting, Pace, Supported};
 use crate::raft::Ticks;
 use crate::server::control::client::ConnectionSpec;
-use crate::server::control::protocol::FollowDetail;
+use crate::server::control::protocol::SubscriptionLevel;
 use crate::server::control::tokens::{Token, random_session};
 use crate::session::clock::SessionClock;
 use crate::session::groups::SurveyGroups;
-use crate::session::hub::{FaultsLast, Hub, HubConfig};
+use crate::session::hub::{FaultDuration, Hub, HubConfig};
 use crate::session::launcher::{ClusterInfo, Launcher};
 use crate::session::member::Dial;
 use crate::session::{ClusterError, Guard, Session};
@@ -25,24 +25,24 @@ use crate::transport::tls::Tls;
 
 /// The capabilities of a session with a remote cluster.
 pub const CAPABILITIES: Capabilities = Capabilities {
-    crash: Can::Yes,
-    restart: Can::No("start a remote process on its own machine"),
-    pause: Can::No("pause a remote process on its own machine, with kill -STOP"),
-    links: Can::Yes,
-    clock: Can::No("the clock of a remote cluster cannot be stopped"),
-    pace: Can::No("the pace of a remote cluster cannot be changed"),
-    disks: Can::Yes,
-    files: Can::No("the files of a remote node are on its own machine"),
-    arm: Can::Yes,
+    crash: Supported::Yes,
+    restart: Supported::No("start a remote process on its own machine"),
+    pause: Supported::No("pause a remote process on its own machine, with kill -STOP"),
+    links: Supported::Yes,
+    clock: Supported::No("the clock of a remote cluster cannot be stopped"),
+    pace: Supported::No("the pace of a remote cluster cannot be changed"),
+    disks: Supported::Yes,
+    files: Supported::No("the files of a remote node are on its own machine"),
+    arm: Supported::Yes,
     simulation: super::native::in_process::NOT_SIMULATED,
-    clients: Can::Yes,
-    admin: Can::Yes,
-    is_own: false,
+    clients: Supported::Yes,
+    admin: Supported::Yes,
+    owns_cluster: false,
 };
 
 /// An external Raft implementation, such as etcd.
 #[derive(Clone)]
-pub struct ForeignEngine {
+pub struct ExternalEngine {
     pub info: EngineInfo,
     /// Starts watching one cluster. Must be called within a tokio runtime.
     pub connect: Arc<dyn Fn() -> Dial + Send + Sync>,
@@ -53,7 +53,7 @@ pub struct ForeignEngine {
 #[derive(Clone)]
 pub struct AttachSpec {
     /// The external engine to attach to, or `None` for native nodes.
-    pub engine: Option<ForeignEngine>,
+    pub engine: Option<ExternalEngine>,
     /// The network that is used to connect to the nodes.
     pub net: Arc<dyn Net>,
     /// The control addresses of one or more nodes, as `host:port`.
@@ -70,7 +70,7 @@ pub struct AttachSpec {
     pub tls: Option<Arc<Tls>>,
     /// The name under which other users see this console's actions.
     pub name: String,
-    pub faults_last: FaultsLast,
+    pub fault_duration: FaultDuration,
     /// The timeout for client requests, in ticks of 10 ms.
     pub client_timeout_ticks: Ticks,
     /// Whether to subscribe to node events. Callers that only send requests should turn this off.
@@ -95,7 +95,7 @@ impl AttachSpec {
 
     /// Resolves the host names, and returns when the first lookup completes. The other lookups
     /// continue.
-    pub async fn look_up(&self) {
+    pub async fn resolve_hosts(&self) {
         if !self.addresses.is_empty() {
             futures_util::future::select_all(self.addresses.iter().map(|address| self.net.look_up(address))).await;
         }
@@ -114,7 +114,7 @@ impl AttachSpec {
             token_file: None,
             tls: None,
             name: "console".into(),
-            faults_last: FaultsLast::Usual,
+            fault_duration: FaultDuration::Default,
             client_timeout_ticks: 200,
             follow_events: true,
             reads_journals: false,
@@ -126,7 +126,7 @@ impl AttachSpec {
 
     /// Returns a function that connects to nodes, and the hub's configuration. Both use the same
     /// new session ID.
-    pub(super) fn split(&self) -> (Dial, HubConfig) {
+    pub(super) fn dialer_and_config(&self) -> (Dial, HubConfig) {
         let session = random_session();
         let dial = member::dialer(ConnectionSpec {
             net: Arc::clone(&self.net),
@@ -138,12 +138,12 @@ impl AttachSpec {
             token_file: self.token_file.clone(),
             tls: self.tls.clone(),
             // The hub replaces this subscription right after connecting.
-            detail: FollowDetail::States { every_ms: 1_000 },
+            detail: SubscriptionLevel::States { interval_ms: 1_000 },
         });
         let hub = HubConfig {
             session,
             access: self.access,
-            faults_last: self.faults_last,
+            fault_duration: self.fault_duration,
             client_timeout_ticks: self.client_timeout_ticks,
             follow_events: self.follow_events,
             reads_journals: self.follow_events || self.reads_journals,
@@ -160,8 +160,8 @@ impl AttachSpec {
 /// nothing is listening, and after five seconds without a response. Must be called within a tokio
 /// runtime.
 pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> {
-    spec.look_up().await;
-    let (dial, hub) = spec.split();
+    spec.resolve_hosts().await;
+    let (dial, hub) = spec.dialer_and_config();
     let advice = if spec.engine.is_some() {
         "Check that a member is running there, and that this is its API address. List several \
          members, in case one is down"
@@ -173,7 +173,7 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
     let mut hub = Hub::new(hub, Box::new(launcher));
     hub.fall_back_to(&spec.fallback_addresses).await;
     hub.wait_for_first_response().await.map_err(|error| match error {
-        ClusterError::NoAnswer { why: reason } => ClusterError::NoAnswer { why: format!("{reason}. {advice}") },
+        ClusterError::Unreachable { reason } => ClusterError::Unreachable { reason: format!("{reason}. {advice}") },
         other => other,
     })?;
     if spec.requires_one_cluster {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::local::LocalServer;
 use super::plan::Planner;
-use super::{AttachSpec, ClientVariables, ENGINES, EngineOptions, ForeignEngine};
+use super::{AttachSpec, ClientVariables, ENGINES, EngineOptions, ExternalEngine};
 use crate::model::{Access, EngineInfo, Procedure};
 use crate::session::groups::SurveyGroups;
 use crate::session::member::Dial;
@@ -95,14 +95,14 @@ impl EngineDescriptor {
     }
 
     /// Binds the engine to the connection settings of one cluster.
-    pub fn configure(&self, options: EngineOptions) -> ForeignEngine {
+    pub fn configure(&self, options: EngineOptions) -> ExternalEngine {
         let info = self.info(&options);
         let groups = self.groups.map(|new_reader| -> Arc<dyn Fn() -> Box<dyn SurveyGroups> + Send + Sync> {
             let options = options.clone();
             Arc::new(move || new_reader(&options))
         });
         let connect = self.connect;
-        ForeignEngine { info, connect: Arc::new(move || connect(&options)), groups }
+        ExternalEngine { info, connect: Arc::new(move || connect(&options)), groups }
     }
 
     /// Returns the settings for attaching to a cluster of this engine.

@@ -15,10 +15,10 @@ use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
 
 use crate::engine::EngineOptions;
-use crate::engine::attach::{self, AttachSpec, ForeignEngine};
+use crate::engine::attach::{self, AttachSpec, ExternalEngine};
 use crate::engine::relay::Relay;
 use crate::engine::supervisor::Supervisor;
-use crate::model::{Access, Can, Capabilities, EngineInfo, Hosting, NodeView, Pace, RunState};
+use crate::model::{Access, Capabilities, EngineInfo, Hosting, NodeView, Pace, RunState, Supported};
 use crate::node::driver::HaltReason;
 use crate::raft::{Epoch, NodeId};
 use crate::session::clock::SessionClock;
@@ -33,15 +33,19 @@ use crate::util::process::ProcessGroup;
 use crate::util::text::{clip, sanitize};
 
 const CAPABILITIES: Capabilities = Capabilities {
-    restart: Can::Yes,
-    pause: Can::Yes,
-    links: if cfg!(target_os = "linux") { Can::Yes } else { Can::No("link faults on other engines require Linux") },
-    clock: Can::No("this engine runs in real time; `pause` freezes a member"),
-    pace: Can::No("this engine runs in real time; on etcd, a longer --election-timeout slows elections down"),
-    disks: Can::No("the disks and clocks of this engine cannot be changed from outside"),
-    files: Can::No("the files of this engine cannot be damaged from here"),
+    restart: Supported::Yes,
+    pause: Supported::Yes,
+    links: if cfg!(target_os = "linux") {
+        Supported::Yes
+    } else {
+        Supported::No("link faults on other engines require Linux")
+    },
+    clock: Supported::No("this engine runs in real time; `pause` freezes a member"),
+    pace: Supported::No("this engine runs in real time; on etcd, a longer --election-timeout slows elections down"),
+    disks: Supported::No("the disks and clocks of this engine cannot be changed from outside"),
+    files: Supported::No("the files of this engine cannot be damaged from here"),
     arm: crate::engine::native::in_process::CAPABILITIES.arm,
-    is_own: true,
+    owns_cluster: true,
     ..attach::CAPABILITIES
 };
 
@@ -86,7 +90,7 @@ pub trait LocalServer: Sync {
     /// Returns the ID that the engine will assign to a member.
     fn member_id(&self, id: NodeId, advertised: SocketAddr) -> String;
 
-    fn engine(&self, options: EngineOptions) -> ForeignEngine;
+    fn engine(&self, options: EngineOptions) -> ExternalEngine;
 
     /// Adds a member's arguments to the command, and writes its configuration files.
     fn configure(&self, command: &mut Command, spec: &LocalSpec, member: &LocalMember) -> io::Result<()>;
@@ -171,7 +175,7 @@ impl LocalSpec {
 /// runtime.
 pub fn start(server: &'static dyn LocalServer, spec: LocalSpec) -> Result<(Session, Guard, Vec<String>), ClusterError> {
     if spec.nodes > MEMBERS_MAX {
-        return Err(ClusterError::Nodes { nodes: spec.nodes, max: MEMBERS_MAX });
+        return Err(ClusterError::InvalidNodeCount { nodes: spec.nodes, max: MEMBERS_MAX });
     }
     launch(server, spec).map_err(|source| ClusterError::Io {
         doing: "starting the servers in",
@@ -198,7 +202,10 @@ fn launch(server: &'static dyn LocalServer, spec: LocalSpec) -> io::Result<(Sess
         addresses: addresses.clone(),
         election_timeout: spec.election_timeout,
         access: Some(Access::Chaos),
-        own_members: processes.iter().map(|(id, process)| (server.member_id(*id, process.advertised), *id)).collect(),
+        launched_members: processes
+            .iter()
+            .map(|(id, process)| (server.member_id(*id, process.advertised), *id))
+            .collect(),
         ..EngineOptions::default()
     };
     let engine = server.engine(options.clone());
@@ -210,7 +217,7 @@ fn launch(server: &'static dyn LocalServer, spec: LocalSpec) -> io::Result<(Sess
         client_timeout_ticks,
         ..AttachSpec::new(Arc::new(Tcp), Vec::new())
     }
-    .split();
+    .dialer_and_config();
     let relay = Relay::new(&ids, hub.session, spec.seed);
     let mut tasks: JoinSet<()> =
         listeners.into_iter().map(|(listener, id, peer)| Arc::clone(&relay).serve(listener, id, peer)).collect();
@@ -313,7 +320,7 @@ impl ProcessStatus for LocalCluster {
         // A member counts as starting until it responds, which etcd does only after joining a
         // majority.
         let has_answered = view
-            .reach
+            .connection
             .as_ref()
             .and_then(|reach| reach.age_us)
             .is_some_and(|us| Duration::from_micros(us) < process.started.elapsed());
@@ -334,7 +341,7 @@ impl ProcessControl for LocalCluster {
                 log.rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty()).filter(|_| status.code().is_some());
             let last = last.map(|line| format!(": {}", clip(&sanitize(line), 300))).unwrap_or_default();
             let reason = format!("{} exited with {status}{last}", self.info.name);
-            self.processes.get_mut(&id)?.state = Some(RunState::Halted { why: reason });
+            self.processes.get_mut(&id)?.state = Some(RunState::Halted { reason });
             Some((id, String::new()))
         });
         ended.collect()
@@ -359,7 +366,7 @@ impl ProcessControl for LocalCluster {
                 process.state = None;
             }
             Err(error) => {
-                process.state = Some(RunState::Halted { why: format!("cannot start {}: {error}", self.info.name) });
+                process.state = Some(RunState::Halted { reason: format!("cannot start {}: {error}", self.info.name) });
             }
         }
     }

@@ -19,7 +19,7 @@ mod supervisor;
 #[cfg(all(test, feature = "console"))]
 mod tests;
 
-pub use attach::{AttachSpec, ForeignEngine, attach};
+pub use attach::{AttachSpec, ExternalEngine, attach};
 #[cfg(feature = "engines")]
 pub use descriptor::{EngineDescriptor, LocalLauncher, Preset, Scheme};
 #[cfg(feature = "engines")]

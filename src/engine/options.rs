@@ -95,7 +95,7 @@ pub struct EngineOptions {
     /// The prefix for every key that the console writes or reads.
     pub key_prefix: String,
     /// The engine's ID and the node ID of each member that the console has started.
-    pub own_members: Vec<(String, NodeId)>,
+    pub launched_members: Vec<(String, NodeId)>,
 }
 
 impl EngineOptions {

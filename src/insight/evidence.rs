@@ -7,7 +7,7 @@
 //! Report ages are measured against the newest report, so that a console that loses its network
 //! does not diagnose a cluster failure.
 
-use super::diagnose::reason::Hold;
+use super::diagnose::reason::NodeProblem;
 use crate::model::{
     AlarmKind, Backlog, Cause, ClusterView, ConnectFailure, NodeView, PeerContact, ReadProbe, RunState, STALLED_US,
     impact,
@@ -37,7 +37,7 @@ pub enum Presence {
         for_us: u64,
     },
     /// Neither this console nor a leader has recent information about the node.
-    Unheard,
+    NoData,
     /// The node is opening its storage, or the console is connecting for the first time.
     Starting,
     /// The node was paused deliberately.
@@ -55,7 +55,7 @@ impl Presence {
         match self {
             Self::Up => "up",
             Self::Silent { .. } => "silent",
-            Self::Unheard => "unheard",
+            Self::NoData => "unheard",
             Self::Starting => "starting",
             Self::Paused => "paused",
             Self::Sealed => "sealed",
@@ -83,13 +83,13 @@ pub(super) struct Evidence<'a> {
 }
 
 pub(super) fn age_us(node: &NodeView) -> u64 {
-    node.reach.as_ref().and_then(|connection| connection.age_us).unwrap_or(0)
+    node.connection.as_ref().and_then(|connection| connection.age_us).unwrap_or(0)
 }
 
 impl<'a> Evidence<'a> {
     pub(super) fn of(view: &'a ClusterView) -> Self {
         let reported = view.nodes.iter().filter(|node| node.role.is_some() && may_run(node));
-        let interval_us = view.nodes.iter().filter_map(|node| Some(node.vitals.polling.as_ref()?.every_us)).max();
+        let interval_us = view.nodes.iter().filter_map(|node| Some(node.vitals.polling.as_ref()?.interval_us)).max();
         Self {
             view,
             stale_after_us: STALE_REPORT_US.max(STALE_REPORT_POLLS.saturating_mul(interval_us.unwrap_or(0))),
@@ -205,13 +205,13 @@ impl<'a> Evidence<'a> {
             _ if (self.commit_source().is_some() || node.indirect().is_out_of_reach) && self.has_peer_contact(node) => {
                 Presence::Up
             }
-            _ => Presence::Unheard,
+            _ => Presence::NoData,
         }
     }
 
     /// Whether a member was added to the configuration but has never made contact.
     pub(super) fn has_not_joined(&self, node: &NodeView) -> bool {
-        node.label.as_ref().is_some_and(|label| label.awaited_at.is_some())
+        node.label.as_ref().is_some_and(|label| label.pending_address.is_some())
             && !self.is_reporting(node)
             && !self.has_peer_contact(node)
     }
@@ -239,19 +239,19 @@ impl<'a> Evidence<'a> {
     }
 
     /// Returns a node's disk problem: a write that exceeds the election timeout, or slow syncs.
-    pub(super) fn disk_problem(&self, node: &NodeView) -> Option<Hold> {
+    pub(super) fn disk_problem(&self, node: &NodeView) -> Option<NodeProblem> {
         let limit_us = self.max_election_timeout_us / 2 / SLOW_SYNC_FRACTION;
         let slow = node.vitals.recent_sync_us.filter(|us| *us >= limit_us && self.is_reporting(node));
-        self.blocked_disk_problem(node).or_else(|| slow.map(|us| Hold::SlowSync { us }))
+        self.blocked_disk_problem(node).or_else(|| slow.map(|us| NodeProblem::SlowSync { us }))
     }
 
     /// Returns a problem if a disk write on the node takes longer than the election timeout.
-    pub(super) fn blocked_disk_problem(&self, node: &NodeView) -> Option<Hold> {
-        let for_us = self.slow_disk_us(node)?;
+    pub(super) fn blocked_disk_problem(&self, node: &NodeView) -> Option<NodeProblem> {
+        let duration_us = self.slow_disk_us(node)?;
         Some(if node.vitals.polling.is_some() {
-            Hold::DiskStuck { for_us }
+            NodeProblem::DiskStuck { duration_us }
         } else {
-            Hold::Disk { for_us, is_stalled: self.is_disk_stalled(node.id) }
+            NodeProblem::Disk { duration_us, is_stalled: self.is_disk_stalled(node.id) }
         })
     }
 
@@ -348,7 +348,7 @@ impl<'a> Evidence<'a> {
     /// Whether it is unknown if a polled member is up or down.
     pub(super) fn is_state_unknown(&self, node: &NodeView) -> bool {
         node.label.is_some()
-            && self.presence(node) == Presence::Unheard
+            && self.presence(node) == Presence::NoData
             && !is_lost_by_peers(node)
             && !matches!(node.failure(), Some(ConnectFailure::Reported(_)))
             && (node.indirect().is_out_of_reach || is_rejected(node) || self.leads_without_majority())
@@ -381,7 +381,7 @@ pub fn is_known(view: &ClusterView) -> bool {
 
 /// Returns the number of nodes that are up, or `None` if the reports are insufficient.
 #[must_use]
-pub fn up(view: &ClusterView) -> Option<usize> {
+pub fn count_up(view: &ClusterView) -> Option<usize> {
     let evidence = Evidence::of(view);
     let is_up = |node: &&NodeView| evidence.presence(node) == Presence::Up;
     (evidence.is_known() && evidence.unknown_members().is_empty()).then(|| view.nodes.iter().filter(is_up).count())
@@ -390,14 +390,14 @@ pub fn up(view: &ClusterView) -> Option<usize> {
 /// Returns the number of further node failures tolerated, or `None` if the reports are
 /// insufficient.
 #[must_use]
-pub fn tolerates(view: &ClusterView) -> Option<usize> {
-    (view.knows_voters() && up(view).is_some()).then(|| spare(view))
+pub fn tolerated_failures(view: &ClusterView) -> Option<usize> {
+    (view.knows_voters() && count_up(view).is_some()).then(|| spare_voters(view))
 }
 
 /// Returns how many more nodes can fail, in the worst case, without stopping writes. Returns 0 if
 /// there is no leader.
 #[must_use]
-pub fn spare(view: &ClusterView) -> usize {
+pub fn spare_voters(view: &ClusterView) -> usize {
     let evidence = Evidence::of(view);
     let followed = || view.node(view.unreachable_leader()?.0).filter(|leader| evidence.is_followed(leader.id));
     let Some(leader) = evidence.leader().or_else(followed) else { return 0 };
@@ -450,11 +450,11 @@ fn is_rejected(node: &NodeView) -> bool {
 }
 
 /// Classifies an unreachable member by its connection error or by its peers' reports.
-pub(super) fn unreachable_problem(node: &NodeView, silent_us: Option<u64>) -> Option<Hold> {
+pub(super) fn unreachable_problem(node: &NodeView, silent_us: Option<u64>) -> Option<NodeProblem> {
     match node.failure() {
-        Some(ConnectFailure::Reported(cause)) => Some(Hold::Reported(cause)),
-        Some(failure) => Some(Hold::Unreachable { failure, silent_us }),
-        None => is_lost_by_peers(node).then_some(Hold::Lost),
+        Some(ConnectFailure::Reported(cause)) => Some(NodeProblem::Reported(cause)),
+        Some(failure) => Some(NodeProblem::Unreachable { failure, silent_us }),
+        None => is_lost_by_peers(node).then_some(NodeProblem::Lost),
     }
 }
 

@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::evidence::{Evidence, is_lost_by_peers, is_up_by_peers};
-use super::{Hold, NextStep, Presence, Reachability, Verdict, answer, link, presence, up, verdict};
+use super::{
+    NextStep, NodeProblem, Presence, Reachability, Verdict, count_up, diagnose_topic, link, presence, verdict,
+};
 use crate::model::{ClusterView, ConnectFailure, NodeView, RunState, Topic};
 use crate::util::text::safe;
 use crate::util::units::counted;
@@ -56,11 +58,11 @@ fn cause(view: &ClusterView, node: &NodeView) -> Option<String> {
         return None;
     }
     if node.failure().is_none() && is_lost_by_peers(node) {
-        return Some(super::text::reason::describe_problems(&[(id, Hold::Lost)]));
+        return Some(super::text::reason::describe_problems(&[(id, NodeProblem::Lost)]));
     }
-    if let RunState::Unreachable { why: reason, .. } = &node.run_state {
+    if let RunState::Unreachable { reason, .. } = &node.run_state {
         let failure = node
-            .reach
+            .connection
             .as_ref()
             .and_then(|connection| connection.failure)
             .filter(|failure| *failure != ConnectFailure::Other);
@@ -88,7 +90,7 @@ impl GroupHealth {
         let writes = verdict(view);
         let leader = view.known_leader();
         let mut causes: Vec<_> = view.nodes.iter().filter_map(|node| cause(view, node)).collect();
-        if causes.is_empty() && !writes.is_good() {
+        if causes.is_empty() && !writes.is_healthy() {
             causes.push(if leader.is_some() {
                 format!("writes are {}", writes.name())
             } else {
@@ -111,11 +113,11 @@ impl GroupHealth {
             commit: view.nodes.iter().filter_map(|node| node.commit).max().map(|index| index.0),
             members: view.nodes.len(),
             up: Some(view.nodes.iter().filter(|node| node.is_running() || is_up_by_peers(view, node)).count())
-                .min(up(view)),
+                .min(count_up(view)),
             lag: view.nodes.iter().filter(|node| node.is_running()).filter_map(|node| view.lag(node)).max(),
             causes,
             can_elect: leader.is_none() && !matches!(writes, Verdict::Stalled { .. }),
-            next_step: (state != GroupState::Ok).then(|| answer(view, Topic::Writes).next_step).flatten(),
+            next_step: (state != GroupState::Ok).then(|| diagnose_topic(view, Topic::Writes).next_step).flatten(),
         }
     }
 

@@ -11,8 +11,8 @@ use super::evidence::Evidence;
 use super::verdict::{Verdict, as_running, verdict};
 use crate::model::journal::JournalPart;
 use crate::model::{
-    Before, ClusterEvent, ClusterEventKind, ClusterView, EarlierEvent, Interruption, Latency, OutageParts, Past,
-    PastFault, PastLag, PastLeader, PastMoment, RunState,
+    ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, EarlierEvent, Interruption, JournalHistory, Latency,
+    OutagePhases, PastFault, PastLeader, PeakLag, RunState, TimelineSample,
 };
 use crate::raft::{EventKind, Index, NodeId};
 
@@ -56,8 +56,8 @@ enum Mark {
 
 /// Accumulates the history of a cluster during a session.
 #[derive(Clone, Debug, Default)]
-pub struct History {
-    past: Arc<Past>,
+pub struct HistoryTracker {
+    past: Arc<ClusterHistory>,
     marks: VecDeque<(u64, Mark)>,
     committed_us: u64,
 }
@@ -69,10 +69,10 @@ fn push_bounded<T>(list: &mut Vec<T>, item: T, max: usize) {
     list.push(item);
 }
 
-impl History {
+impl HistoryTracker {
     /// Records the times of election and commit events.
-    pub fn event(&mut self, event: &ClusterEvent) {
-        let ClusterEventKind::Node { event: raft_event, .. } = &event.what else { return };
+    pub fn record_event(&mut self, event: &ClusterEvent) {
+        let ClusterEventKind::Node { event: raft_event, .. } = &event.kind else { return };
         let mark = match raft_event.kind {
             EventKind::BecamePreCandidate { .. } | EventKind::BecameCandidate => Mark::Campaigned,
             EventKind::BecameLeader => Mark::Elected,
@@ -93,13 +93,13 @@ impl History {
     }
 
     /// Records a view and attaches the history to it. Returns the outage that just ended, if any.
-    pub fn see(&mut self, view: &mut ClusterView) -> Option<OutageParts> {
+    pub fn record_view(&mut self, view: &mut ClusterView) -> Option<OutagePhases> {
         self.record_leader(view);
         self.record_lags(view);
         let ended = self.record_writes(view);
         self.record_sample(view);
         self.record_faults(view);
-        view.past = Arc::clone(&self.past);
+        view.history = Arc::clone(&self.past);
         ended
     }
 
@@ -123,13 +123,13 @@ impl History {
                 let lags = &mut Arc::make_mut(&mut self.past).lags;
                 lags.retain(|lag| lag.node != node);
                 if entries > 0 {
-                    lags.push(PastLag { node, at_us: view.now_us, entries });
+                    lags.push(PeakLag { node, at_us: view.now_us, entries });
                 }
             }
         }
     }
 
-    fn record_writes(&mut self, view: &ClusterView) -> Option<OutageParts> {
+    fn record_writes(&mut self, view: &ClusterView) -> Option<OutagePhases> {
         let is_open = self.past.interruptions.last().is_some_and(|last| last.ended_us.is_none());
         match verdict(view) {
             // Neither a stopped clock nor the time before the first leader counts as an outage.
@@ -150,7 +150,7 @@ impl History {
                     noticed_us: None,
                     elected_us: None,
                     ended_us: None,
-                    seen: without_history(view),
+                    view: without_history(view),
                 };
                 push_bounded(&mut Arc::make_mut(&mut self.past).interruptions, opened, INTERRUPTIONS_MAX);
             }
@@ -160,16 +160,17 @@ impl History {
 
     /// Replaces the view saved for the current outage if the new view shows a lasting cause.
     fn update_outage_cause(&mut self, view: &ClusterView) {
-        let has_cause = |view: &ClusterView| explain(view).is_some_and(|explanation| !explanation.reason.is_passing());
-        if self.past.interruptions.last().is_some_and(|open| !has_cause(&open.seen)) && has_cause(view) {
+        let has_cause =
+            |view: &ClusterView| explain(view).is_some_and(|explanation| !explanation.reason.is_transient());
+        if self.past.interruptions.last().is_some_and(|open| !has_cause(&open.view)) && has_cause(view) {
             let interruptions = &mut Arc::make_mut(&mut self.past).interruptions;
             if let Some(open) = interruptions.last_mut() {
-                open.seen = without_history(view);
+                open.view = without_history(view);
             }
         }
     }
 
-    fn close(&mut self, now_us: u64) -> Option<OutageParts> {
+    fn close(&mut self, now_us: u64) -> Option<OutagePhases> {
         let marks = &self.marks;
         let open = Arc::make_mut(&mut self.past).interruptions.last_mut()?;
         let since = |from_us: u64, wanted: Mark| {
@@ -181,7 +182,7 @@ impl History {
         let from_us = open.elected_us.unwrap_or(open.began_us);
         open.ended_us = Some(since(from_us, Mark::Committed).next().unwrap_or(now_us));
         let outage = open.outage(now_us);
-        if outage.for_us < OUTAGE_MIN_US {
+        if outage.duration_us < OUTAGE_MIN_US {
             Arc::make_mut(&mut self.past).interruptions.pop();
             return None;
         }
@@ -191,10 +192,10 @@ impl History {
     fn record_sample(&mut self, view: &ClusterView) {
         let now = sample(&as_running(view));
         let past = Arc::make_mut(&mut self.past);
-        past.now = match past.now.take() {
-            Some(open) if now.at_us / SAMPLE_INTERVAL_US <= open.at_us / SAMPLE_INTERVAL_US => Some(open.joined(&now)),
+        past.current_sample = match past.current_sample.take() {
+            Some(open) if now.at_us / SAMPLE_INTERVAL_US <= open.at_us / SAMPLE_INTERVAL_US => Some(open.merge(&now)),
             Some(over) => {
-                let samples = Arc::make_mut(&mut past.moments);
+                let samples = Arc::make_mut(&mut past.samples);
                 if samples.len() == SAMPLES_MAX {
                     samples.pop_front();
                 }
@@ -236,7 +237,7 @@ impl History {
     ///
     /// Clocks differ between machines, so the journal includes its machine's current time, which is
     /// used to convert its timestamps to the local clock.
-    pub fn journal(&mut self, node: NodeId, part: JournalPart, now_unix_us: u64, began_unix_us: u64) {
+    pub fn add_journal(&mut self, node: NodeId, part: JournalPart, now_unix_us: u64, began_unix_us: u64) {
         let JournalPart { now_unix_us: of_node, entries, missing } = part;
         let before = self.before();
         before.known.push(node);
@@ -244,9 +245,9 @@ impl History {
         for entry in entries {
             let unix_us = entry.unix_us.saturating_add(now_unix_us).saturating_sub(of_node);
             if unix_us < began_unix_us {
-                let since_us = began_unix_us - unix_us;
-                let event = ClusterEvent { number: 0, at_us: entry.at_us, what: entry.what };
-                before.events.push(EarlierEvent { since_us, unix_us, last: entry.last, happened: event });
+                let before_start_us = began_unix_us - unix_us;
+                let event = ClusterEvent { number: 0, at_us: entry.at_us, kind: entry.kind };
+                before.events.push(EarlierEvent { before_start_us, unix_us, is_last: entry.is_last, event });
             }
         }
         before.events.sort_by_key(|event| event.unix_us);
@@ -256,12 +257,12 @@ impl History {
     }
 
     /// Records that a node keeps no journal, or runs a version without journals.
-    pub fn no_journal(&mut self, node: NodeId) {
+    pub fn mark_journal_missing(&mut self, node: NodeId) {
         self.before().unknown.push(node);
     }
 
-    fn before(&mut self) -> &mut Before {
-        Arc::make_mut(&mut Arc::make_mut(&mut self.past).before)
+    fn before(&mut self) -> &mut JournalHistory {
+        Arc::make_mut(&mut Arc::make_mut(&mut self.past).journals)
     }
 }
 
@@ -272,20 +273,20 @@ fn has_committed(view: &ClusterView) -> bool {
 
 /// Clones a view without its history, so that saved views do not retain earlier ones.
 fn without_history(view: &ClusterView) -> Arc<ClusterView> {
-    Arc::new(ClusterView { past: Arc::default(), ..view.clone() })
+    Arc::new(ClusterView { history: Arc::default(), ..view.clone() })
 }
 
 impl Evidence<'_> {
     /// Estimates the cluster time that a lagging node needs to catch up.
     pub(super) fn catches_up_in_us(&self, node: NodeId, entries: u64) -> Option<u64> {
-        let most = self.view.past.lags.iter().find(|lag| lag.node == node)?;
+        let most = self.view.history.lags.iter().find(|lag| lag.node == node)?;
         let elapsed_us = self.view.now_us.saturating_sub(most.at_us);
         let done = most.entries.checked_sub(entries).filter(|done| *done > 0)?;
         Some(u64::try_from(u128::from(elapsed_us) * u128::from(entries) / u128::from(done)).unwrap_or(u64::MAX))
     }
 }
 
-fn sample(view: &ClusterView) -> PastMoment {
+fn sample(view: &ClusterView) -> TimelineSample {
     let leader = view.leader();
     let verdict = verdict(view);
     let (per_second, latency) = match verdict {
@@ -296,10 +297,10 @@ fn sample(view: &ClusterView) -> PastMoment {
     let is_written = per_second.is_some_and(|per_second| per_second > 0.0);
     // Without current writes, the reported latency is outdated.
     let latency = latency.filter(|_| is_written).unwrap_or_default();
-    PastMoment {
+    TimelineSample {
         at_us: view.now_us,
         unix_us: view.unix_us,
-        writes: verdict.word(),
+        writes: verdict.kind(),
         term: view.nodes.iter().filter_map(|node| node.term).max(),
         leader: leader.map(|leader| leader.id),
         per_second,
@@ -309,7 +310,7 @@ fn sample(view: &ClusterView) -> PastMoment {
 
 /// Recent write statistics across all clients.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Lately {
+pub struct WriteStats {
     /// The average number of commands applied per second.
     pub per_second: f32,
     /// The median of the per-second p50 latencies, and the maximum of the per-second p99 latencies.
@@ -320,10 +321,10 @@ pub struct Lately {
 
 /// Returns write statistics for the last minute of cluster time, or `None` if there were no writes.
 #[must_use]
-pub fn lately(view: &ClusterView) -> Option<Lately> {
+pub fn recent_write_stats(view: &ClusterView) -> Option<WriteStats> {
     let from_us = view.now_us.saturating_sub(RECENT_WINDOW_US);
-    let samples = view.past.moments.iter().rev().take_while(|sample| sample.at_us >= from_us);
-    let mut samples: Vec<_> = view.past.now.iter().chain(samples).collect();
+    let samples = view.history.samples.iter().rev().take_while(|sample| sample.at_us >= from_us);
+    let mut samples: Vec<_> = view.history.current_sample.iter().chain(samples).collect();
     samples.reverse();
     // Samples taken during a stall have no rate and count as zero.
     let rates: Vec<_> = samples.iter().map(|sample| sample.per_second.unwrap_or(0.0)).collect();
@@ -332,13 +333,13 @@ pub fn lately(view: &ClusterView) -> Option<Lately> {
     usual.sort_unstable();
     let p50_us = usual.get(usual.len() / 2).copied();
     let p99_us = samples.iter().filter_map(|sample| sample.latency.p99_us).max();
-    (per_second > 0.0).then_some(Lately { per_second, latency: Latency { p50_us, p99_us }, rates })
+    (per_second > 0.0).then_some(WriteStats { per_second, latency: Latency { p50_us, p99_us }, rates })
 }
 
 fn dedup_faults(events: &mut Vec<EarlierEvent>) {
     let mut recent: Vec<(u64, String)> = Vec::new();
     events.retain(|event| {
-        let ClusterEventKind::Faults { what: text } = &event.happened.what else { return true };
+        let ClusterEventKind::Faults { message: text } = &event.event.kind else { return true };
         recent.retain(|(at, _)| event.unix_us.saturating_sub(*at) < DUPLICATE_WINDOW_US);
         let is_new = !recent.iter().any(|(_, known)| known == text);
         if is_new {

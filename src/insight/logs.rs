@@ -79,7 +79,7 @@ pub fn cell(node: &NodeView, leader: Option<&NodeView>, index: Index) -> Cell {
 
 /// A range of entries on one node that are conflicting, missing or uncommitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Standout {
+pub struct LogAnomaly {
     pub from: u64,
     pub to: u64,
     pub node: NodeId,
@@ -115,7 +115,7 @@ fn conflicts(node: &NodeView, leader: &NodeView) -> Vec<(u64, u64)> {
 
 /// Returns all ranges of conflicting, missing or uncommitted entries, sorted by index.
 #[must_use]
-pub fn standouts(view: &ClusterView) -> Vec<Standout> {
+pub fn find_anomalies(view: &ClusterView) -> Vec<LogAnomaly> {
     let leader = view.leader();
     let mut all = Vec::new();
     for node in &view.nodes {
@@ -123,7 +123,7 @@ pub fn standouts(view: &ClusterView) -> Vec<Standout> {
         let others = leader.filter(|leader| leader.id != node.id);
         let mut add = |from: u64, to: u64, is_conflict| {
             if from <= to {
-                all.push(Standout { from, to, node: node.id, is_conflict });
+                all.push(LogAnomaly { from, to, node: node.id, is_conflict });
             }
         };
         let conflicts = others.map(|leader| conflicts(node, leader)).unwrap_or_default();
@@ -156,7 +156,7 @@ pub fn shows_values(view: &ClusterView) -> bool {
 }
 
 fn leader_of(view: &ClusterView, term: Term) -> Option<NodeId> {
-    view.past.leaders.iter().rfind(|past| past.term == term).map(|past| past.leader)
+    view.history.leaders.iter().rfind(|past| past.term == term).map(|past| past.leader)
 }
 
 /// Returns a short label for an entry: its value, or else its term. Internal entries begin with
@@ -178,7 +178,7 @@ pub fn label(view: &ClusterView, node: &NodeView, index: Index) -> Option<String
 /// Returns the value of the first write that the leader will overwrite, and the nodes that hold it.
 #[must_use]
 pub fn conflicting_write(view: &ClusterView) -> Option<(&str, Vec<NodeId>)> {
-    let conflicts = standouts(view).into_iter().filter(|one| one.is_conflict);
+    let conflicts = find_anomalies(view).into_iter().filter(|one| one.is_conflict);
     let mut writes = conflicts.filter_map(|one| {
         let mut entries = view.node(one.node)?.tail.iter().filter(|entry| entry.position.index.0 >= one.from);
         entries.find_map(|entry| Some((entry.content.value()?, entry.position)))

@@ -10,7 +10,7 @@ use crate::util::units::{age, duration, percent, size};
 
 /// The thresholds for maintenance warnings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct UpkeepLimits {
+pub struct MaintenanceLimits {
     /// The minimum remaining validity of a certificate, in days. With `None`, the node's own alarm
     /// decides, whose threshold scales with the certificate's lifetime.
     pub certificate_days: Option<i64>,
@@ -22,7 +22,7 @@ pub struct UpkeepLimits {
     pub clock_us: u64,
 }
 
-impl Default for UpkeepLimits {
+impl Default for MaintenanceLimits {
     fn default() -> Self {
         Self { certificate_days: None, sync_us: 500_000, free_bytes: 1 << 30, clock_us: 500_000 }
     }
@@ -30,7 +30,7 @@ impl Default for UpkeepLimits {
 
 /// The maintenance metrics of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Upkeep {
+pub struct MaintenanceMetrics {
     pub node: NodeId,
     /// The days until the first of the node's certificates expires.
     pub certificate_days: Option<i64>,
@@ -48,12 +48,12 @@ pub struct Upkeep {
 
 /// Returns the maintenance metrics of all reporting nodes.
 #[must_use]
-pub fn upkeep(view: &ClusterView) -> Vec<Upkeep> {
+pub fn maintenance_metrics(view: &ClusterView) -> Vec<MaintenanceMetrics> {
     let evidence = Evidence::of(view);
     let reporting: Vec<&NodeView> = view.nodes.iter().filter(|node| evidence.is_reporting(node)).collect();
     let clock = |node: NodeId| {
         let of_node = |other: &&NodeView| {
-            let clock = other.surroundings.links.iter().find(|link| link.peer == node)?.clock?;
+            let clock = other.environment.links.iter().find(|link| link.peer == node)?.clock?;
             let certain = clock.ahead_us.unsigned_abs().saturating_sub(clock.error_us).cast_signed();
             Some(if clock.ahead_us < 0 { -certain } else { certain })
         };
@@ -61,26 +61,30 @@ pub fn upkeep(view: &ClusterView) -> Vec<Upkeep> {
         measured.sort_unstable();
         measured.get(measured.len() / 2).copied()
     };
-    let one = |node: &&NodeView| Upkeep {
+    let one = |node: &&NodeView| MaintenanceMetrics {
         node: node.id,
-        certificate_days: node.surroundings.certificate_days,
+        certificate_days: node.environment.certificate_days,
         is_renewal_due: view
             .alarms
             .iter()
             .any(|alarm| alarm.node == node.id && alarm.kind == crate::model::AlarmKind::CertificateExpiry),
         sync_us: node.vitals.sync.p99_us,
         database: node.vitals.database,
-        disk: node.surroundings.disk,
+        disk: node.environment.disk,
         clock_us: clock(node.id),
-        version: node.reach.as_ref().map(|connection| connection.version.clone()).filter(|version| !version.is_empty()),
+        version: node
+            .connection
+            .as_ref()
+            .map(|connection| connection.version.clone())
+            .filter(|version| !version.is_empty()),
     };
     reporting.iter().map(one).collect()
 }
 
-impl Upkeep {
+impl MaintenanceMetrics {
     /// Returns a warning for each metric that violates its limit.
     #[must_use]
-    pub fn beyond(&self, limits: &UpkeepLimits) -> Vec<String> {
+    pub fn warnings(&self, limits: &MaintenanceLimits) -> Vec<String> {
         let node = self.node;
         let is_due =
             |days: &i64| limits.certificate_days.map_or(self.is_renewal_due || *days < 0, |least| *days < least);
@@ -99,7 +103,7 @@ impl Upkeep {
             format!("the clock of {node} is {} {way} the others", duration(us.unsigned_abs()))
         });
         let database = self.database.filter(|database| is_nearly_full(database) || is_fragmented(database));
-        let database = database.map(|database| format!("the database of {node} {}", database_words(&database)));
+        let database = database.map(|database| format!("the database of {node} {}", describe_database(&database)));
         [certificate, slow, full, database, clock].into_iter().flatten().collect()
     }
 }
@@ -118,7 +122,7 @@ const FRAGMENTED_FROM_PERCENT: u64 = 25;
 pub(super) fn is_nearly_full(database: &DatabaseSize) -> bool {
     let is_steady = database.growth.is_some_and(|(_, within_us)| within_us >= GROWTH_WINDOW_US);
     database.quota_bytes.is_some_and(|quota| percent(database.bytes, quota) >= FULL_PERCENT)
-        || (is_steady && database.left_us().is_some_and(|us| us < FULL_WITHIN_US))
+        || (is_steady && database.time_to_quota_us().is_some_and(|us| us < FULL_WITHIN_US))
 }
 
 /// Whether less than half of a large database is in use.
@@ -129,14 +133,14 @@ pub(super) fn is_fragmented(database: &DatabaseSize) -> bool {
 
 /// Describes a database's size, as in `is 1.7 GB of a quota of 2.1 GB (80%), 1.1 GB in use`.
 #[must_use]
-pub fn database_words(database: &DatabaseSize) -> String {
+pub fn describe_database(database: &DatabaseSize) -> String {
     let quota = database.quota_bytes.map_or_else(
         // Only engines that report the bytes in use have a quota.
         || if database.in_use_bytes.is_some() { " (quota unknown)".to_owned() } else { String::new() },
         |quota| format!(" of a quota of {} ({}%)", size(quota), percent(database.bytes, quota)),
     );
     let in_use = database.in_use_bytes.map_or_else(String::new, |bytes| format!(", {} in use", size(bytes)));
-    let left = match (database.left_us(), database.growth) {
+    let left = match (database.time_to_quota_us(), database.growth) {
         (Some(left_us @ 1..), Some((_, within_us))) => {
             format!(", full in {} at the growth rate of the last {}", time_left(left_us), age(within_us))
         }
@@ -159,14 +163,14 @@ fn time_left(us: u64) -> String {
 #[must_use]
 pub fn too_few_voters(view: &ClusterView) -> Option<String> {
     let is_fragile = !view.members.learners().is_empty() && view.members.voters().len() < 3 && view.nodes.len() >= 3;
-    is_fragile.then(|| format!("{}: cannot tolerate a voter failure", super::membership_words(view)))
+    is_fragile.then(|| format!("{}: cannot tolerate a voter failure", super::describe_membership(view)))
 }
 
 /// Returns a warning if polled members run different versions. Native nodes raise their own alarm.
 #[must_use]
 pub fn mixed_versions(view: &ClusterView) -> Option<String> {
     let polled = view.nodes.iter().filter(|node| node.is_running() && node.vitals.polling.is_some());
-    let versions: Vec<_> = polled.filter_map(|node| Some((node.id, &node.reach.as_ref()?.version))).collect();
+    let versions: Vec<_> = polled.filter_map(|node| Some((node.id, &node.connection.as_ref()?.version))).collect();
     let versions: Vec<_> = versions.into_iter().filter(|(_, version)| !version.is_empty()).collect();
     let each = versions.iter().map(|(node, version)| format!("{node} {version}"));
     let differ = versions.windows(2).any(|pair| pair[0].1 != pair[1].1);

@@ -19,22 +19,24 @@ mod verdict;
 
 pub use diagnose::elections::flapping;
 pub use diagnose::integrity::{endpoints_disagree, second_clusters};
-pub use diagnose::links::{MeasuredLink, Reachability, broken_links, groups, link};
+pub use diagnose::links::{MeasuredLink, Reachability, broken_links, connected_groups, link};
 pub use diagnose::next_step::NextStep;
-pub use diagnose::reason::{Half, Hold, Reason};
+pub use diagnose::reason::{NodeProblem, Reason, VoterSet};
 pub use diagnose::watch_time::{time_to_count_members, time_to_diagnose};
-pub use diagnose::{Explanation, answer, concerns, explain};
-pub use evidence::{Presence, is_known, is_up_by_peers, presence, spare, tolerates, up};
+pub use diagnose::{Explanation, diagnose_topic, explain, node_warnings};
+pub use evidence::{Presence, count_up, is_known, is_up_by_peers, presence, spare_voters, tolerated_failures};
 pub use forecast::forecast;
-pub use forecast::score::{Scorekeeper, judge};
-pub use history::{History, Lately, lately};
+pub use forecast::score::{ForecastTracker, evaluate_forecast};
+pub use history::{HistoryTracker, WriteStats, recent_write_stats};
 pub use maintenance::{
-    Upkeep, UpkeepLimits, database_words, engine_warnings, missing_sources, mixed_versions, too_few_voters, upkeep,
+    MaintenanceLimits, MaintenanceMetrics, describe_database, engine_warnings, maintenance_metrics, missing_sources,
+    mixed_versions, too_few_voters,
 };
-pub use problem_tracker::Findings;
+pub use problem_tracker::ProblemTracker;
 pub use text::forecast::{
-    expected, forecast_in_short, forecast_sentence, forecast_without_times, judged, outcome_in_words, score_words,
+    brief_forecast, describe_expected_effect, describe_forecast, describe_forecast_result, describe_past_forecast,
+    describe_score, forecast_without_times,
 };
-pub use text::reason::stepped_down;
-pub use text::{membership_words, safety_scope, sentence, standing, summary};
+pub use text::reason::describe_step_down;
+pub use text::{describe_membership, describe_writes, safety_scope, stable_summary, summary};
 pub use verdict::{Verdict, as_running, is_electing, is_idle, is_quiet, verdict, waiting_us};

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
-use super::diagnose::reason::Hold;
+use super::diagnose::reason::NodeProblem;
 use super::evidence::Evidence;
-use super::maintenance::{database_words, is_fragmented, is_nearly_full};
+use super::maintenance::{describe_database, is_fragmented, is_nearly_full};
 use super::text::reason::describe_problems;
 use crate::model::ClusterView;
 use crate::raft::NodeId;
@@ -15,8 +15,8 @@ type Notes = Vec<(NodeId, String)>;
 
 /// Tracks the problems and membership already logged, so that only changes are reported.
 #[derive(Debug, Default)]
-pub struct Findings {
-    problems: Vec<(NodeId, Hold)>,
+pub struct ProblemTracker {
+    problems: Vec<(NodeId, NodeProblem)>,
     /// The members whose database needs attention.
     databases: BTreeSet<NodeId>,
     /// Whether each member votes; empty before the first member list.
@@ -24,20 +24,20 @@ pub struct Findings {
 }
 
 /// Whether two problems are the same, ignoring their durations.
-fn is_same((node, one): &(NodeId, Hold), (other_node, other): &(NodeId, Hold)) -> bool {
-    let is_link = matches!(one, Hold::Blocked { .. });
+fn is_same((node, one): &(NodeId, NodeProblem), (other_node, other): &(NodeId, NodeProblem)) -> bool {
+    let is_link = matches!(one, NodeProblem::Blocked { .. });
     node == other_node && if is_link { one == other } else { discriminant(one) == discriminant(other) }
 }
 
 /// Describes a node's problem, omitting the leading node name.
-fn note(prefix: &str, finding: &(NodeId, Hold)) -> (NodeId, String) {
+fn note(prefix: &str, finding: &(NodeId, NodeProblem)) -> (NodeId, String) {
     let text = describe_problems(std::slice::from_ref(finding));
     (finding.0, format!("{prefix}{}", text.strip_prefix(&format!("{} ", finding.0)).unwrap_or(&text)))
 }
 
-impl Findings {
+impl ProblemTracker {
     /// Returns a message for each change since the previous view.
-    pub fn see(&mut self, view: &ClusterView) -> Notes {
+    pub fn update(&mut self, view: &ClusterView) -> Notes {
         let evidence = view.is_polled().then(|| Evidence::of(view));
         let Some(evidence) = evidence.filter(Evidence::is_known) else { return Vec::new() };
         [self.diff_members(view), self.diff_problems(&evidence), self.diff_databases(&evidence)].concat()
@@ -73,16 +73,18 @@ impl Findings {
         now.retain(|(_, problem)| {
             matches!(
                 problem,
-                Hold::Blocked { .. }
-                    | Hold::Isolated { .. }
-                    | Hold::NotServing
-                    | Hold::DiskStuck { .. }
-                    | Hold::SlowSync { .. }
+                NodeProblem::Blocked { .. }
+                    | NodeProblem::Isolated { .. }
+                    | NodeProblem::NotServing
+                    | NodeProblem::DiskStuck { .. }
+                    | NodeProblem::SlowSync { .. }
             )
         });
         // Report problems as resolved only in a healthy cluster, because one problem can hide
         // another.
-        if now.is_empty() && evidence.leader().is_some() && super::up(evidence.view) == Some(evidence.view.nodes.len())
+        if now.is_empty()
+            && evidence.leader().is_some()
+            && super::count_up(evidence.view) == Some(evidence.view.nodes.len())
         {
             return self.problems.drain(..).map(|old| note("resolved: ", &old)).collect();
         }
@@ -94,10 +96,12 @@ impl Findings {
         };
         // Counters also still show a member as silent just after its disk recovers.
         let had_stuck_disk = |id: &NodeId| {
-            self.problems.iter().any(|(node, problem)| node == id && matches!(problem, Hold::DiskStuck { .. }))
+            self.problems.iter().any(|(node, problem)| node == id && matches!(problem, NodeProblem::DiskStuck { .. }))
         };
         now.retain(|(node, problem)| match problem {
-            Hold::Blocked { from, to } => !had_stuck_disk(from) && !has_just_recovered(from) && !has_just_recovered(to),
+            NodeProblem::Blocked { from, to } => {
+                !had_stuck_disk(from) && !has_just_recovered(from) && !has_just_recovered(to)
+            }
             _ => !has_just_recovered(node),
         });
         now.retain(|new| !self.problems.iter().any(|old| is_same(old, new)));
@@ -113,7 +117,7 @@ impl Findings {
             } else {
                 (self.databases.remove(&id), "resolved: ")
             };
-            has_changed.then(|| (id, format!("{prefix}the database {}", database_words(&database))))
+            has_changed.then(|| (id, format!("{prefix}the database {}", describe_database(&database))))
         });
         changed.collect()
     }

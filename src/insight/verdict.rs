@@ -20,10 +20,10 @@ use std::borrow::Cow;
 use std::fmt;
 
 use super::diagnose::entries::first_of_own_term;
-use super::diagnose::reason::Hold;
-use super::evidence::{Evidence, is_lost_by_peers, up};
+use super::diagnose::reason::NodeProblem;
+use super::evidence::{Evidence, count_up, is_lost_by_peers};
 use crate::model::{
-    AlarmKind, Backlog, Cause, ClusterView, ConnectFailure, Hosting, Latency, NodeView, Pace, ReadProbe, VerdictWord,
+    AlarmKind, Backlog, Cause, ClusterView, ConnectFailure, Hosting, Latency, NodeView, Pace, ReadProbe, VerdictKind,
 };
 use crate::raft::NodeId;
 use crate::util::units::{age, rate};
@@ -68,20 +68,20 @@ pub enum Verdict {
 impl Verdict {
     /// Returns the variant without its fields.
     #[must_use]
-    pub const fn word(self) -> VerdictWord {
+    pub const fn kind(self) -> VerdictKind {
         match self {
-            Self::Unknown { .. } => VerdictWord::Unknown,
-            Self::Stalled { .. } => VerdictWord::Stalled,
-            Self::Slow { .. } => VerdictWord::Slow,
-            Self::Idle => VerdictWord::Idle,
-            Self::Ok { .. } => VerdictWord::Ok,
+            Self::Unknown { .. } => VerdictKind::Unknown,
+            Self::Stalled { .. } => VerdictKind::Stalled,
+            Self::Slow { .. } => VerdictKind::Slow,
+            Self::Idle => VerdictKind::Idle,
+            Self::Ok { .. } => VerdictKind::Ok,
         }
     }
 
     /// Returns the name used in text and JSON output.
     #[must_use]
     pub const fn name(self) -> &'static str {
-        self.word().name()
+        self.kind().name()
     }
 
     /// Returns how long writes have been unhealthy, unless that is unknown or negligible.
@@ -97,7 +97,7 @@ impl Verdict {
 
     /// Whether a write submitted now is applied as usual.
     #[must_use]
-    pub const fn is_good(self) -> bool {
+    pub const fn is_healthy(self) -> bool {
         matches!(self, Self::Idle | Self::Ok { .. })
     }
 }
@@ -175,7 +175,8 @@ pub fn as_running(view: &ClusterView) -> Cow<'_, ClusterView> {
     }
     let mut view = ClusterView { stopped: false, ..view.clone() };
     // Stopped processes cannot change, so their last reports are still current.
-    for connection in view.nodes.iter_mut().filter(|node| node.is_running()).filter_map(|node| node.reach.as_mut()) {
+    for connection in view.nodes.iter_mut().filter(|node| node.is_running()).filter_map(|node| node.connection.as_mut())
+    {
         connection.age_us = connection.age_us.and(Some(0));
     }
     Cow::Owned(view)
@@ -237,7 +238,7 @@ impl Evidence<'_> {
 
     /// Returns the absent voters if there is no leader and no reachable majority. The list is empty
     /// if the voters are unknown.
-    pub(super) fn absent_majority(&self) -> Option<Vec<(NodeId, Hold)>> {
+    pub(super) fn absent_majority(&self) -> Option<Vec<(NodeId, NodeProblem)>> {
         if self.commit_source().is_some() {
             return None;
         }
@@ -282,7 +283,7 @@ impl Evidence<'_> {
 #[must_use]
 pub fn waiting_us(view: &ClusterView) -> Option<u64> {
     let status = verdict(view);
-    let open = view.past.interruptions.last().filter(|last| last.ended_us.is_none() && !status.is_good());
+    let open = view.history.interruptions.last().filter(|last| last.ended_us.is_none() && !status.is_healthy());
     status.for_us().or_else(|| open.map(|open| view.now_us.saturating_sub(open.began_us)))
 }
 
@@ -301,5 +302,5 @@ pub fn is_quiet(view: &ClusterView) -> bool {
         && view.clients.waiting == 0
         && view.nodes.iter().all(|node| node.is_running() && node.applied == applied && !node.is_stale())
         && verdict(view) == Verdict::Idle
-        && up(view) == Some(view.nodes.len())
+        && count_up(view) == Some(view.nodes.len())
 }

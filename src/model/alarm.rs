@@ -65,7 +65,10 @@ pub enum AlarmKind {
     /// Nodes differ in settings or versions.
     Settings,
     /// A node halted, and gave its peers this reason.
-    Halted { why: String },
+    Halted {
+        #[serde(rename = "why")]
+        reason: String,
+    },
     /// A node halted on a safety violation.
     Violation { evidence: String },
     /// A disk is slow or failing, or a file is damaged.

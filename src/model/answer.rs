@@ -21,7 +21,7 @@ pub enum Answer {
         /// The last node to which the request was sent, if any.
         node: Option<NodeId>,
         /// The duration of the request, in cluster time.
-        took_us: u64,
+        elapsed_us: u64,
     },
     /// The current state of the cluster.
     Status(Arc<ClusterView>),
@@ -29,10 +29,10 @@ pub enum Answer {
     Refused {
         code: RefusalCode,
         /// The reason for the refusal and a suggested alternative.
-        why: String,
+        message: String,
     },
     /// The awaited condition was not met before the timeout.
-    TimedOut { why: String },
+    TimedOut { message: String },
 }
 
 impl Answer {
@@ -46,12 +46,12 @@ impl Answer {
             }
             _ => true,
         };
-        self.is_good() && was_done
+        self.is_ok() && was_done
     }
 
     /// Whether the operation completed, regardless of the state machine's reply.
     #[must_use]
-    pub const fn is_good(&self) -> bool {
+    pub const fn is_ok(&self) -> bool {
         match self {
             Self::Done(_) | Self::Status(_) => true,
             Self::Client { outcome, .. } => {

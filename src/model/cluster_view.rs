@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::alarm::{Alarm, AlarmKind};
 use super::engine_info::EngineInfo;
 use super::forecast::ForecastLog;
-use super::history::Past;
+use super::history::ClusterHistory;
 use super::metrics::Latency;
 use super::native_report::RunState;
 use super::node_view::NodeView;
@@ -32,11 +32,14 @@ pub struct ActiveFault {
     /// The cluster time at which the fault began.
     pub since_us: u64,
     /// The real time until the fault expires, or `None` if it lasts until healed.
-    pub left_us: Option<u64>,
+    #[serde(rename = "left_us")]
+    pub remaining_us: Option<u64>,
     /// The user who injected the fault, on a shared cluster.
-    pub by: Option<String>,
+    #[serde(rename = "by")]
+    pub injected_by: Option<String>,
     /// Whether this session injected the fault, which then ends with the session.
-    pub own: bool,
+    #[serde(rename = "own")]
+    pub is_ours: bool,
 }
 
 /// Where the nodes of a session's cluster run.
@@ -67,7 +70,8 @@ impl Hosting {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SessionMode {
     /// The session started the cluster and may perform any supported operation.
-    Own,
+    #[serde(rename = "Own")]
+    Owner,
     /// The session is read-only until it is armed.
     #[default]
     Observe,
@@ -76,7 +80,8 @@ pub enum SessionMode {
         /// The granted access level.
         access: operation::Access,
         /// The real time until the session becomes read-only again.
-        left_us: u64,
+        #[serde(rename = "left_us")]
+        remaining_us: u64,
         /// The operator's reason for arming the session.
         reason: String,
     },
@@ -87,7 +92,7 @@ impl SessionMode {
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
-            Self::Own => "own",
+            Self::Owner => "own",
             Self::Observe => "observe",
             Self::Armed { access: operation::Access::Viewer | operation::Access::Operator, .. } => "operate",
             Self::Armed { access: operation::Access::Chaos, .. } => "drill",
@@ -98,7 +103,7 @@ impl SessionMode {
     #[must_use]
     pub fn allows(&self, needed: operation::Access) -> bool {
         match self {
-            Self::Own => true,
+            Self::Owner => true,
             Self::Observe => needed == operation::Access::Viewer,
             Self::Armed { access, .. } => needed <= *access,
         }
@@ -118,7 +123,8 @@ pub struct LoadView {
     /// The target number of commands per second of cluster time.
     pub per_second: u32,
     /// The cluster time until the load stops.
-    pub left_us: Option<u64>,
+    #[serde(rename = "left_us")]
+    pub remaining_us: Option<u64>,
 }
 
 /// Client request statistics since the session began.
@@ -188,7 +194,7 @@ pub struct ClusterView {
     pub session: SessionView,
     /// The history that the session has recorded so far.
     #[serde(skip)]
-    pub past: Arc<Past>,
+    pub history: Arc<ClusterHistory>,
     /// The session's forecasts and their results.
     #[serde(skip)]
     pub forecast_log: Arc<ForecastLog>,
@@ -202,7 +208,8 @@ pub struct SessionView {
     /// The session's current permissions.
     pub mode: SessionMode,
     /// The highest access level for which the session can be armed.
-    pub may: operation::Access,
+    #[serde(rename = "may")]
+    pub max_access: operation::Access,
     /// The cluster was created with fault injection allowed; each node can still refuse it.
     pub chaos_allowed: bool,
     /// At least one node accepts faults from a session that is armed for a drill.
@@ -216,13 +223,13 @@ pub struct SessionView {
 impl SessionView {
     /// Returns an error message if the session cannot be armed for `access`.
     #[must_use]
-    pub fn unarmable(&self, access: operation::Access) -> Option<String> {
+    pub fn arm_error(&self, access: operation::Access) -> Option<String> {
         if access == operation::Access::Chaos && !self.chaos {
             return Some(
                 "fault injection is off: it requires --chaos at bootstrap and nodes with --enable-chaos".into(),
             );
         }
-        let granted = self.may;
+        let granted = self.max_access;
         (access > granted).then(|| format!("this console has only {granted} access: attach with a token for {access}"))
     }
 }
@@ -232,7 +239,7 @@ impl Default for SessionView {
         Self {
             hosting: Hosting::default(),
             mode: SessionMode::default(),
-            may: operation::Access::Viewer,
+            max_access: operation::Access::Viewer,
             chaos_allowed: false,
             chaos: false,
             values_masked: false,
@@ -266,7 +273,7 @@ impl Default for ClusterView {
             alarms: Vec::new(),
             safety: SafetyView::default(),
             session: SessionView::default(),
-            past: Arc::default(),
+            history: Arc::default(),
             forecast_log: Arc::default(),
         }
     }
@@ -278,7 +285,7 @@ impl ClusterView {
     pub fn unix_us_at(&self, at_us: u64) -> Option<u64> {
         // The clock may have been stopped or changed speed, so extrapolate from the preceding
         // sample.
-        let samples = &self.past.moments;
+        let samples = &self.history.samples;
         let after = samples.partition_point(|sample| sample.at_us <= at_us);
         let known = after.checked_sub(1).and_then(|position| samples.get(position)).filter(|_| after < samples.len());
         let (then_us, unix_us) = known.map_or((self.now_us, self.unix_us), |sample| (sample.at_us, sample.unix_us));
@@ -390,7 +397,7 @@ impl ClusterView {
 
     /// Counts the running nodes that recognize `leader` in its term, including the leader itself.
     #[must_use]
-    pub fn believers(&self, leader: &NodeView) -> usize {
+    pub fn supporter_count(&self, leader: &NodeView) -> usize {
         let follows = |node: &&NodeView| {
             node.is_running()
                 && node.leader == Some(leader.id)
@@ -415,7 +422,7 @@ impl ClusterView {
 
     /// Returns the number of running nodes.
     #[must_use]
-    pub fn running(&self) -> usize {
+    pub fn running_count(&self) -> usize {
         self.nodes.iter().filter(|node| node.is_running()).count()
     }
 

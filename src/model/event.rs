@@ -14,7 +14,8 @@ pub struct ClusterEvent {
     pub number: u64,
     /// Cluster time in microseconds.
     pub at_us: u64,
-    pub what: ClusterEventKind,
+    #[serde(rename = "what")]
+    pub kind: ClusterEventKind,
 }
 
 /// The kind of an event, with its details.
@@ -37,14 +38,16 @@ pub enum ClusterEventKind {
         node: NodeId,
         index: Index,
         /// The index of the previous client command. Any entries in between are internal.
-        after: Index,
+        #[serde(rename = "after")]
+        previous_index: Index,
         /// The command as display text.
         command: String,
     },
     /// The operator injected or healed a fault. The cluster view lists all active faults.
     Faults {
         /// A description of the change.
-        what: String,
+        #[serde(rename = "what")]
+        message: String,
     },
     /// An injected fault dropped messages. Drops are aggregated over an interval.
     Dropped {
@@ -57,16 +60,19 @@ pub enum ClusterEventKind {
     /// The cluster's clock was stopped or resumed, or its speed changed.
     Clock {
         /// A description of the change.
-        what: String,
+        #[serde(rename = "what")]
+        message: String,
     },
     /// A write outage has ended. The session generates this event, not a node.
-    Outage(OutageParts),
+    Outage(OutagePhases),
     /// A forecast was compared with the operation's outcome.
     Forecast {
         /// A description of the operation, its outcome and the forecast.
-        what: String,
+        #[serde(rename = "what")]
+        message: String,
         /// Whether the forecast was correct, or `None` if the result is inconclusive.
-        was_right: Option<bool>,
+        #[serde(rename = "was_right")]
+        was_correct: Option<bool>,
     },
     /// A change that the console saw between two polls of a member.
     Polled {
@@ -78,8 +84,9 @@ pub enum ClusterEventKind {
 
 /// The duration of a write outage and of its phases, in cluster time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OutageParts {
-    pub for_us: u64,
+pub struct OutagePhases {
+    #[serde(rename = "for_us")]
+    pub duration_us: u64,
     /// The time until a node noticed the leader's failure. All phases are `None` without an
     /// election.
     pub detect_us: Option<u64>,
@@ -90,11 +97,11 @@ pub struct OutageParts {
 }
 
 /// Formats the outage, as in `1.83s = detect 1.41 + elect 0.21 + first commit 0.21`.
-impl fmt::Display for OutageParts {
+impl fmt::Display for OutagePhases {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let rounded = |us: u64| (us + 5_000) / 10_000;
         let seconds = |hundredths: u64| format!("{}.{:02}", hundredths / 100, hundredths % 100);
-        let all = rounded(self.for_us);
+        let all = rounded(self.duration_us);
         write!(f, "{}s", seconds(all))?;
         let (Some(detect_us), Some(elect_us), Some(_)) = (self.detect_us, self.elect_us, self.commit_us) else {
             return Ok(());

@@ -24,7 +24,7 @@ pub enum ConnectionState {
     /// The last connection attempt failed, and the console will retry.
     Lost {
         /// The sanitized error message.
-        why: String,
+        message: String,
         /// The kind of failure, or `None` if the node is still starting.
         failure: Option<ConnectFailure>,
         since: Instant,
@@ -42,7 +42,7 @@ impl ConnectionState {
 
     /// Whether the last connection attempt failed. A node that is still starting does not count.
     #[must_use]
-    pub const fn finds_nobody(&self) -> bool {
+    pub const fn has_failed(&self) -> bool {
         self.failure().is_some()
     }
 }
@@ -60,21 +60,24 @@ pub struct Member {
 
 /// The level of detail that a console subscribes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum FollowDetail {
+pub enum SubscriptionLevel {
     /// Periodic state reports without events.
     States {
         /// The minimum real time between two state reports.
-        every_ms: u32,
+        #[serde(rename = "every_ms")]
+        interval_ms: u32,
     },
     /// State reports and events, except applied commands, which only one node needs to send.
     Events {
         /// The minimum real time between two state reports.
-        every_ms: u32,
+        #[serde(rename = "every_ms")]
+        interval_ms: u32,
     },
     /// State reports and all events, including every applied command.
     Everything {
         /// The minimum real time between two state reports.
-        every_ms: u32,
+        #[serde(rename = "every_ms")]
+        interval_ms: u32,
     },
 }
 
@@ -120,7 +123,8 @@ pub struct Fault {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultView {
     /// The user who injected the fault. An unauthenticated name is prefixed with `~`.
-    pub by: String,
+    #[serde(rename = "by")]
+    pub injected_by: String,
     pub session: u128,
     pub number: u64,
     /// The command that injected the fault.
@@ -129,7 +133,8 @@ pub struct FaultView {
     pub disk_delay_us: Option<u64>,
     pub disk_full: bool,
     /// The real time until the fault expires.
-    pub left_ms: u64,
+    #[serde(rename = "left_ms")]
+    pub remaining_ms: u64,
 }
 
 /// One message of a streamed backup.
@@ -138,7 +143,8 @@ pub enum BackupPart {
     /// The node has frozen its state for the backup.
     Begun {
         /// The snapshot's metadata. Its size and checksum are still unset.
-        covers: Box<SnapshotMeta>,
+        #[serde(rename = "covers")]
+        meta: Box<SnapshotMeta>,
         /// The state machine's summary of the backup's contents.
         summary: String,
     },
@@ -161,7 +167,8 @@ pub enum NodeReply {
     Refused {
         code: RefusalCode,
         /// The reason for the refusal and a suggested alternative.
-        why: String,
+        #[serde(rename = "why")]
+        message: String,
     },
     /// One message of a streamed backup.
     Backup(BackupPart),
@@ -185,10 +192,10 @@ pub enum NodeEvent {
 
 /// The error for a request that received no reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{why}")]
+#[error("{message}")]
 pub struct RequestError {
     /// Whether the request was sent, in which case the node may have executed it.
-    pub maybe_acted: bool,
+    pub was_sent: bool,
     /// The sanitized error message.
-    pub why: String,
+    pub message: String,
 }

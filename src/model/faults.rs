@@ -302,15 +302,16 @@ impl Rules {
 /// The speed of one node's clock relative to the cluster clock, as the fraction `own / cluster`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockRate {
-    pub own: u32,
+    #[serde(rename = "own")]
+    pub node: u32,
     pub cluster: u32,
 }
 
 impl ClockRate {
     /// The rate of a clock that follows cluster time exactly.
-    pub const NORMAL: Self = Self { own: 1, cluster: 1 };
+    pub const NORMAL: Self = Self { node: 1, cluster: 1 };
 
     pub(crate) const fn is_normal(self) -> bool {
-        self.own == self.cluster
+        self.node == self.cluster
     }
 }

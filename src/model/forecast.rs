@@ -7,9 +7,9 @@ use crate::raft::{Index, NodeId, Term};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExpectedWrites {
     /// Writes continue under the same leader.
-    GoOn,
+    Continue,
     /// Writes pause until a new leader commits. The bounds are measured from the operation's start.
-    Wait { least_us: u64, most_us: u64 },
+    Wait { min_us: u64, max_us: u64 },
     /// Writes stop until the cluster changes again.
     Stop,
     /// The effect is unpredictable because of degraded links or a slow disk.
@@ -21,7 +21,7 @@ impl ExpectedWrites {
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
-            Self::GoOn => "go-on",
+            Self::Continue => "go-on",
             Self::Wait { .. } => "wait",
             Self::Stop => "stop",
             Self::Unsure => "unsure",
@@ -31,13 +31,13 @@ impl ExpectedWrites {
 
 /// Entries that another leader may overwrite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AtRisk {
+pub struct EntriesAtRisk {
     /// The node that holds the entries.
     pub node: NodeId,
     /// The first and last index at risk, or `None` if no existing entry is at risk.
     pub entries: Option<(Index, Index)>,
     /// Whether the old leader keeps accepting commands until it notices that it has been deposed.
-    pub takes_more: bool,
+    pub accepts_writes: bool,
 }
 
 /// The predicted effect of an operation.
@@ -54,7 +54,7 @@ pub struct Forecast {
     /// The members that can still replicate entries after the operation, sorted by ID.
     pub can_commit: Vec<NodeId>,
     pub writes: ExpectedWrites,
-    pub at_risk: Option<AtRisk>,
+    pub at_risk: Option<EntriesAtRisk>,
     /// The operation that undoes the fault or restores writes.
     pub remedy: Option<Operation>,
 }
@@ -79,38 +79,38 @@ pub enum ForecastClaim {
 
 /// The reason why a forecast could not be verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Undecided {
+pub enum InconclusiveReason {
     /// Another change interfered before the outcome was visible.
     Disturbed,
     /// Too few nodes reported.
-    Unseen,
+    NotObserved,
     /// The forecast made no definite prediction.
     Unsure,
 }
 
 /// The result of comparing a forecast with the observed outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Judgement {
+pub enum ForecastEvaluation {
     /// The forecast was correct. `in_time` is whether a predicted pause stayed within its bounds.
-    Right {
-        seen: ObservedOutcome,
+    Correct {
+        observed: ObservedOutcome,
         in_time: Option<bool>,
     },
     Wrong {
-        seen: ObservedOutcome,
+        observed: ObservedOutcome,
         claims: Vec<ForecastClaim>,
     },
-    Undecided(Undecided),
+    Inconclusive(InconclusiveReason),
 }
 
-impl Judgement {
+impl ForecastEvaluation {
     /// Returns the name used in text and JSON output.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
-            Self::Right { .. } => "right",
+            Self::Correct { .. } => "right",
             Self::Wrong { .. } => "wrong",
-            Self::Undecided(_) => "undecided",
+            Self::Inconclusive(_) => "undecided",
         }
     }
 }
@@ -123,19 +123,19 @@ pub struct PastForecast {
     pub at_us: u64,
     pub forecast: Forecast,
     /// The forecast's result, or `None` while the outcome is pending.
-    pub judged: Option<Judgement>,
+    pub result: Option<ForecastEvaluation>,
 }
 
 /// The accuracy statistics of a session's forecasts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Score {
-    pub right: u64,
+pub struct ForecastScore {
+    pub correct: u64,
     pub wrong: u64,
-    pub undecided: u64,
+    pub inconclusive: u64,
     /// The number of correct forecasts that predicted a write pause.
-    pub waits: u64,
+    pub pauses: u64,
     /// The number of write pauses that stayed within their predicted bounds.
-    pub in_time: u64,
+    pub pauses_in_range: u64,
 }
 
 /// A session's forecasts and their results.
@@ -144,5 +144,5 @@ pub struct ForecastLog {
     /// The most recent forecasts, oldest first.
     pub forecasts: Vec<PastForecast>,
     /// The accuracy of all forecasts, including those no longer listed.
-    pub score: Score,
+    pub score: ForecastScore,
 }

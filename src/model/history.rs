@@ -5,13 +5,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::cluster_view::ClusterView;
-use super::event::{ClusterEvent, OutageParts};
+use super::event::{ClusterEvent, OutagePhases};
 use super::metrics::Latency;
 use crate::raft::{NodeId, Term};
 
 /// A cluster's write status, without details.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum VerdictWord {
+pub enum VerdictKind {
     Ok,
     Idle,
     Unknown,
@@ -19,7 +19,7 @@ pub enum VerdictWord {
     Stalled,
 }
 
-impl VerdictWord {
+impl VerdictKind {
     /// Returns the name used in text and JSON output.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -35,12 +35,12 @@ impl VerdictWord {
 
 /// A timeline sample that covers about one second, starting at `at_us`.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct PastMoment {
+pub struct TimelineSample {
     pub at_us: u64,
     /// The Unix time at the start of the sample.
     pub unix_us: u64,
     /// The worst write status during the sample.
-    pub writes: VerdictWord,
+    pub writes: VerdictKind,
     /// The highest term during the sample.
     pub term: Option<Term>,
     /// The last leader during the sample, if there was one.
@@ -51,11 +51,11 @@ pub struct PastMoment {
     pub latency: Latency,
 }
 
-impl PastMoment {
+impl TimelineSample {
     /// Merges a later sample into this one.
     #[must_use]
-    pub fn joined(self, later: &Self) -> Self {
-        let is_as_good = |status: VerdictWord| status <= VerdictWord::Idle;
+    pub fn merge(self, later: &Self) -> Self {
+        let is_as_good = |status: VerdictKind| status <= VerdictKind::Idle;
         let writes = if is_as_good(self.writes) && is_as_good(later.writes) {
             later.writes.min(self.writes)
         } else {
@@ -85,7 +85,7 @@ pub struct PastFault {
 
 /// The events from before the session, merged from the nodes' journals.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Before {
+pub struct JournalHistory {
     /// The journal events, oldest first.
     pub events: Vec<EarlierEvent>,
     /// The nodes whose journals are included.
@@ -100,13 +100,13 @@ pub struct Before {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EarlierEvent {
     /// The time between the event and the start of the session.
-    pub since_us: u64,
+    pub before_start_us: u64,
     /// The Unix time of the event, by the local clock.
     pub unix_us: u64,
     /// Whether this was the last event before the node stopped.
-    pub last: bool,
+    pub is_last: bool,
     /// The event, timestamped in its node's cluster time.
-    pub happened: ClusterEvent,
+    pub event: ClusterEvent,
 }
 
 /// The observed leader of one term.
@@ -120,7 +120,7 @@ pub struct PastLeader {
 
 /// A node's peak replication lag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PastLag {
+pub struct PeakLag {
     pub node: NodeId,
     pub at_us: u64,
     /// The number of entries that the node lacked.
@@ -129,24 +129,24 @@ pub struct PastLag {
 
 /// The cluster history that a session has recorded.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Past {
+pub struct ClusterHistory {
     /// The observed leaders, oldest first.
     pub leaders: Vec<PastLeader>,
     /// The observed write outages, oldest first.
     pub interruptions: Vec<Interruption>,
     /// The peak lag of each node that is currently behind.
-    pub lags: Vec<PastLag>,
+    pub lags: Vec<PeakLag>,
     /// The journal events from before the session.
-    pub before: Arc<Before>,
+    pub journals: Arc<JournalHistory>,
     /// The completed one-second timeline samples, oldest first.
-    pub moments: Arc<VecDeque<PastMoment>>,
+    pub samples: Arc<VecDeque<TimelineSample>>,
     /// The timeline sample for the current second.
-    pub now: Option<PastMoment>,
+    pub current_sample: Option<TimelineSample>,
     /// The injected faults and node outages, ordered by start time.
     pub faults: Vec<PastFault>,
 }
 
-impl Past {
+impl ClusterHistory {
     /// Returns the history as it was known at `now_us`.
     #[must_use]
     pub fn until(&self, now_us: u64) -> Self {
@@ -159,14 +159,14 @@ impl Past {
             ..item.clone()
         };
         let fault = |item: &PastFault| PastFault { ended_us: item.ended_us.filter(is_over), ..item.clone() };
-        let samples = self.moments.iter().chain(&self.now).take_while(|item| known(item.at_us)).copied();
+        let samples = self.samples.iter().chain(&self.current_sample).take_while(|item| known(item.at_us)).copied();
         Self {
             leaders: self.leaders.iter().filter(|item| known(item.since_us)).copied().collect(),
             interruptions: self.interruptions.iter().filter(|item| known(item.began_us)).map(interruption).collect(),
             lags: self.lags.iter().filter(|item| known(item.at_us)).copied().collect(),
-            before: Arc::clone(&self.before),
-            moments: Arc::new(samples.collect()),
-            now: None,
+            journals: Arc::clone(&self.journals),
+            samples: Arc::new(samples.collect()),
+            current_sample: None,
             faults: self.faults.iter().filter(|item| known(item.began_us)).map(fault).collect(),
         }
     }
@@ -183,17 +183,17 @@ pub struct Interruption {
     /// The time at which writes resumed, or `None` during the outage.
     pub ended_us: Option<u64>,
     /// The cluster view that best shows the cause of the outage.
-    pub seen: Arc<ClusterView>,
+    pub view: Arc<ClusterView>,
 }
 
 impl Interruption {
     /// Returns the duration of the outage and its phases. An ongoing outage is measured up to
     /// `now_us`.
     #[must_use]
-    pub fn outage(&self, now_us: u64) -> OutageParts {
+    pub fn outage(&self, now_us: u64) -> OutagePhases {
         let until = |to: Option<u64>, from: Option<u64>| Some(to?.saturating_sub(from?));
-        OutageParts {
-            for_us: self.ended_us.unwrap_or(now_us).saturating_sub(self.began_us),
+        OutagePhases {
+            duration_us: self.ended_us.unwrap_or(now_us).saturating_sub(self.began_us),
             detect_us: until(self.noticed_us, Some(self.began_us)),
             elect_us: until(self.elected_us, self.noticed_us),
             commit_us: until(self.ended_us, self.elected_us),

@@ -25,24 +25,24 @@ pub struct Impact {
     /// The operation as a command line.
     pub line: String,
     /// A description of the affected nodes or links.
-    pub object: String,
+    pub target: String,
     /// A description of how many nodes stop counting toward the majority.
     pub count: String,
     /// A description of how long the effect lasts.
-    pub lasts: &'static str,
-    pub leader: bool,
+    pub duration: &'static str,
+    pub loses_leader: bool,
     /// Whether the cluster would lose its quorum.
-    pub quorum: bool,
+    pub loses_quorum: bool,
     /// The text that the user must type to confirm. Empty if the leader and the quorum both
     /// survive.
-    pub wants: String,
+    pub confirmation: String,
 }
 
 impl Impact {
     /// Whether neither the leader nor the quorum would be lost.
     #[must_use]
     pub const fn is_mild(&self) -> bool {
-        !self.leader && !self.quorum
+        !self.loses_leader && !self.loses_quorum
     }
 }
 
@@ -272,7 +272,7 @@ pub fn undo_all(operation: &Operation) -> Vec<Operation> {
 
 /// Returns operations that undo one fault while leaving other faults active where possible.
 #[must_use]
-pub fn undo_alone(operation: &Operation) -> Vec<Operation> {
+pub fn undo_only(operation: &Operation) -> Vec<Operation> {
     match operation {
         Operation::Link { links, .. } => vec![Operation::HealLinks(*links)],
         Operation::Isolate(Target::Node(node)) => vec![Operation::HealLinks(Links::Of(*node))],
@@ -285,7 +285,7 @@ pub fn undo_alone(operation: &Operation) -> Vec<Operation> {
 /// Estimates the impact of a fault or a forced membership change. Returns `None` for other
 /// operations.
 #[must_use]
-pub fn of(view: &ClusterView, operation: &Operation) -> Option<Impact> {
+pub fn estimate(view: &ClusterView, operation: &Operation) -> Option<Impact> {
     if let Operation::Members(change) = operation {
         return of_members(view, operation, change);
     }
@@ -301,16 +301,16 @@ pub fn of(view: &ClusterView, operation: &Operation) -> Option<Impact> {
     let lost = leader.filter(|leader| {
         projected.stopped.contains(&leader.id) || (before.contains(&leader.id) && !left.contains(&leader.id))
     });
-    let quorum = takes && left.is_empty();
+    let loses_quorum = takes && left.is_empty();
     let cluster = safe(&view.name).trim().to_owned();
     let confirmation = match lost {
-        None if !quorum => String::new(),
-        Some(leader) if !quorum => leader.id.to_string(),
+        None if !loses_quorum => String::new(),
+        Some(leader) if !loses_quorum => leader.id.to_string(),
         _ if cluster.is_empty() => String::from("quorum"),
         _ => cluster,
     };
     let taken = before.iter().filter(|id| !left.contains(id)).count();
-    let object = match (projected.targets.as_slice(), lost) {
+    let target = match (projected.targets.as_slice(), lost) {
         ([], Some(leader)) => format!("links of {}, which leads term {}", leader.id, or_dash(leader.term)),
         ([], None) => links(&projected),
         ([one], Some(leader)) if *one == leader.id => format!("{one}, which leads term {}", or_dash(leader.term)),
@@ -328,12 +328,12 @@ pub fn of(view: &ClusterView, operation: &Operation) -> Option<Impact> {
     };
     Some(Impact {
         line: safe(&grammar::print(operation)),
-        object,
+        target,
         count: format!("{taken} of {} nodes would stop counting toward the majority", view.nodes.len()),
-        lasts: duration,
-        leader: lost.is_some(),
-        quorum,
-        wants: confirmation,
+        duration,
+        loses_leader: lost.is_some(),
+        loses_quorum,
+        confirmation,
     })
 }
 
@@ -352,13 +352,13 @@ fn of_members(view: &ClusterView, operation: &Operation, change: &MemberOperatio
     let cluster = safe(&view.name).trim().to_owned();
     Some(Impact {
         line: safe(&grammar::print(operation)),
-        object: format!("the members {}", plan.before),
+        target: format!("the members {}", plan.before),
         count: format!("only {running} of the {voters} voters would be running, and a majority is {quorum}"),
-        lasts: "permanently; if the other voters are lost, you must recover from a backup or a survivor \
+        duration: "permanently; if the other voters are lost, you must recover from a backup or a survivor \
          (docs/operating/backup.md)",
-        leader: false,
-        quorum: true,
-        wants: if cluster.is_empty() { String::from("quorum") } else { cluster },
+        loses_leader: false,
+        loses_quorum: true,
+        confirmation: if cluster.is_empty() { String::from("quorum") } else { cluster },
     })
 }
 

@@ -14,8 +14,10 @@ pub struct JournalEntry {
     /// Cluster time of the node in microseconds.
     pub at_us: u64,
     /// Whether this was the last event before the node stopped.
-    pub last: bool,
-    pub what: ClusterEventKind,
+    #[serde(rename = "last")]
+    pub is_last: bool,
+    #[serde(rename = "what")]
+    pub kind: ClusterEventKind,
 }
 
 /// The newest entries of a journal.
@@ -34,7 +36,7 @@ pub struct JournalPart {
 #[must_use]
 pub const fn is_milestone(kind: &ClusterEventKind) -> bool {
     match kind {
-        ClusterEventKind::Node { event, .. } => marks(&event.kind),
+        ClusterEventKind::Node { event, .. } => is_raft_milestone(&event.kind),
         ClusterEventKind::RunState { run_state, .. } => {
             matches!(
                 run_state,
@@ -53,7 +55,7 @@ pub const fn is_milestone(kind: &ClusterEventKind) -> bool {
 
 /// Whether a Raft protocol event belongs in the journal.
 #[must_use]
-pub const fn marks(kind: &EventKind) -> bool {
+pub const fn is_raft_milestone(kind: &EventKind) -> bool {
     matches!(
         kind,
         EventKind::Started { .. }

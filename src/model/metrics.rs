@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::recent::Recent;
+use super::recent::RecentActivity;
 use crate::raft::{Digest, Index, LogPosition, MessageKind, NodeId};
 
 /// The median and 99th percentile of a latency, in microseconds. Both are `None` before the first
@@ -47,7 +47,7 @@ pub struct Metrics {
     /// last heard from a majority. Before any such contact, this is the time since the node
     /// started.
     pub since_leader_us: u64,
-    pub recent: Recent,
+    pub recent: RecentActivity,
 }
 
 /// A summary of a node's log, which lets an observer compare it with the logs of other nodes.
@@ -66,7 +66,7 @@ impl LogFacts {
     /// Returns the indexes at which to hash the log: the last index, the commit index, and the
     /// commit index rounded down to multiples of 32 and 1,024. The rounded indexes let nodes be
     /// compared even if their commit indexes differ slightly.
-    pub(crate) fn mark_indexes(last: Index, commit: Index) -> impl Iterator<Item = Index> {
+    pub(crate) fn hash_indexes(last: Index, commit: Index) -> impl Iterator<Item = Index> {
         let round = |to: u64| Index(commit.0 / to * to);
         let mut indexes = vec![last, commit, round(32), round(1_024)];
         indexes.dedup();
@@ -143,7 +143,8 @@ pub struct LinkMeasurements {
     /// resumes from a pause, and for as long as a local fault rule cuts the link.
     pub due_since_us: u64,
     /// The time at which the peer's newest probe arrived.
-    pub heard_at_us: Option<u64>,
+    #[serde(rename = "heard_at_us")]
+    pub last_received_us: Option<u64>,
     /// The loss on the link from the peer.
     pub lost_from: ProbeLoss,
     /// The loss on the link to the peer, as last reported by the peer.

@@ -43,26 +43,29 @@ pub use answer::{Answer, Observation};
 pub use client_outcome::{ClientOutcome, FailureReason};
 pub use cluster_view::{ActiveFault, ClientsView, ClusterView, Hosting, LinkState, LoadView, SessionMode, SessionView};
 pub use engine_info::{EngineInfo, Procedure, Repair};
-pub use event::{ClusterEvent, ClusterEventKind, OutageParts};
+pub use event::{ClusterEvent, ClusterEventKind, OutagePhases};
 pub use faults::{MessagePattern, Rules};
 pub use forecast::{
-    AtRisk, ExpectedWrites, Forecast, ForecastClaim, ForecastLog, Judgement, ObservedOutcome, PastForecast, Score,
-    Undecided,
+    EntriesAtRisk, ExpectedWrites, Forecast, ForecastClaim, ForecastEvaluation, ForecastLog, ForecastScore,
+    InconclusiveReason, ObservedOutcome, PastForecast,
 };
-pub use history::{Before, EarlierEvent, Interruption, Past, PastFault, PastLag, PastLeader, PastMoment, VerdictWord};
+pub use history::{
+    ClusterHistory, EarlierEvent, Interruption, JournalHistory, PastFault, PastLeader, PeakLag, TimelineSample,
+    VerdictKind,
+};
 pub use log_entry::{EntryContent, LogEntry};
 pub use member_plan::MemberPlan;
 pub use metrics::{ClockOffset, Dropped, Latency, LinkMeasurements, LogFacts, Metrics, ProbeCounts, ProbeLoss};
-pub use native_report::{DiskSpace, OwnReport, PeerTraffic, RunState, Surroundings, Traffic};
+pub use native_report::{DiskSpace, NativeReport, NodeEnvironment, PeerTraffic, RunState, Traffic};
 pub use node_view::{
-    Backlog, ConnectFailure, DatabaseSize, FollowerProgress, IndirectEvidence, LinkTraffic, MemberLabel, NodeReport,
-    NodeView, PeerContact, Polling, Reach, ReadProbe, STALE_US, SourceStatus, Vitals,
+    Backlog, ConnectFailure, ConnectionInfo, DatabaseSize, FollowerProgress, IndirectEvidence, LinkTraffic,
+    MemberLabel, NodeReport, NodeView, PeerContact, Polling, ReadProbe, STALE_US, SourceStatus, Vitals,
 };
 pub use operation::{
-    Access, Can, Capabilities, ClockRate, Condition, Level, LinkRule, Links, MemberOperation, Operation, OperationId,
-    Pace, Request, STALLED_US, StoredFile, Target,
+    Access, Capabilities, ClockRate, Condition, LinkRule, Links, MemberOperation, Operation, OperationId, Pace,
+    ReadLevel, Request, STALLED_US, StoredFile, Supported, Target,
 };
-pub use recent::{LedTerm, Recent, RefusedVote, ReplacedRun};
+pub use recent::{LedTerm, RecentActivity, RefusedVote, ReplacedRun};
 pub use refusal::{NO_LEADER, RefusalCode, Refused};
 pub use safety::{RuleView, SafetyRule, SafetyVerdict, SafetyView};
 pub use sent::SentMessage;

@@ -44,7 +44,7 @@ impl Severity {
 
 #[must_use]
 pub fn severity(cluster_event: &ClusterEvent) -> Severity {
-    match &cluster_event.what {
+    match &cluster_event.kind {
         ClusterEventKind::Node { event, .. } => event_severity(&event.kind),
         ClusterEventKind::RunState { run_state: RunState::Halted { .. }, .. } => Severity::Error,
         ClusterEventKind::RunState {
@@ -52,7 +52,7 @@ pub fn severity(cluster_event: &ClusterEvent) -> Severity {
             ..
         }
         | ClusterEventKind::Note { .. }
-        | ClusterEventKind::Forecast { was_right: Some(false), .. }
+        | ClusterEventKind::Forecast { was_correct: Some(false), .. }
         | ClusterEventKind::Outage(_) => Severity::Warn,
         ClusterEventKind::Faults { .. }
         | ClusterEventKind::Clock { .. }
@@ -94,29 +94,27 @@ fn event_severity(kind: &EventKind) -> Severity {
 
 /// Describes an event without a timestamp. Returns `None` for events that are not displayed.
 #[must_use]
-pub fn sentence(cluster_event: &ClusterEvent) -> Option<String> {
-    match &cluster_event.what {
-        ClusterEventKind::Node { node, event } => is_told(event).then(|| describe_raft_event(*node, event)),
+pub fn describe_event(cluster_event: &ClusterEvent) -> Option<String> {
+    match &cluster_event.kind {
+        ClusterEventKind::Node { node, event } => is_displayed(event).then(|| describe_raft_event(*node, event)),
         ClusterEventKind::RunState { node, run_state } => match run_state {
             // The more detailed `Started` event is displayed instead.
             RunState::Connecting | RunState::Starting | RunState::Running => None,
             RunState::Sealed => Some(format!("{node} is sealed")),
             RunState::Paused => Some(format!("{node} is paused: its process is frozen, its timers will fire late")),
-            RunState::Unreachable { why: reason, .. } => {
+            RunState::Unreachable { reason, .. } => {
                 Some(format!("{node} is unreachable and may or may not be running: {}", safe(reason)))
             }
             RunState::Crashed { .. } => Some(format!("{node} crashed: any data not synced to disk is lost")),
-            RunState::Halted { why: reason } => Some(format!("{node} halts: {}", safe(reason))),
+            RunState::Halted { reason } => Some(format!("{node} halts: {}", safe(reason))),
         },
         ClusterEventKind::Note { node, note } => Some(format!("{node}: {}", safe(note))),
         ClusterEventKind::Polled { node, change } => Some(format!("{node} {} (seen between two polls)", safe(change))),
         ClusterEventKind::Applied { node, index, command, .. } => {
             Some(format!("{node} applies entry {index}: {}", quote(command)))
         }
-        ClusterEventKind::Faults { what: message } => Some(format!("by the operator: {}", safe(message))),
-        ClusterEventKind::Clock { what: message } | ClusterEventKind::Forecast { what: message, .. } => {
-            Some(safe(message))
-        }
+        ClusterEventKind::Faults { message } => Some(format!("by the operator: {}", safe(message))),
+        ClusterEventKind::Clock { message } | ClusterEventKind::Forecast { message, .. } => Some(safe(message)),
         ClusterEventKind::Outage(outage) => Some(format!("writes stopped {outage}")),
         ClusterEventKind::Dropped { from, to, kind, count } => match kind {
             MessageKind::RequestVote
@@ -142,7 +140,7 @@ pub fn sentence(cluster_event: &ClusterEvent) -> Option<String> {
 
 /// Whether a Raft event is displayed to the user.
 #[must_use]
-pub const fn is_told(event: &Event) -> bool {
+pub const fn is_displayed(event: &Event) -> bool {
     match &event.kind {
         // After a vote request, the following vote or refusal event is displayed instead.
         EventKind::BecameFollower { leader: None } => !is_vote_request(event.cause),
@@ -168,26 +166,26 @@ pub const fn is_told(event: &Event) -> bool {
 
 /// A step that a node repeats for as long as it finds no leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Vain {
+pub enum ElectionRetry {
     /// The node's election timeout expires.
-    TimesOut,
+    Timeout,
     /// The node requests pre-votes.
-    Asks,
+    PreVote,
     /// The node refuses a pre-vote to the given candidate.
-    Refuses(NodeId),
+    Refusal(NodeId),
     /// The node fails to get a majority of pre-votes.
-    GivesUp,
+    PreVoteLost,
 }
 
 /// Classifies an event as a step of a failing election, so that repeats can be collapsed.
 #[must_use]
-pub fn in_vain(cluster_event: &ClusterEvent) -> Option<(NodeId, Term, Vain)> {
-    let ClusterEventKind::Node { node, event } = &cluster_event.what else { return None };
+pub fn election_retry(cluster_event: &ClusterEvent) -> Option<(NodeId, Term, ElectionRetry)> {
+    let ClusterEventKind::Node { node, event } = &cluster_event.kind else { return None };
     let step = match &event.kind {
-        EventKind::ElectionTimeout { .. } => Vain::TimesOut,
-        EventKind::BecamePreCandidate { .. } => Vain::Asks,
-        EventKind::VoteRefused { candidate, pre: true, .. } => Vain::Refuses(*candidate),
-        EventKind::BecameFollower { leader: None } if is_pre_vote_reply(event.cause) => Vain::GivesUp,
+        EventKind::ElectionTimeout { .. } => ElectionRetry::Timeout,
+        EventKind::BecamePreCandidate { .. } => ElectionRetry::PreVote,
+        EventKind::VoteRefused { candidate, pre: true, .. } => ElectionRetry::Refusal(*candidate),
+        EventKind::BecameFollower { leader: None } if is_pre_vote_reply(event.cause) => ElectionRetry::PreVoteLost,
         _ => return None,
     };
     Some((*node, event.term, step))
@@ -195,7 +193,7 @@ pub fn in_vain(cluster_event: &ClusterEvent) -> Option<(NodeId, Term, Vain)> {
 
 /// Describes a node that returns without a restart, for which there is no Raft event.
 #[must_use]
-pub fn returned(node: NodeId, before: &RunState, now: &RunState) -> Option<String> {
+pub fn describe_return(node: NodeId, before: &RunState, now: &RunState) -> Option<String> {
     match (before, now) {
         (RunState::Unreachable { .. }, RunState::Running) => Some(format!("{node} is reachable again")),
         (RunState::Sealed, RunState::Running) => Some(format!("{node} is unsealed")),
@@ -206,25 +204,25 @@ pub fn returned(node: NodeId, before: &RunState, now: &RunState) -> Option<Strin
 
 /// Formats an operation's result for the default state machine.
 #[must_use]
-pub fn answer(answer: &Answer) -> String {
-    answer_with(answer, machine::default_commands())
+pub fn describe_answer(answer: &Answer) -> String {
+    describe_answer_with(answer, machine::default_commands())
 }
 
 /// Formats an operation's result as one line, using `commands` to describe state machine replies.
 #[must_use]
-pub fn answer_with(answer: &Answer, commands: &dyn CommandSet) -> String {
+pub fn describe_answer_with(answer: &Answer, commands: &dyn CommandSet) -> String {
     match answer {
         Answer::Done(text) => safe(text),
-        Answer::Client { outcome, node, took_us: elapsed_us } => client_outcome(outcome, *node, *elapsed_us, commands),
-        Answer::Status(view) => who_leads(view),
-        Answer::Refused { why: message, .. } => format!("refused: {}", safe(message)),
-        Answer::TimedOut { why: message } => format!("timed out: {}", safe(message)),
+        Answer::Client { outcome, node, elapsed_us } => client_outcome(outcome, *node, *elapsed_us, commands),
+        Answer::Status(view) => describe_leader(view),
+        Answer::Refused { message, .. } => format!("refused: {}", safe(message)),
+        Answer::TimedOut { message } => format!("timed out: {}", safe(message)),
     }
 }
 
 /// Describes the current leader according to the nodes' reports.
 #[must_use]
-pub fn who_leads(view: &ClusterView) -> String {
+pub fn describe_leader(view: &ClusterView) -> String {
     let leads = |leader: NodeId, term: Option<Term>| match term {
         Some(term) => format!("{leader} leads term {term}"),
         None => format!("{leader} leads"),

@@ -24,14 +24,16 @@ pub enum RunState {
     /// The node stopped itself after a fatal error.
     Halted {
         /// A description of the error and how to fix it.
-        why: String,
+        #[serde(rename = "why")]
+        reason: String,
     },
     /// The node does not respond, and may or may not be running.
     Unreachable {
         /// The time at which contact was lost, in real time since the session began.
         since_us: u64,
         /// The most recent connection error.
-        why: String,
+        #[serde(rename = "why")]
+        reason: String,
     },
     /// The node responds, but does not participate in Raft until it is unsealed.
     Sealed,
@@ -56,7 +58,7 @@ impl RunState {
 
 /// The detailed report of a native raft-tui node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct OwnReport {
+pub struct NativeReport {
     /// The state of the node's Raft core.
     pub status: Status,
     /// Ticks between two heartbeats of a leader.
@@ -75,7 +77,7 @@ pub struct OwnReport {
 
 /// A node's measurements of its links, disk and certificates. Older releases do not report them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Surroundings {
+pub struct NodeEnvironment {
     /// The measurements of the link to each peer that supports probes.
     pub links: Vec<LinkMeasurements>,
     pub disk: Option<DiskSpace>,
@@ -100,7 +102,8 @@ pub struct Traffic {
     /// Traffic with each other member.
     pub peers: Vec<PeerTraffic>,
     /// The connections closed during their handshake because too many were pending.
-    pub turned_away: u64,
+    #[serde(rename = "turned_away")]
+    pub rejected: u64,
     /// The connections that sent invalid data. In-process clusters count corrupt messages instead.
     pub malformed: u64,
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::alarm::Cause;
 use super::log_entry::{EntryContent, LogEntry};
 use super::metrics::Latency;
-use super::native_report::{OwnReport, RunState, Surroundings};
+use super::native_report::{NativeReport, NodeEnvironment, RunState};
 use super::sent::SentMessage;
 use crate::raft::event::ProgressMode;
 use crate::raft::status::{PeerStatus, Status};
@@ -103,7 +103,8 @@ pub struct Vitals {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Polling {
     /// The shortest polling interval.
-    pub every_us: u64,
+    #[serde(rename = "every_us")]
+    pub interval_us: u64,
     /// Whether the samples span enough time to detect a counter that has stopped increasing.
     pub is_warm: bool,
     /// How long ago the counters were read.
@@ -141,7 +142,7 @@ impl DatabaseSize {
     /// Microseconds until the quota is reached at the present growth; `None` if the database is not
     /// growing.
     #[must_use]
-    pub fn left_us(&self) -> Option<u64> {
+    pub fn time_to_quota_us(&self) -> Option<u64> {
         let (grown, within_us) = self.growth.filter(|(grown, _)| *grown > 0)?;
         let free = self.quota_bytes?.saturating_sub(self.bytes);
         u64::try_from(u128::from(free) * u128::from(within_us) / u128::from(grown)).ok()
@@ -157,7 +158,8 @@ pub enum ReadProbe {
         for_us: u64,
     },
     Failed {
-        why: String,
+        #[serde(rename = "why")]
+        message: String,
     },
 }
 
@@ -171,7 +173,8 @@ pub struct LinkTraffic {
     pub silent_us: u64,
     /// An upper bound on the time since data last arrived, or `None` if the counter has never
     /// increased.
-    pub heard_within_us: Option<u64>,
+    #[serde(rename = "heard_within_us")]
+    pub received_within_us: Option<u64>,
     /// The member has been sending the peer more than keepalives for at least this long.
     pub sending_us: u64,
 }
@@ -184,7 +187,8 @@ pub struct MemberLabel {
     /// The member ID used by the engine's own tools.
     pub native_id: String,
     /// The configured peer address of a member that was added but has never joined.
-    pub awaited_at: Option<String>,
+    #[serde(rename = "awaited_at")]
+    pub pending_address: Option<String>,
     /// The member's ID and name as the server sent them. They are not sanitized and not recorded.
     #[serde(skip)]
     pub verbatim: Option<(String, String)>,
@@ -224,7 +228,7 @@ impl ConnectFailure {
 
 /// Information about the console's connection to a node in another process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reach {
+pub struct ConnectionInfo {
     /// The node's Raft address, or empty if unknown. Recordings omit it.
     #[serde(skip)]
     pub peer_address: String,
@@ -300,9 +304,11 @@ pub struct NodeView {
     pub followers: Option<Vec<FollowerProgress>>,
     pub vitals: Vitals,
     /// The connection details, or `None` for a node in this process.
-    pub reach: Option<Reach>,
+    #[serde(rename = "reach")]
+    pub connection: Option<ConnectionInfo>,
     /// The node's measurements of its links, disk and certificates.
-    pub surroundings: Surroundings,
+    #[serde(rename = "surroundings")]
+    pub environment: NodeEnvironment,
     /// The messages that the node sent recently, if they are observable.
     pub sent: Vec<SentMessage>,
     /// The newest log entries, or empty if the node does not report them.
@@ -310,7 +316,8 @@ pub struct NodeView {
     /// The cluster time of the node's last report. Each node counts from its own start.
     pub reported_us: u64,
     /// Details that only native nodes report. The write status must not depend on them.
-    pub own: Option<Box<OwnReport>>,
+    #[serde(rename = "own")]
+    pub native: Option<Box<NativeReport>>,
 }
 
 impl From<&PeerStatus> for FollowerProgress {
@@ -328,9 +335,9 @@ impl From<&PeerStatus> for FollowerProgress {
     }
 }
 
-impl From<&OwnReport> for NodeReport {
-    fn from(report: &OwnReport) -> Self {
-        let OwnReport { status, metrics, .. } = report;
+impl From<&NativeReport> for NodeReport {
+    fn from(report: &NativeReport) -> Self {
+        let NativeReport { status, metrics, .. } = report;
         Self {
             epoch: status.epoch,
             role: Some(status.role),
@@ -360,7 +367,7 @@ impl From<&OwnReport> for NodeReport {
 impl NodeView {
     /// Creates the view of a member from its latest report.
     #[must_use]
-    pub fn reported(id: NodeId, run_state: RunState, report: NodeReport) -> Self {
+    pub fn from_report(id: NodeId, run_state: RunState, report: NodeReport) -> Self {
         Self {
             id,
             label: None,
@@ -376,20 +383,20 @@ impl NodeView {
             applied: report.applied,
             followers: report.followers,
             vitals: report.vitals,
-            reach: None,
-            surroundings: Surroundings::default(),
+            connection: None,
+            environment: NodeEnvironment::default(),
             sent: Vec::new(),
             tail: Arc::default(),
             reported_us: 0,
-            own: None,
+            native: None,
         }
     }
 
     /// Creates the view of a native node from its latest report, if there is one.
     #[must_use]
-    pub fn new(id: NodeId, run_state: RunState, native: Option<OwnReport>) -> Self {
+    pub fn new(id: NodeId, run_state: RunState, native: Option<NativeReport>) -> Self {
         let report = native.as_ref().map(NodeReport::from).unwrap_or_default();
-        Self { own: native.map(Box::new), ..Self::reported(id, run_state, report) }
+        Self { native: native.map(Box::new), ..Self::from_report(id, run_state, report) }
     }
 
     /// Returns the name of the node's role, which is `learner` for a non-voting follower.
@@ -403,18 +410,18 @@ impl NodeView {
     #[must_use]
     pub fn is_stale(&self) -> bool {
         self.is_running()
-            && self.reach.as_ref().and_then(|connection| connection.age_us).is_some_and(|age| age >= STALE_US)
+            && self.connection.as_ref().and_then(|connection| connection.age_us).is_some_and(|age| age >= STALE_US)
     }
 
     /// Returns the connection error if this console cannot reach the node.
     #[must_use]
     pub fn failure(&self) -> Option<ConnectFailure> {
-        self.reach.as_ref()?.failure
+        self.connection.as_ref()?.failure
     }
 
     #[must_use]
     pub fn indirect(&self) -> IndirectEvidence {
-        self.reach.as_ref().map(|connection| connection.indirect).unwrap_or_default()
+        self.connection.as_ref().map(|connection| connection.indirect).unwrap_or_default()
     }
 
     #[must_use]
@@ -437,7 +444,7 @@ impl NodeView {
     /// Returns the state of the Raft core, which only native nodes report.
     #[must_use]
     pub fn status(&self) -> Option<&Status> {
-        self.own.as_ref().map(|report| &report.status)
+        self.native.as_ref().map(|report| &report.status)
     }
 
     /// Returns this leader's replication progress for a follower.

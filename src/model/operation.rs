@@ -25,20 +25,20 @@ pub struct Request {
     pub id: OperationId,
     pub operation: Operation,
     /// The real-time timeout for a command or read. `None` selects the session's default.
-    pub within: Option<Duration>,
+    pub timeout: Option<Duration>,
 }
 
 impl Request {
     /// Creates a request with the default timeout.
     #[must_use]
     pub const fn new(id: OperationId, operation: Operation) -> Self {
-        Self { id, operation, within: None }
+        Self { id, operation, timeout: None }
     }
 }
 
 /// The consistency level of a read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Level {
+pub enum ReadLevel {
     /// The read sees every write that was acknowledged before the read began (thesis 6.4).
     #[default]
     Linearizable,
@@ -50,7 +50,7 @@ pub enum Level {
     Lease,
 }
 
-impl Level {
+impl ReadLevel {
     /// Returns the keyword used in commands.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -62,7 +62,7 @@ impl Level {
     }
 }
 
-impl std::str::FromStr for Level {
+impl std::str::FromStr for ReadLevel {
     type Err = String;
 
     fn from_str(word: &str) -> Result<Self, Self::Err> {
@@ -94,7 +94,7 @@ impl Pace {
     /// Cluster time runs like real time.
     pub const REAL: Self = Self { cluster: 1, real: 1 };
     /// The interactive default, which is slow enough to watch an election.
-    pub const PEOPLE: Self = Self { cluster: 1, real: 5 };
+    pub const INTERACTIVE: Self = Self { cluster: 1, real: 5 };
 }
 
 impl fmt::Display for Pace {
@@ -213,7 +213,7 @@ pub enum Operation {
         /// The node to query. The default is the leader, or any running node for a local read. A
         /// follower serves a linearizable read by requesting the read index from the leader.
         via: Option<NodeId>,
-        level: Level,
+        level: ReadLevel,
     },
     /// Stop a node as if its process were killed.
     Crash(Target),
@@ -326,13 +326,13 @@ impl fmt::Display for Access {
 
 /// Whether a feature is supported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Can {
+pub enum Supported {
     Yes,
     /// The feature is unsupported, with a short explanation for the user.
     No(&'static str),
 }
 
-impl Can {
+impl Supported {
     #[must_use]
     pub const fn is_yes(self) -> bool {
         matches!(self, Self::Yes)
@@ -342,31 +342,31 @@ impl Can {
 /// The operations that a cluster supports. The dashboard dims the keys of unsupported operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capabilities {
-    pub crash: Can,
+    pub crash: Supported,
     /// Support for starting stopped nodes.
-    pub restart: Can,
+    pub restart: Supported,
     /// Support for pausing and resuming individual nodes.
-    pub pause: Can,
+    pub pause: Supported,
     /// Support for network faults.
-    pub links: Can,
-    pub clock: Can,
+    pub links: Supported,
+    pub clock: Supported,
     /// Support for changing the speed of the cluster's clock.
-    pub pace: Can,
+    pub pace: Supported,
     /// Support for disk faults and clock skew.
-    pub disks: Can,
+    pub disks: Supported,
     /// Support for corrupting the files of a stopped node.
-    pub files: Can,
+    pub files: Supported,
     /// Support for arming and disarming the session.
-    pub arm: Can,
+    pub arm: Supported,
     /// Support for rewinding time and holding individual messages.
-    pub simulation: Can,
+    pub simulation: Supported,
     /// Support for client commands and reads.
-    pub clients: Can,
+    pub clients: Supported,
     /// Support for leadership transfers and membership changes.
-    pub admin: Can,
+    pub admin: Supported,
     /// Whether the session owns the cluster exclusively. It then needs no arming, and faults never
     /// expire.
-    pub is_own: bool,
+    pub owns_cluster: bool,
 }
 
 /// The nodes to which an operation applies.

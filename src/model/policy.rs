@@ -6,7 +6,7 @@
 //! commands. A session never has more access than its connection.
 
 use super::cluster_view::{SessionMode, SessionView};
-use super::operation::{Access, Can, Capabilities, Operation};
+use super::operation::{Access, Capabilities, Operation, Supported};
 use super::refusal::RefusalCode;
 use super::simulation::SimulationOperation;
 use crate::util::text::sanitize_str;
@@ -35,7 +35,7 @@ impl Policy {
     /// Whether the session currently has the required permissions.
     #[must_use]
     pub fn is_met(self, session: &SessionView) -> bool {
-        let has_access = session.mode == SessionMode::Own || session.may >= self.access;
+        let has_access = session.mode == SessionMode::Owner || session.max_access >= self.access;
         has_access && session.mode.allows(self.armed_for())
     }
 
@@ -48,7 +48,7 @@ impl Policy {
 
 /// Returns the permissions that an operation requires.
 #[must_use]
-pub const fn of(operation: &Operation) -> Policy {
+pub const fn required_for(operation: &Operation) -> Policy {
     match operation {
         Operation::Read { .. }
         | Operation::LoadStop
@@ -84,7 +84,7 @@ pub const fn of(operation: &Operation) -> Policy {
 
 /// Whether a cluster with these capabilities supports the operation.
 #[must_use]
-pub const fn can(operation: &Operation, capabilities: &Capabilities) -> Can {
+pub const fn support_for(operation: &Operation, capabilities: &Capabilities) -> Supported {
     match operation {
         Operation::Crash(_) => capabilities.crash,
         Operation::Restart(_) => capabilities.restart,
@@ -104,14 +104,14 @@ pub const fn can(operation: &Operation, capabilities: &Capabilities) -> Can {
         Operation::Submit { .. } | Operation::Read { .. } | Operation::Load { .. } => capabilities.clients,
         Operation::Transfer(_) | Operation::Members(_) => capabilities.admin,
         // A session that owns its cluster accepts `arm` as a harmless no-op.
-        Operation::Arm { .. } if !capabilities.is_own => capabilities.arm,
+        Operation::Arm { .. } if !capabilities.owns_cluster => capabilities.arm,
         Operation::Arm { .. }
         | Operation::Disarm
         | Operation::LoadStop
         | Operation::Wait { .. }
         | Operation::Status
         | Operation::Why(_)
-        | Operation::Quit => Can::Yes,
+        | Operation::Quit => Supported::Yes,
     }
 }
 
@@ -127,16 +127,16 @@ pub struct Armed {
 
 /// The two settings that must both be enabled for a node to accept injected faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ChaosKeys {
+pub struct ChaosFlags {
     /// The cluster was bootstrapped with `--chaos`.
     pub cluster: bool,
     /// The node was started with `--enable-chaos`.
     pub node: bool,
 }
 
-impl ChaosKeys {
+impl ChaosFlags {
     #[must_use]
-    pub const fn both(self) -> bool {
+    pub const fn is_enabled(self) -> bool {
         self.cluster && self.node
     }
 }
@@ -147,13 +147,13 @@ pub fn arm(
     duration_ms: u64,
     reason: &str,
     granted: Access,
-    keys: ChaosKeys,
+    keys: ChaosFlags,
     now_ms: u64,
 ) -> Result<Armed, Forbidden> {
     if access == Access::Viewer {
         return Err(Forbidden::Arm("viewer access does not require arming: arm for operator or chaos".into()));
     }
-    if access == Access::Chaos && !keys.both() {
+    if access == Access::Chaos && !keys.is_enabled() {
         return Err(Forbidden::ChaosDisabled);
     }
     if granted < access {

@@ -42,7 +42,7 @@ fn apply(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
         }),
         Operation::FillDisk(target) | Operation::FailDisk(target) => change(&mut projected, *target, &|node| {
             if node.is_running() {
-                node.run_state = RunState::Halted { why: String::new() };
+                node.run_state = RunState::Halted { reason: String::new() };
             }
         }),
         Operation::Pause(target) => change(&mut projected, *target, &|node| {
@@ -104,7 +104,7 @@ fn apply(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
 fn forget_probes(projected: &mut ClusterView, nodes: &[NodeId]) {
     for node in &mut projected.nodes {
         let is_hit = nodes.contains(&node.id);
-        node.surroundings.links.retain(|link| !is_hit && !nodes.contains(&link.peer));
+        node.environment.links.retain(|link| !is_hit && !nodes.contains(&link.peer));
     }
 }
 

@@ -20,7 +20,8 @@ pub struct RefusedVote {
     pub candidate: NodeId,
     /// Whether the request was a pre-vote rather than a real vote.
     pub pre_vote: bool,
-    pub why: VoteRefusal,
+    #[serde(rename = "why")]
+    pub reason: VoteRefusal,
 }
 
 /// A term in which this node was the leader.
@@ -46,7 +47,7 @@ pub struct ReplacedRun {
 
 /// A node's recent elections, leadership terms and log truncations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Recent {
+pub struct RecentActivity {
     /// The last vote request that this node refused from each candidate. The list is cleared when
     /// the node learns of a leader.
     pub refused: Vec<RefusedVote>,
@@ -69,12 +70,12 @@ fn push_bounded<T>(list: &mut Vec<T>, item: T, max: usize) {
     list.push(item);
 }
 
-impl Recent {
+impl RecentActivity {
     /// Updates the history from a protocol event.
     pub(crate) fn record_event(&mut self, event: &Event) {
         match event.kind {
             EventKind::VoteRefused { candidate, pre, why } => {
-                let refused = RefusedVote { candidate, pre_vote: pre, why };
+                let refused = RefusedVote { candidate, pre_vote: pre, reason: why };
                 match self.refused.iter_mut().find(|vote| vote.candidate == candidate) {
                     Some(previous) => *previous = refused,
                     None => push_bounded(&mut self.refused, refused, REFUSED_MAX),

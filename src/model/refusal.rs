@@ -111,7 +111,7 @@ impl RefusalCode {
 impl RefusalCode {
     /// Returns the description for the table in `docs/reference/formats.md`.
     #[must_use]
-    pub const fn meaning(self) -> &'static str {
+    pub const fn description(self) -> &'static str {
         match self {
             Self::UnknownNode => "no member has this id",
             Self::NotRunning => "the node is not running",
@@ -140,7 +140,7 @@ impl RefusalCode {
 impl RefusalCode {
     /// Returns the code for a failed client request, or `None` if the request succeeded.
     #[must_use]
-    pub const fn of_client(outcome: &ClientOutcome) -> Option<Self> {
+    pub const fn from_outcome(outcome: &ClientOutcome) -> Option<Self> {
         match outcome {
             ClientOutcome::Applied { .. } | ClientOutcome::Value { .. } => None,
             ClientOutcome::Unknown { .. } | ClientOutcome::SessionExpired => Some(Self::Unknown),
@@ -158,11 +158,11 @@ impl fmt::Display for RefusalCode {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{why}")]
+#[error("{message}")]
 pub struct Refused {
     pub code: RefusalCode,
     /// The reason for the refusal and a suggested alternative.
-    pub why: String,
+    pub message: String,
 }
 
 impl From<TransferError> for Refused {
@@ -188,7 +188,7 @@ impl From<TransferError> for Refused {
 impl Refused {
     #[must_use]
     pub fn new(code: RefusalCode, message: impl Into<String>) -> Self {
-        Self { code, why: message.into() }
+        Self { code, message: message.into() }
     }
 
     /// Creates the error for an unconfirmed operation, which may or may not take effect.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::exchange::Fault;
-use super::{Access, Level, Links};
+use super::{Access, Links, ReadLevel};
 use crate::machine::Translation;
 use crate::machine::sessions::SessionRequest;
 use crate::raft::{Index, MemberChange, NodeId};
@@ -17,7 +17,7 @@ pub enum ControlRequest {
     },
     Read {
         query: Bytes,
-        level: Level,
+        level: ReadLevel,
     },
     /// Unlocks disruptive requests for this session for a limited time. The reason is recorded in
     /// the audit log.

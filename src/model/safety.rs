@@ -22,7 +22,8 @@ pub enum SafetyRule {
     Durability,
     Linearizability,
     /// No node has halted because of a safety violation that it detected itself.
-    OwnChecks,
+    #[serde(rename = "OwnChecks")]
+    NodeChecks,
 }
 
 impl SafetyRule {
@@ -38,7 +39,7 @@ impl SafetyRule {
         Self::Promise,
         Self::Durability,
         Self::Linearizability,
-        Self::OwnChecks,
+        Self::NodeChecks,
     ];
 
     /// Returns the rule's name, as used in both human-readable and machine-readable output.
@@ -55,7 +56,7 @@ impl SafetyRule {
             Self::Promise => "synced before acknowledged",
             Self::Durability => "durability",
             Self::Linearizability => "linearizability",
-            Self::OwnChecks => "checks of the nodes",
+            Self::NodeChecks => "checks of the nodes",
         }
     }
 
@@ -72,7 +73,7 @@ impl SafetyRule {
             Self::Promise => "nodes acknowledge only what is on their disks",
             Self::Durability => "no write acknowledged to this console is lost",
             Self::Linearizability => "clients of this console see each other's writes in order",
-            Self::OwnChecks => "no node has halted on a safety violation",
+            Self::NodeChecks => "no node has halted on a safety violation",
         }
     }
 

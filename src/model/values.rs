@@ -265,7 +265,7 @@ fn list(word: &str, part: &str, all: &mut Vec<NodeId>) -> Result<(), ValueError>
 
 /// Formats parts per million as a percentage such as `20%` or `0.5%`.
 #[must_use]
-pub fn print_chance(per_million: u32) -> String {
+pub fn print_percent(per_million: u32) -> String {
     let mut text = format!("{}", per_million / 10_000);
     let rest = per_million % 10_000;
     if rest > 0 {

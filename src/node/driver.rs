@@ -600,21 +600,11 @@ impl<A: Responder> Driver<A> {
         let histograms = self.node.meters().histograms();
         let notes = Arc::clone(&self.notes);
         let alarms = self.alarms(made_at);
-        let present_version = self.node.required_version();
+        let required_version = self.node.required_version();
         let facts = self.node.log_facts(&status);
         let last = status.last.index;
         let tail = if last <= self.reports_tail_until { self.node.tail(last) } else { Vec::new() };
-        let report = Report {
-            status,
-            metrics,
-            facts,
-            tail,
-            histograms,
-            required_version: present_version,
-            notes,
-            alarms,
-            made_at,
-        };
+        let report = Report { status, metrics, facts, tail, histograms, required_version, notes, alarms, made_at };
         self.reported_at = Some(report.made_at);
         self.has_unreported_changes = false;
         // Always store the report. While the node is idle, only heartbeats change the report, so do

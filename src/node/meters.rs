@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::model::Recent;
+use crate::model::RecentActivity;
 pub(crate) use crate::model::{Latency, LogFacts, Metrics};
 use crate::raft::message::AppendOutcome;
 use crate::raft::{
@@ -157,7 +157,7 @@ pub(crate) struct Meters {
     /// The highest log index that this node has acknowledged to a leader, paired with that leader's
     /// term.
     pub(crate) acknowledged: Option<LogPosition>,
-    recent: Recent,
+    recent: RecentActivity,
     /// The time at which a command was last rejected because too many were pending.
     busy_at_us: Option<u64>,
 }
@@ -245,7 +245,7 @@ impl Meters {
             applied_per_second: self.commands.per_second(now_us),
             uncommitted_us: self.uncommitted.front().map(|(_, since_us)| now_us.saturating_sub(*since_us)),
             since_leader_us: now_us.saturating_sub(leader_seen_at_us),
-            recent: Recent {
+            recent: RecentActivity {
                 is_busy: self.busy_at_us.is_some_and(|at_us| now_us.saturating_sub(at_us) < BUSY_US),
                 ..self.recent.clone()
             },

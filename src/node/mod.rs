@@ -303,10 +303,10 @@ impl Node {
 
     /// Returns hashes of the log at a few indexes, so that an observer can compare the nodes' logs.
     pub(crate) fn log_facts(&self, status: &Status) -> LogFacts {
-        let indexes = LogFacts::mark_indexes(status.last.index, status.commit);
+        let indexes = LogFacts::hash_indexes(status.last.index, status.commit);
         let entries = indexes.filter_map(|index| self.raft.entry(index));
-        let marks = entries.map(|entry| (entry.position(), entry.chain)).collect();
-        LogFacts { hashes: marks, acknowledged: self.meters.acknowledged }
+        let hashes = entries.map(|entry| (entry.position(), entry.chain)).collect();
+        LogFacts { hashes, acknowledged: self.meters.acknowledged }
     }
 
     pub(crate) fn meters(&mut self) -> &mut Meters {

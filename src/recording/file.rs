@@ -35,18 +35,18 @@ pub enum RecordingError {
         source: io::Error,
     },
     #[error("{path} is not a recording: the dashboard saves one with Ctrl-R, or with --record FILE")]
-    NoRecording { path: PathBuf },
+    NotARecording { path: PathBuf },
     #[error(
         "{path} was recorded by raft-tui {program} in format {found}, and this release reads formats 1 to {FORMAT}: open it with that release"
     )]
-    OtherFormat { path: PathBuf, program: String, found: u16 },
+    UnsupportedFormat { path: PathBuf, program: String, found: u16 },
     #[error("{path} contains no readable data{}", if *is_damaged { ": it is damaged" } else { "" })]
     Empty { path: PathBuf, is_damaged: bool },
 }
 
 /// A loaded recording and the amount of corrupt data that was skipped.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReadRecording {
+pub struct LoadedRecording {
     pub recording: Recording,
     /// How many bytes of the file are damaged.
     pub damaged_bytes: usize,
@@ -88,20 +88,20 @@ impl Recording {
     }
 
     /// Loads a recording from a file.
-    pub fn open(path: &Path) -> Result<ReadRecording, RecordingError> {
+    pub fn open(path: &Path) -> Result<LoadedRecording, RecordingError> {
         let io = |source| RecordingError::Io { path: path.to_owned(), source };
         let file = input::open(path).map_err(io)?;
         let mut start = Vec::new();
         (&file).take(MAGIC.len() as u64).read_to_end(&mut start).map_err(io)?;
         if start != MAGIC {
-            return Err(RecordingError::NoRecording { path: path.to_owned() });
+            return Err(RecordingError::NotARecording { path: path.to_owned() });
         }
         Self::read(path, &input::read_rest(&file, input::RECORDING, start).map_err(io)?)
     }
 
     /// Parses a recording from `bytes`. `path` is used only in error messages.
-    pub fn read(path: &Path, bytes: &[u8]) -> Result<ReadRecording, RecordingError> {
-        let not_recording = || RecordingError::NoRecording { path: path.to_owned() };
+    pub fn read(path: &Path, bytes: &[u8]) -> Result<LoadedRecording, RecordingError> {
+        let not_recording = || RecordingError::NotARecording { path: path.to_owned() };
         let rest = bytes.strip_prefix(MAGIC).ok_or_else(not_recording)?;
         let (found, rest) = rest.split_first_chunk().ok_or_else(not_recording)?;
         let (length, rest) = rest.split_first().ok_or_else(not_recording)?;
@@ -109,7 +109,7 @@ impl Recording {
         let found = u16::from_le_bytes(*found);
         if !(1..=FORMAT).contains(&found) {
             let program = sanitize_str(&String::from_utf8_lossy(program));
-            return Err(RecordingError::OtherFormat { path: path.to_owned(), program, found });
+            return Err(RecordingError::UnsupportedFormat { path: path.to_owned(), program, found });
         }
         let mut recording = Recording::default();
         let mut damaged_bytes = 0;
@@ -134,7 +134,7 @@ impl Recording {
         if recording.blocks.is_empty() {
             return Err(RecordingError::Empty { path: path.to_owned(), is_damaged: damaged_bytes > 0 });
         }
-        Ok(ReadRecording { recording, damaged_bytes })
+        Ok(LoadedRecording { recording, damaged_bytes })
     }
 }
 

@@ -5,10 +5,10 @@
 
 use serde::Deserialize;
 
-use super::{Block, BlockError, Record, Recorded};
+use super::{Block, BlockError, Record, TimedRecord};
 use crate::model::{
-    ActiveFault, Alarm, ClientsView, ClusterEvent, ClusterView, LinkState, LoadView, NodeView, OwnReport, Pace, Reach,
-    RunState, SafetyView, SentMessage, SessionView, Surroundings,
+    ActiveFault, Alarm, ClientsView, ClusterEvent, ClusterView, ConnectionInfo, LinkState, LoadView, NativeReport,
+    NodeEnvironment, NodeView, Pace, RunState, SafetyView, SentMessage, SessionView,
 };
 use crate::raft::{Configuration, Index, LogPosition, NodeId, PeerStatus, Role, Term};
 use crate::util::codec;
@@ -59,10 +59,12 @@ struct OldNode {
     _applied: Option<Index>,
     _followers: Option<Vec<PeerStatus>>,
     reach: Option<OldReach>,
-    surroundings: Surroundings,
+    #[serde(rename = "surroundings")]
+    environment: NodeEnvironment,
     sent: Vec<SentMessage>,
     reported_us: u64,
-    own: Option<OwnReport>,
+    #[serde(rename = "own")]
+    native: Option<NativeReport>,
 }
 
 #[derive(Deserialize)]
@@ -76,7 +78,7 @@ struct OldReach {
 
 impl From<OldNode> for NodeView {
     fn from(old: OldNode) -> Self {
-        let connection = old.reach.map(|OldReach { address, age_us, round_trip_us, version, chaos }| Reach {
+        let connection = old.reach.map(|OldReach { address, age_us, round_trip_us, version, chaos }| ConnectionInfo {
             indirect: crate::model::IndirectEvidence::default(),
             peer_address: String::new(),
             address,
@@ -88,11 +90,11 @@ impl From<OldNode> for NodeView {
         });
         Self {
             is_learner: old.is_learner,
-            reach: connection,
-            surroundings: old.surroundings,
+            connection,
+            environment: old.environment,
             sent: old.sent,
             reported_us: old.reported_us,
-            ..Self::new(old.id, old.run_state, old.own)
+            ..Self::new(old.id, old.run_state, old.native)
         }
     }
 }
@@ -131,9 +133,11 @@ pub(super) fn convert(block: &Block) -> Result<Block, BlockError> {
         let record = match record {
             OldRecord::View(view) => Record::View(Box::new((*view).into())),
             OldRecord::Event(event) => Record::Event(event),
-            OldRecord::Answer { at_us, line, is_good } => Record::Answer { at_us, line, is_good, is_milestone: true },
+            OldRecord::Answer { at_us, line, is_good } => {
+                Record::Answer { at_us, line, is_ok: is_good, is_milestone: true }
+            }
         };
-        let encoded = codec::encode(&Recorded { at_ms, record }).map_err(|_| BlockError)?;
+        let encoded = codec::encode(&TimedRecord { at_ms, record }).map_err(|_| BlockError)?;
         bytes.extend_from_slice(&(encoded.len() as u32).to_le_bytes());
         bytes.extend_from_slice(&encoded);
     }

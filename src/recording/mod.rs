@@ -33,10 +33,10 @@ const BLOCK_MS: u64 = 10_000;
 const BLOCK_BYTES_MAX: usize = 16 << 20;
 
 /// The default size limit of the recording that a dashboard or a drill keeps.
-pub const KEPT_BYTES: usize = 64 << 20;
+pub const DEFAULT_LIMIT_BYTES: usize = 64 << 20;
 
 /// The size limit of the recording for a dashboard started with `--record`.
-pub const KEPT_BYTES_FOR_FILE: usize = 256 << 20;
+pub const FILE_LIMIT_BYTES: usize = 256 << 20;
 
 /// One item in a recording.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -51,7 +51,8 @@ pub enum Record {
         /// The sanitized text, such as `crash n3: n3 crashed`. Values are masked if the session
         /// masks them.
         line: String,
-        is_good: bool,
+        #[serde(rename = "is_good")]
+        is_ok: bool,
         /// False if an event or the dashboard header already shows this result.
         is_milestone: bool,
     },
@@ -65,7 +66,8 @@ pub enum Record {
 /// The dashboard's layout, recorded so that an export can reproduce it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedLayout {
-    pub shows_picture: bool,
+    #[serde(rename = "shows_picture")]
+    pub shows_diagram: bool,
     /// Whether the diagram was shown or hidden automatically because of the terminal's size.
     pub is_automatic: bool,
     /// The index of the focused pane in tab order.
@@ -77,7 +79,7 @@ pub struct RecordedLayout {
 
 /// A record with the real time since the recording began, in milliseconds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Recorded {
+pub struct TimedRecord {
     pub at_ms: u64,
     pub record: Record,
 }
@@ -103,8 +105,8 @@ impl Block {
     }
 
     /// Decompresses and decodes the block's records.
-    pub fn records(&self) -> Result<Vec<Recorded>, BlockError> {
-        let mut records: Vec<Recorded> = self.decode()?;
+    pub fn records(&self) -> Result<Vec<TimedRecord>, BlockError> {
+        let mut records: Vec<TimedRecord> = self.decode()?;
         let mut indirect = BTreeMap::new();
         for recorded in &mut records {
             if let Record::Indirect(evidence) = &recorded.record {
@@ -113,7 +115,7 @@ impl Block {
             let Record::View(view) = &mut recorded.record else { continue };
             for node in &mut view.nodes {
                 LogEntry::sanitize_all(&mut node.tail);
-                if let Some((connection, evidence)) = node.reach.as_mut().zip(indirect.remove(&node.id)) {
+                if let Some((connection, evidence)) = node.connection.as_mut().zip(indirect.remove(&node.id)) {
                     connection.indirect = evidence;
                 }
             }
@@ -149,7 +151,7 @@ pub struct SessionRecorder {
     is_truncated: bool,
     ends_with_view: bool,
     /// The newest view, if [`Self::record_idle`] left it out.
-    skipped: Option<Recorded>,
+    skipped: Option<TimedRecord>,
     blocks: VecDeque<Block>,
     /// The uncompressed current block, as length-prefixed records.
     open: Vec<u8>,
@@ -190,7 +192,7 @@ impl SessionRecorder {
         }
         let at_ms = at_ms.max(self.last_ms);
         // Drop a record that is too large to encode, rather than failing the console.
-        let Ok(bytes) = codec::encode(&Recorded { at_ms, record }) else { return };
+        let Ok(bytes) = codec::encode(&TimedRecord { at_ms, record }) else { return };
         if self.open.len() + bytes.len() + 4 > BLOCK_BYTES_MAX {
             self.close();
         }
@@ -212,14 +214,14 @@ impl SessionRecorder {
     pub fn record_idle(&mut self, at_ms: u64, view: &ClusterView) {
         let record = Record::View(Box::new(view.clone()));
         if self.ends_with_view {
-            self.skipped = Some(Recorded { at_ms, record });
+            self.skipped = Some(TimedRecord { at_ms, record });
         } else {
             self.record(at_ms, record);
         }
     }
 
     /// Discards the records after the cluster time `now_us`.
-    pub fn forget_after(&mut self, now_us: u64) {
+    pub fn truncate_after(&mut self, now_us: u64) {
         self.skipped = None;
         self.close();
         let mut from = None;
@@ -228,7 +230,7 @@ impl SessionRecorder {
         }
         let Some(block) = from else { return };
         self.last_ms = block.first_ms;
-        for Recorded { at_ms, record } in block.records().unwrap_or_default() {
+        for TimedRecord { at_ms, record } in block.records().unwrap_or_default() {
             match &record {
                 Record::View(view) if view.now_us > now_us => return,
                 Record::Event(event) if event.at_us > now_us => {}

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Record, Recording, SessionRecorder};
 use crate::check::trace::line::{ReadFrom, ReadLine, ReadMessage};
 use crate::model::{
-    ClusterEvent, ClusterEventKind, ClusterView, LogFacts, Metrics, NodeView, OwnReport, Pace, RunState, SentMessage,
+    ClusterEvent, ClusterEventKind, ClusterView, LogFacts, Metrics, NativeReport, NodeView, Pace, RunState, SentMessage,
 };
 use crate::raft::{
     Cause, Configuration, Digest, Epoch, Event, EventKind, HardState, Index, LogPosition, LogVersion, MessageKind,
@@ -45,7 +45,7 @@ struct TracedNode {
 
 impl Traces {
     /// Parses and adds a trace line. Returns an error message if the line is invalid.
-    pub fn line(&mut self, text: &str) -> Result<(), String> {
+    pub fn add_line(&mut self, text: &str) -> Result<(), String> {
         let line: ReadLine = serde_json::from_str(text).map_err(|error| {
 if error.is_data() { String::from("a field is missing or has the wrong type; a line looks like {\"ev\":\"boot\",\"node\":\"n1\",\"at_us\":0}") } else { crate::util::codec::describe_json_error(&error) }
 })?;
@@ -57,7 +57,7 @@ if error.is_data() { String::from("a field is missing or has the wrong type; a l
     }
 
     /// Attaches a safety violation to the most recently added line.
-    pub fn broke(&mut self, evidence: String) {
+    pub fn mark_violation(&mut self, evidence: String) {
         if let Some((_, violation)) = self.lines.last_mut() {
             violation.get_or_insert(evidence);
         }
@@ -65,7 +65,7 @@ if error.is_data() { String::from("a field is missing or has the wrong type; a l
 
     /// Converts the collected trace lines into a recording.
     #[must_use]
-    pub fn recording(mut self) -> Recording {
+    pub fn into_recording(mut self) -> Recording {
         // The sort must be stable to preserve the order of a node's lines with equal timestamps.
         self.lines.sort_by_key(|(line, _)| line.at_us);
         let has_messages = self.lines.iter().any(|(line, _)| line.m.is_some());
@@ -123,7 +123,7 @@ impl Cluster {
 
     fn emit(&mut self, kind: ClusterEventKind) {
         self.number += 1;
-        let event = ClusterEvent { number: self.number, at_us: self.now_us, what: kind };
+        let event = ClusterEvent { number: self.number, at_us: self.now_us, kind };
         self.recorder.record(self.at_ms(), Record::Event(event));
         self.changed = true;
     }
@@ -141,7 +141,7 @@ impl Cluster {
         let nodes = self.nodes.iter_mut().map(|(id, node)| {
             node.sent.retain(|message| message.sent_us + MESSAGE_RETENTION_US >= now_us);
             node.status.leader = leaders.get(&node.status.hard_state.current_term).copied();
-            let report = OwnReport {
+            let report = NativeReport {
                 status: node.status.clone(),
                 heartbeat_ticks: 0,
                 election_timeout_ticks: 0,
@@ -382,7 +382,7 @@ impl TracedNode {
 
     fn end(&mut self, line: &ReadLine) -> RunState {
         self.run_state = match &line.why {
-            Some(reason) => RunState::Halted { why: reason.clone() },
+            Some(reason) => RunState::Halted { reason: reason.clone() },
             None => RunState::Crashed { at_us: line.at_us },
         };
         self.run_state.clone()

@@ -198,14 +198,14 @@ impl Session {
     /// is read-only until then.
     pub async fn arm(&self, access: Access, reason: &str, timeout: Duration) -> Result<(), Refused> {
         let view = self.latest();
-        if view.session.mode.allows(access) || matches!(view.session.mode, SessionMode::Own) {
+        if view.session.mode.allows(access) || matches!(view.session.mode, SessionMode::Owner) {
             return Ok(());
         }
         let operation = Operation::Arm { access, duration_us: ARM_DURATION_US, reason: reason.to_owned() };
         match self.request(operation, Some(timeout)).await {
             Ok(Answer::Done(_)) => Ok(()),
-            Ok(Answer::Refused { code, why }) => Err(Refused::new(code, why)),
-            Ok(answer) => Err(Refused::new(RefusalCode::Invalid, crate::model::narrate::answer(&answer))),
+            Ok(Answer::Refused { code, message }) => Err(Refused::new(code, message)),
+            Ok(answer) => Err(Refused::new(RefusalCode::Invalid, crate::model::narrate::describe_answer(&answer))),
             Err(_) => Err(Refused::new(RefusalCode::Unreachable, "the request to arm timed out")),
         }
     }
@@ -230,7 +230,7 @@ pub fn is_settled(view: &ClusterView) -> bool {
         // A node also appears unreachable while the first connection is still being made.
         RunState::Unreachable { .. } => view.real_us >= CONNECT_GRACE_US,
         _ if node.vitals.polling.as_ref().is_some_and(|polling| !polling.is_warm) => false,
-        state => *state != RunState::Starting && node.reach.as_ref().is_none_or(|reach| reach.age_us.is_some()),
+        state => *state != RunState::Starting && node.connection.as_ref().is_none_or(|reach| reach.age_us.is_some()),
     };
     !view.nodes.is_empty() && view.nodes.iter().all(known)
 }
@@ -240,7 +240,7 @@ pub fn is_settled(view: &ClusterView) -> bool {
 pub fn is_reached(view: &ClusterView) -> bool {
     let has_responded = |node: &crate::model::NodeView| match &node.run_state {
         RunState::Unreachable { .. } => false,
-        _ => node.reach.as_ref().is_none_or(|reach| reach.age_us.is_some()),
+        _ => node.connection.as_ref().is_none_or(|reach| reach.age_us.is_some()),
     };
     view.nodes.iter().any(has_responded)
 }

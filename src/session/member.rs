@@ -13,12 +13,12 @@ use tokio::time::Instant;
 
 use crate::check::revisions::RevisionSample;
 use crate::model::exchange::{
-    ConnectionState, FaultView, FollowDetail, Member, NodeEvent, NodeReply, Precondition, RequestError,
+    ConnectionState, FaultView, Member, NodeEvent, NodeReply, Precondition, RequestError, SubscriptionLevel,
 };
 use crate::model::request::ControlRequest;
 use crate::model::{
-    Access, Alarm, Can, Capabilities, LinkState, LogEntry, MemberLabel, NodeReport, OwnReport, PeerContact,
-    RefusalCode, RunState, SentMessage, Surroundings,
+    Access, Alarm, Capabilities, LinkState, LogEntry, MemberLabel, NativeReport, NodeEnvironment, NodeReport,
+    PeerContact, RefusalCode, RunState, SentMessage, Supported,
 };
 use crate::raft::{Epoch, NodeId, Role, Term};
 use crate::transport::net::BoxFuture;
@@ -58,7 +58,7 @@ pub struct MemberState {
     pub run_state: RunState,
     /// The member's Raft state, or `None` while the member is starting.
     pub report: Option<NodeReport>,
-    pub own: Option<OwnReport>,
+    pub native: Option<NativeReport>,
     /// The member's cluster time, in microseconds.
     pub now_us: u64,
     /// The injected faults that are active on the member.
@@ -75,7 +75,7 @@ pub struct MemberState {
     pub polled: Option<PolledState>,
     /// The number of events dropped because the member's observers were too slow.
     pub dropped_details: u64,
-    pub surroundings: Surroundings,
+    pub environment: NodeEnvironment,
     pub sent: Vec<SentMessage>,
     pub tail: Arc<[LogEntry]>,
 }
@@ -158,7 +158,7 @@ pub trait NodeHandle: Send + Sync + 'static {
     }
 
     /// Sets the level of detail that the member streams to the console.
-    fn follow(&self, _detail: FollowDetail) {}
+    fn follow(&self, _detail: SubscriptionLevel) {}
 
     /// Returns a future that resolves when the member has a new event or disconnects. Returns
     /// `None` if the member must be polled for changes instead.
@@ -214,7 +214,7 @@ impl Future for Sent {
 
 impl ReplyFuture for Sent {
     fn give_up(&mut self) -> Option<ReplyResult> {
-        Some(Err(RequestError { maybe_acted: true, why: "no response in time".into() }))
+        Some(Err(RequestError { was_sent: true, message: "no response in time".into() }))
     }
 }
 
@@ -232,7 +232,7 @@ pub fn done() -> Box<dyn ReplyFuture> {
 /// Returns a reply that refuses the request as unsupported.
 #[must_use]
 pub fn unsupported(reason: &str) -> Box<dyn ReplyFuture> {
-    reply_with(ready(Ok(NodeReply::Refused { code: RefusalCode::Unsupported, why: reason.to_owned() })))
+    reply_with(ready(Ok(NodeReply::Refused { code: RefusalCode::Unsupported, message: reason.to_owned() })))
 }
 
 impl dyn NodeHandle {
@@ -254,7 +254,7 @@ impl dyn NodeHandle {
 
     /// Disables the session capabilities that this member does not support.
     pub(super) fn restrict(&self, mut capabilities: Capabilities) -> Capabilities {
-        const NO: Can = Can::No(READ_ONLY);
+        const NO: Supported = Supported::No(READ_ONLY);
         let supported = self.capabilities();
         if !supported.clients {
             capabilities.clients = NO;

@@ -20,7 +20,7 @@ use std::path::PathBuf;
 use crate::node::driver::HaltReason;
 use crate::storage::StorageError;
 pub use handle::{NoReply, Reply, Session};
-pub use hub::FaultsLast;
+pub use hub::FaultDuration;
 pub use hub::backups::{BackupError, BackupSpec, Backups};
 pub use router::Channels;
 
@@ -39,7 +39,7 @@ impl Guard {
 
     /// Waits until the session's nodes have stopped and its stores and connections are closed.
     /// Returns the most severe reason for which a node halted unexpectedly, if any.
-    pub async fn ended(self) -> Option<HaltReason> {
+    pub async fn join(self) -> Option<HaltReason> {
         self.hub.await.unwrap_or(Some(HaltReason::Violation))
     }
 }
@@ -49,37 +49,37 @@ impl Guard {
 pub enum ClusterError {
     /// The requested number of nodes is out of range.
     #[error("a cluster cannot have {nodes} nodes here; --nodes takes 1 to {max}")]
-    Nodes { nodes: u64, max: u64 },
+    InvalidNodeCount { nodes: u64, max: u64 },
     /// The data directory contains a cluster with a different number of nodes.
     #[error("{path} contains a cluster of {found} nodes, not {wanted}: use --nodes {found}, or another --data-dir")]
-    OtherMembers { path: PathBuf, found: u64, wanted: u64 },
+    NodeCountMismatch { path: PathBuf, found: u64, wanted: u64 },
     /// The endpoints belong to more than one cluster.
     #[error(
         "the endpoints belong to different clusters ({one} and {other}): name the nodes of one cluster; `status` shows the difference"
     )]
     SeveralClusters { one: String, other: String },
-    #[error("{why}")]
-    UncertainCluster { why: String },
+    #[error("{reason}")]
+    UncertainCluster { reason: String },
     /// Another process is using the data directory.
     #[error("{path} is in use by another raft-tui; stop it, or choose another --data-dir")]
     Locked { path: PathBuf },
     /// The data directory contains files, but no cluster.
     #[error("{path} is not empty and does not contain a cluster; choose an empty or new directory with --data-dir")]
-    NotOurs { path: PathBuf },
+    NotAClusterDir { path: PathBuf },
     /// The data directory is world-writable.
     #[error("anyone can write to {path}: chmod 700 it, or choose another --data-dir")]
-    Open { path: PathBuf },
+    WorldWritable { path: PathBuf },
     /// The data directory was written in a newer format than this release supports.
     #[error("{path} has format {found}, this raft-tui reads up to {supported}; use the newer release that wrote it")]
-    Newer {
+    NewerFormat {
         path: PathBuf,
         found: u32,
         /// The newest format version that this release can read.
         supported: u32,
     },
     /// `cluster.toml` or `ports.toml` cannot be parsed.
-    #[error("{path}: {why}")]
-    Unreadable { path: PathBuf, why: String },
+    #[error("{path}: {reason}")]
+    Unreadable { path: PathBuf, reason: String },
     /// The file that records the identity of each node's store cannot be opened.
     #[error(transparent)]
     Stores(#[from] StorageError),
@@ -87,22 +87,22 @@ pub enum ClusterError {
     #[error("node processes must keep their logs on disk: omit --memory")]
     MemoryProcesses,
     /// The servers of an external engine respond, but none reports a Raft state.
-    #[error("no Raft state can be read at {why}")]
-    NoState {
+    #[error("no Raft state can be read at {reason}")]
+    NoRaftState {
         /// The reply from each address.
-        why: String,
+        reason: String,
     },
     /// No node responds at any of the addresses.
-    #[error("no node is reachable at {why}")]
-    NoAnswer {
+    #[error("no node is reachable at {reason}")]
+    Unreachable {
         /// The connection error for each address.
-        why: String,
+        reason: String,
     },
     /// All nodes rejected the console's connection.
-    #[error("access denied: {why}")]
-    NotLetIn {
+    #[error("access denied: {reason}")]
+    AccessDenied {
         /// The reason that each node gave for the rejection.
-        why: String,
+        reason: String,
     },
     /// The data directory or its lock file cannot be created.
     #[error("creating {path}: {source}")]

@@ -8,7 +8,7 @@ use super::{NoReply, Reply};
 use crate::check::history::{Call, EncodedCall, HistoryEvent};
 use crate::machine::{CommandSet, ReplyValue};
 use crate::model::narrate::{self, safe};
-use crate::model::{Answer, Level, Operation, RefusalCode};
+use crate::model::{Answer, Operation, ReadLevel, RefusalCode};
 use crate::node::ClientOutcome;
 use crate::raft::{Index, NodeId, Term};
 
@@ -32,30 +32,32 @@ pub enum OperationOutcome {
     Fail {
         code: RefusalCode,
         /// The reason for the failure, sanitized for printing.
-        why: String,
+        reason: String,
     },
     /// The operation may or may not take effect.
     Info {
         code: RefusalCode,
         /// The reason why the outcome is unknown, sanitized for printing.
-        why: String,
+        reason: String,
     },
 }
 
 impl OperationOutcome {
     /// Classifies the result of a request. `commands` decodes the state machine's reply.
     #[must_use]
-    pub fn of(result: Reply, commands: &dyn CommandSet) -> Self {
+    pub fn from_result(result: Reply, commands: &dyn CommandSet) -> Self {
         match result {
-            Ok(Answer::Client { outcome, node, .. }) => Self::of_client(outcome, node, commands),
-            Ok(Answer::Refused { code, why: reason }) => Self::Fail { code, why: safe(&reason) },
-            Ok(Answer::TimedOut { why: reason }) => Self::Info { code: RefusalCode::TimedOut, why: safe(&reason) },
-            Ok(Answer::Done(message)) => Self::Fail { code: RefusalCode::Invalid, why: safe(&message) },
+            Ok(Answer::Client { outcome, node, .. }) => Self::from_client_outcome(outcome, node, commands),
+            Ok(Answer::Refused { code, message: reason }) => Self::Fail { code, reason: safe(&reason) },
+            Ok(Answer::TimedOut { message: reason }) => {
+                Self::Info { code: RefusalCode::TimedOut, reason: safe(&reason) }
+            }
+            Ok(Answer::Done(message)) => Self::Fail { code: RefusalCode::Invalid, reason: safe(&message) },
             Ok(Answer::Status(_)) => {
-                Self::Fail { code: RefusalCode::Invalid, why: "unexpected status response".into() }
+                Self::Fail { code: RefusalCode::Invalid, reason: "unexpected status response".into() }
             }
             Err(NoReply::OutcomeUnknown) => {
-                Self::Info { code: RefusalCode::TimedOut, why: "no response in time".into() }
+                Self::Info { code: RefusalCode::TimedOut, reason: "no response in time".into() }
             }
             Err(NoReply::NotSent) => Self::not_sent("the cluster no longer accepts operations"),
         }
@@ -64,40 +66,40 @@ impl OperationOutcome {
     /// Returns the failure of a request that was never sent.
     #[must_use]
     pub fn not_sent(reason: &str) -> Self {
-        Self::Fail { code: RefusalCode::Unreachable, why: reason.into() }
+        Self::Fail { code: RefusalCode::Unreachable, reason: reason.into() }
     }
 
-    fn of_client(outcome: ClientOutcome, node: Option<NodeId>, commands: &dyn CommandSet) -> Self {
-        let code = RefusalCode::of_client(&outcome).unwrap_or(RefusalCode::Unknown);
+    fn from_client_outcome(outcome: ClientOutcome, node: Option<NodeId>, commands: &dyn CommandSet) -> Self {
+        let code = RefusalCode::from_outcome(&outcome).unwrap_or(RefusalCode::Unknown);
         match outcome {
             ClientOutcome::Applied { position, reply } => {
                 Self::ok(reply, commands, Some(position.term), position.index, None)
             }
             ClientOutcome::Value { index, reply } => Self::ok(reply, commands, None, index, node),
-            ClientOutcome::Unknown { reason } => Self::Info { code, why: safe(&reason.to_string()) },
-            ClientOutcome::SessionExpired => Self::Info { code, why: narrate::SESSION_EXPIRED.into() },
+            ClientOutcome::Unknown { reason } => Self::Info { code, reason: safe(&reason.to_string()) },
+            ClientOutcome::SessionExpired => Self::Info { code, reason: narrate::SESSION_EXPIRED.into() },
             ClientOutcome::NotApplied { reason } | ClientOutcome::ReadFailed { reason } => {
-                Self::Fail { code, why: safe(&reason.to_string()) }
+                Self::Fail { code, reason: safe(&reason.to_string()) }
             }
-            ClientOutcome::NotLeader { .. } => Self::Fail { code, why: "the node is not the leader".into() },
-            ClientOutcome::Busy { .. } => Self::Fail { code, why: "the node is busy".into() },
+            ClientOutcome::NotLeader { .. } => Self::Fail { code, reason: "the node is not the leader".into() },
+            ClientOutcome::Busy { .. } => Self::Fail { code, reason: "the node is busy".into() },
         }
     }
 
     fn ok(reply: Bytes, commands: &dyn CommandSet, term: Option<Term>, index: Index, node: Option<NodeId>) -> Self {
         match commands.reply_value(&reply) {
-            ReplyValue::Refused(reason) => Self::Fail { code: RefusalCode::Rejected, why: safe(&reason) },
+            ReplyValue::Refused(reason) => Self::Fail { code: RefusalCode::Rejected, reason: safe(&reason) },
             value => Self::Ok { swapped: commands.swapped(&reply), reply, value, term, index, node },
         }
     }
 
     /// Converts the outcome to the event that completes the operation in a client history.
     #[must_use]
-    pub fn what(&self) -> HistoryEvent {
+    pub fn to_history_event(&self) -> HistoryEvent {
         match self {
             Self::Ok { reply, term, index, .. } => HistoryEvent::from_encoded_reply(reply, *term, Some(*index)),
-            Self::Fail { why: reason, .. } => HistoryEvent::Fail { reason: reason.clone() },
-            Self::Info { why: reason, .. } => HistoryEvent::Info { reason: reason.clone() },
+            Self::Fail { reason, .. } => HistoryEvent::Fail { reason: reason.clone() },
+            Self::Info { reason, .. } => HistoryEvent::Info { reason: reason.clone() },
         }
     }
 }
@@ -107,6 +109,6 @@ impl OperationOutcome {
 pub fn operation(key: Bytes, call: Call, via: Option<NodeId>) -> Operation {
     match call.encode(key) {
         EncodedCall::Command(command) => Operation::Submit { command, via },
-        EncodedCall::Query(query) => Operation::Read { query, via, level: Level::Linearizable },
+        EncodedCall::Query(query) => Operation::Read { query, via, level: ReadLevel::Linearizable },
     }
 }

@@ -116,7 +116,7 @@ impl Router {
         let (reply_tx, reply_rx) = oneshot::channel();
         let id = self.register(Caller::Task(reply_tx)).ok_or(NoReply::NotSent)?;
         let _guard = RouteGuard(self, id);
-        self.requests.send(Request { id, operation, within: timeout }).await.map_err(|_| NoReply::NotSent)?;
+        self.requests.send(Request { id, operation, timeout }).await.map_err(|_| NoReply::NotSent)?;
         reply_rx.await.map_err(|_| NoReply::OutcomeUnknown)
     }
 
@@ -187,7 +187,7 @@ mod tests {
         Observation::Event(Arc::new(ClusterEvent {
             number,
             at_us: 0,
-            what: ClusterEventKind::Clock { what: String::new() },
+            kind: ClusterEventKind::Clock { message: String::new() },
         }))
     }
 

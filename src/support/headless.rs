@@ -12,7 +12,7 @@ pub async fn started(nodes: u64, lines: &[&str]) -> (Session, Guard) {
     for line in lines {
         let operation = grammar::parse(line).unwrap_or_else(|error| panic!("{line}: {error}"));
         let answer = session.request(operation, None).await.expect("the session should be open");
-        assert!(answer.is_good(), "`{line}` got {answer:?}");
+        assert!(answer.is_ok(), "`{line}` got {answer:?}");
     }
     (session, guard)
 }

@@ -11,14 +11,14 @@ pub fn probe(view: &mut ClusterView) {
         let probed = |peer: &NodeId| LinkMeasurements {
             peer: *peer,
             due_since_us: 40_000_000,
-            heard_at_us: Some(99_500_000),
+            last_received_us: Some(99_500_000),
             lost_from: ProbeLoss { lost: 0, total: 32 },
             lost_to: ProbeLoss { lost: 0, total: 32 },
             round_trip_us: Some(400 + 100 * (node.id.0 + peer.0)),
             clock: None,
             counts: ProbeCounts::default(),
         };
-        node.surroundings.links = ids.iter().filter(|id| **id != node.id).map(probed).collect();
+        node.environment.links = ids.iter().filter(|id| **id != node.id).map(probed).collect();
     }
 }
 
@@ -28,13 +28,13 @@ pub fn silence(view: &mut ClusterView, from: u64, to: u64, for_us: u64) {
     for (here, there) in [(to, from), (from, to)] {
         let node = view.nodes.iter_mut().find(|node| node.id == NodeId(here)).expect("the node should exist");
         let link = node
-            .surroundings
+            .environment
             .links
             .iter_mut()
             .find(|link| link.peer == NodeId(there))
             .expect("the link should have probe measurements");
         if here == to {
-            link.heard_at_us = Some(100_000_000 - for_us);
+            link.last_received_us = Some(100_000_000 - for_us);
             link.lost_from = lost;
         } else {
             link.lost_to = lost;

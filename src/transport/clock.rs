@@ -98,7 +98,7 @@ struct Drift {
 
 impl Drift {
     fn local_us(&self, cluster_us: u64) -> u64 {
-        let elapsed = u128::from(cluster_us.saturating_sub(self.since_us)) * u128::from(self.rate.own);
+        let elapsed = u128::from(cluster_us.saturating_sub(self.since_us)) * u128::from(self.rate.node);
         // Earlier rates are not stored. For a time before the last rate change, assume that the
         // clock ran at normal speed.
         let before_us = self.since_us.saturating_sub(cluster_us);
@@ -161,7 +161,7 @@ impl ClusterClock {
     /// # Panics
     /// If `rate.own` or `rate.cluster` is zero.
     pub(crate) fn set_rate(&self, rate: ClockRate) {
-        assert!(rate.own > 0 && rate.cluster > 0, "a clock cannot run at {rate:?}");
+        assert!(rate.node > 0 && rate.cluster > 0, "a clock cannot run at {rate:?}");
         self.drift.send_if_modified(|drift| {
             if drift.rate == rate {
                 return false;
@@ -250,7 +250,7 @@ impl ClusterClock {
                 return;
             }
             let left = u128::from(at_us - now_us) * u128::from(drift.rate.cluster);
-            let left_us = u64::try_from(left.div_ceil(u128::from(drift.rate.own))).unwrap_or(u64::MAX);
+            let left_us = u64::try_from(left.div_ceil(u128::from(drift.rate.node))).unwrap_or(u64::MAX);
             let left = Duration::from_micros(state.real_us(left_us));
             tokio::select! {
                 biased;

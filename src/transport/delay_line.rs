@@ -169,9 +169,9 @@ impl<R: Receivers> Traffic<R> {
             self.link(&envelope).in_flight -= 1;
             self.deliver(envelope);
         }
-        let clock_us = self.receivers.unix_us();
+        let unix_us = self.receivers.unix_us();
         while let Some(probe) = self.probes.pop_due(now) {
-            self.receivers.deliver_probe(probe, ClockReading { now_us: now.as_micros(), unix_us: clock_us });
+            self.receivers.deliver_probe(probe, ClockReading { now_us: now.as_micros(), unix_us });
         }
     }
 

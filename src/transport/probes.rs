@@ -294,7 +294,7 @@ impl Prober {
         (self.last_sent > 0).then(|| LinkMeasurements {
             peer,
             due_since_us: self.due_since_us,
-            heard_at_us: self.arrivals.map(|arrivals| arrivals.newest_at_us),
+            last_received_us: self.arrivals.map(|arrivals| arrivals.newest_at_us),
             lost_from: self.arrivals.map(|arrivals| arrivals.lost(now_us)).unwrap_or_default(),
             lost_to: self.lost_to,
             round_trip_us: self.round_trip_us,
@@ -415,16 +415,16 @@ mod tests {
         pair.run(5, |_| true, |_| true);
         pair.run(40, |_| false, |_| true);
         let (one, other) = pair.measure();
-        assert!(one.heard_at_us > Some(44 * SECOND), "{one:?}");
+        assert!(one.last_received_us > Some(44 * SECOND), "{one:?}");
         assert_eq!(one.lost_to, ProbeLoss { lost: 32, total: 32 });
-        assert_eq!(other.heard_at_us, Some(5 * SECOND + DELAYS_US.0));
+        assert_eq!(other.last_received_us, Some(5 * SECOND + DELAYS_US.0));
         assert_eq!(other.lost_from, ProbeLoss { lost: 32, total: 32 });
         // Restart the peer. It acknowledges no probes, so the first node counts all of its probes
         // as lost.
         pair.other = Prober::default();
         pair.run(3, |_| false, |_| true);
         let (one, other) = pair.measure();
-        assert_eq!((one.lost_to.lost, other.heard_at_us), (32, None));
+        assert_eq!((one.lost_to.lost, other.last_received_us), (32, None));
     }
 
     #[test]

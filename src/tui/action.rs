@@ -3,7 +3,9 @@
 //! Key lookup, the help, the key hints and `docs/reference/keys.md` all use this table. No key has
 //! two meanings in one context, including the global keys.
 
-use crate::model::{Access, Can, Capabilities, Operation, Pace, SessionMode, SimulationOperation, Target, policy};
+use crate::model::{
+    Access, Capabilities, Operation, Pace, SessionMode, SimulationOperation, Supported, Target, policy,
+};
 
 /// An action that can be bound to a key, grouped by the mode that handles it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -352,10 +354,10 @@ impl Requirement {
 
     /// Checks whether the session's capabilities and mode meet this requirement.
     #[must_use]
-    pub fn met(self, capabilities: Capabilities, mode: &SessionMode) -> Can {
+    pub fn check(self, capabilities: Capabilities, mode: &SessionMode) -> Supported {
         match self.operation() {
             None if self == Self::Read => capabilities.clients,
-            None => Can::Yes,
+            None => Supported::Yes,
             Some(_) if self == Self::Arm => capabilities.arm,
             Some(operation) => check_allowed(&operation, capabilities, mode),
         }
@@ -364,14 +366,16 @@ impl Requirement {
 
 /// Checks whether the session's capabilities and mode allow `operation`.
 #[must_use]
-pub fn check_allowed(operation: &Operation, capabilities: Capabilities, mode: &SessionMode) -> Can {
-    let needed = policy::of(operation).armed_for();
-    match policy::can(operation, &capabilities) {
-        Can::Yes if mode.allows(needed) => Can::Yes,
-        Can::Yes if mode.allows(Access::Operator) => Can::No("not armed for faults: press A and arm for a drill"),
-        Can::Yes if needed == Access::Chaos => Can::No("read-only: press A and arm for a drill"),
-        Can::Yes => Can::No("read-only: press A to arm"),
-        Can::No(reason) => Can::No(reason),
+pub fn check_allowed(operation: &Operation, capabilities: Capabilities, mode: &SessionMode) -> Supported {
+    let needed = policy::required_for(operation).armed_for();
+    match policy::support_for(operation, &capabilities) {
+        Supported::Yes if mode.allows(needed) => Supported::Yes,
+        Supported::Yes if mode.allows(Access::Operator) => {
+            Supported::No("not armed for faults: press A and arm for a drill")
+        }
+        Supported::Yes if needed == Access::Chaos => Supported::No("read-only: press A and arm for a drill"),
+        Supported::Yes => Supported::No("read-only: press A to arm"),
+        Supported::No(reason) => Supported::No(reason),
     }
 }
 
@@ -384,11 +388,11 @@ pub struct Binding {
     /// The default keys. Two keys separated by a space form a sequence.
     pub keys: &'static [&'static str],
     /// The keys as displayed in the help and the hints.
-    pub shown: &'static str,
+    pub key_label: &'static str,
     /// The description shown in the help.
     pub help: &'static str,
     /// The session capability that the action requires.
-    pub need: Requirement,
+    pub requirement: Requirement,
     pub context: Context,
     /// The label in the key hints, or `None` if the action is not listed there.
     pub hint: Option<&'static str>,
@@ -437,9 +441,9 @@ macro_rules! rows {
             action: action!($kind $variant),
             name: $name,
             keys: &[$($key),+],
-            shown: $shown,
+            key_label: $shown,
             help: $help,
-            need: Requirement::$need,
+            requirement: Requirement::$need,
             context: Context::$context,
             hint: $hint,
         }),+]
@@ -447,7 +451,7 @@ macro_rules! rows {
 }
 
 /// All actions, in display order.
-pub const TABLE: &[Binding] = rows! {
+pub const BINDINGS: &[Binding] = rows! {
     Browse / Browse::Help, "help", ["?", "f1"], "?", Nothing, Some("help"), "search the help; Enter runs an entry";
     Browse / Browse::Why, "why", ["w"], "w", Nothing, Some("why"), "explain stalled writes or a lagging node; Enter runs the fix";
     Browse / Browse::Tour, "tour", ["g h"], "g h", Write, None, "start the guided tour; Esc exits";
@@ -603,7 +607,7 @@ pub const TABLE: &[Binding] = rows! {
 /// Returns the table entry for `action`.
 #[must_use]
 pub fn binding(action: Action) -> Option<&'static Binding> {
-    TABLE.iter().find(|row| row.action == action)
+    BINDINGS.iter().find(|row| row.action == action)
 }
 
 /// Renders the action table as the Markdown of `docs/reference/keys.md`.
@@ -617,7 +621,7 @@ pub fn key_reference() -> String {
         out += "\n## ";
         out += context.title();
         out += "\n\n| keys | action | what it does |\n|---|---|---|\n";
-        for row in TABLE.iter().filter(|row| row.context == context) {
+        for row in BINDINGS.iter().filter(|row| row.context == context) {
             let keys: Vec<String> = row.keys.iter().map(|key| format!("`{key}`")).collect();
             out += &["| ", &keys.join(" "), " | ", row.name, " | ", row.help, " |\n"].concat();
         }

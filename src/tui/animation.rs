@@ -47,7 +47,7 @@ pub async fn record(session: Session, scenes: Vec<Scene>, theme: &Theme) -> Resu
     while let Some(show) = active_show(&state) {
         let now_ms = state.clock.now_ms() + TICK_MS;
         let is_late = now_ms > began_ms + STEP_TIMEOUT_MS;
-        if let Some(reason) = show.trouble.clone().or_else(|| is_late.then(|| show.waiting(&state.view))) {
+        if let Some(reason) = show.error.clone().or_else(|| is_late.then(|| show.wait_reason(&state.view))) {
             return Err(reason);
         }
         // The image starts when the first step is done, so that a viewer without animation sees a
@@ -62,7 +62,7 @@ pub async fn record(session: Session, scenes: Vec<Scene>, theme: &Theme) -> Resu
         ready_ms = if show.is_ready() { ready_ms + TICK_MS } else { 0 };
         if ready_ms > READING_MS && show.is_over() {
             break;
-        } else if ready_ms > READING_MS || show.asks() {
+        } else if ready_ms > READING_MS || show.is_asking() {
             events.push(UiEvent::Key(Key::plain(KeyCode::PageDown)));
             began_ms = now_ms;
             ready_ms = 0;
@@ -70,7 +70,7 @@ pub async fn record(session: Session, scenes: Vec<Scene>, theme: &Theme) -> Resu
         events.extend(std::iter::from_fn(|| channels.observations.try_recv().ok()).map(UiEvent::Observed));
         events.push(UiEvent::View(views.borrow().clone()));
         for effect in events.into_iter().flat_map(|event| update(&mut state, event)) {
-            if let Effect::Ask(request) = effect {
+            if let Effect::Send(request) = effect {
                 channels.requests.try_send(request).map_err(|_| "the cluster has stopped")?;
             }
         }

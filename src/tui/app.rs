@@ -26,7 +26,7 @@ use super::widgets::text::sanitize;
 use super::{ExitReason, TuiError, TuiOptions, capture, changes, glyphs, layout, update, view};
 use crate::model::grammar::Grammar;
 use crate::model::{Answer, Observation, RefusalCode, Request};
-use crate::recording::{KEPT_BYTES, KEPT_BYTES_FOR_FILE, Record, RecordedLayout, Recording, SessionRecorder};
+use crate::recording::{DEFAULT_LIMIT_BYTES, FILE_LIMIT_BYTES, Record, RecordedLayout, Recording, SessionRecorder};
 use crate::session::{Channels, Session};
 use crate::util::signals::{self, Signals};
 
@@ -46,8 +46,8 @@ pub async fn run_replay(recording: Recording, options: TuiOptions) -> Result<Exi
     let session = Session::closed(replay::CAPABILITIES);
     let mut app = App::open(session, options)?;
     app.state.session.close();
-    app.state.layout.set_automatic(app.options.picture.is_none());
-    let mut replay = Replay::of_file(recording, app.state.session.grammar());
+    app.state.layout.set_automatic(app.options.diagram.is_none());
+    let mut replay = Replay::from_recording(recording, app.state.session.grammar());
     replay.skip_startup();
     app.start_replay(replay);
     layout::apply_automatic(app.shown_mut());
@@ -60,12 +60,12 @@ pub async fn run_replay(recording: Recording, options: TuiOptions) -> Result<Exi
 pub async fn run(session: Session, options: TuiOptions) -> Result<ExitReason, TuiError> {
     let mut signals = Signals::listen(signals::TUI_TERMINATION_SIGNALS).map_err(TuiError::Signals)?;
     let mut app = App::open(session, options)?;
-    app.state.panels.nodes.set_selects_leader(app.state.session.capabilities().is_own);
+    app.state.panels.nodes.set_selects_leader(app.state.session.capabilities().owns_cluster);
     app.state.presentation = Presentation::begin(std::mem::take(&mut app.options.scenes));
     if app.state.presentation.is_some() {
         app.state.layout.show_diagram(true);
     }
-    app.state.layout.set_automatic(app.options.picture.is_none() && app.state.presentation.is_none());
+    app.state.layout.set_automatic(app.options.diagram.is_none() && app.state.presentation.is_none());
     layout::apply_automatic(&mut app.state);
     if let Some(notice) = app.options.attachment.notice.take() {
         update::toast(&mut app.state, Tone::Warn, sanitize(&notice));
@@ -123,14 +123,14 @@ impl App {
         state.keymap = options.keymap.clone();
         state.session.attachment_mut().clone_from(&options.attachment);
         state.display.set_animated(options.motion);
-        state.layout.show_diagram(options.picture == Some(true));
+        state.layout.show_diagram(options.diagram == Some(true));
         state.panels.nodes.set_columns(options.columns.clone());
         // Over SSH, leave the mouse to the terminal, because selecting text matters more than
         // clicking.
         state.display.set_mouse(options.mouse && !is_over_ssh());
-        let mut screen = Screen::take().map_err(TuiError::Terminal)?;
-        screen.use_mouse(state.display.has_mouse()).map_err(TuiError::Terminal)?;
-        let kept_bytes = if options.record.is_some() { KEPT_BYTES_FOR_FILE } else { KEPT_BYTES };
+        let mut screen = Screen::open().map_err(TuiError::Terminal)?;
+        screen.set_mouse_capture(state.display.has_mouse()).map_err(TuiError::Terminal)?;
+        let kept_bytes = if options.record.is_some() { FILE_LIMIT_BYTES } else { DEFAULT_LIMIT_BYTES };
         let past = None;
         let recorder = SessionRecorder::new(kept_bytes);
         let branches = Branches::default();
@@ -177,7 +177,7 @@ impl App {
     /// Moves within the history, entering or leaving replay mode as needed.
     fn seek(&mut self, seek: Seek) {
         if self.past.is_none() {
-            self.start_replay(Replay::of_session(&self.state, self.recorder.recording()));
+            self.start_replay(Replay::from_session(&self.state, self.recorder.recording()));
         }
         let Some(past) = &mut self.past else { return };
         let is_live = past.replay.position().is_live;
@@ -318,7 +318,7 @@ impl App {
                 seen = self.channels.observations.recv(), if !self.state.session.is_closed() => self.drain(seen),
                 changed = self.session.view.changed(), if !self.state.session.is_closed() => vec![match changed {
                     Ok(()) => UiEvent::View(self.session.view.borrow_and_update().clone()),
-                    Err(_) => UiEvent::ClusterGone,
+                    Err(_) => UiEvent::SessionEnded,
                 }],
                 news = self.drills.next() => vec![UiEvent::Drill(news)],
                 () = tokio::time::sleep_until(wake) => Vec::new(),
@@ -370,7 +370,7 @@ impl App {
 
     /// Returns events for `first` and for the observations queued behind it.
     fn drain(&mut self, first: Option<Observation>) -> Vec<UiEvent> {
-        let Some(first) = first else { return vec![UiEvent::ClusterGone] };
+        let Some(first) = first else { return vec![UiEvent::SessionEnded] };
         let mut events = vec![UiEvent::Observed(first)];
         while events.len() < MAX_OBSERVATIONS_PER_FRAME
             && let Ok(more) = self.channels.observations.try_recv()
@@ -394,7 +394,7 @@ impl App {
             UiEvent::View(view) if !self.branches.accept(&view.branch) => return Ok(()),
             UiEvent::Observed(Observation::Branch { name, at_us }) => {
                 self.leave_replay();
-                self.branches.go_to(name.clone(), *at_us, &mut self.state, &mut self.recorder);
+                self.branches.switch_to(name.clone(), *at_us, &mut self.state, &mut self.recorder);
                 // The first view of the branch may have been dropped, and a stopped cluster sends
                 // no other.
                 self.session.view.mark_changed();
@@ -468,7 +468,7 @@ impl App {
             | UiEvent::Observed(_)
             | UiEvent::Drill(_)
             | UiEvent::Terminal(_)
-            | UiEvent::ClusterGone => update::update(&mut self.state, event),
+            | UiEvent::SessionEnded => update::update(&mut self.state, event),
         }
     }
 
@@ -485,7 +485,7 @@ impl App {
             Effect::SwitchContext(index) => return Err(ExitReason::SwitchContext(index)),
             Effect::OpenGroup(name) => return Err(ExitReason::OpenGroup(name)),
             Effect::Quit => return Err(ExitReason::Quit),
-            Effect::Ask(request) => {
+            Effect::Send(request) => {
                 if let Some(observed) = send(&self.channels, request) {
                     return Ok(self.dispatch(UiEvent::Observed(observed)));
                 }
@@ -498,8 +498,8 @@ impl App {
             Effect::StartDrill(request) => self.drills.start(request),
             Effect::AbortDrill => self.drills.abort(),
             Effect::AnswerDrill => self.drills.answer(),
-            Effect::Mouse(is_used) => self.screen.use_mouse(is_used).map_err(|_| ExitReason::TerminalClosed)?,
-            Effect::Notes(text) => {
+            Effect::Mouse(is_used) => self.screen.set_mouse_capture(is_used).map_err(|_| ExitReason::TerminalClosed)?,
+            Effect::WriteNotes(text) => {
                 // A failed write must not stop the presentation. The speaker will notice the stale
                 // notes.
                 let _ = self.options.notes.as_ref().map(|file| std::fs::write(file, text));
@@ -566,7 +566,7 @@ fn send(channels: &Channels, request: Request) -> Option<Observation> {
         Err(TrySendError::Full(_)) => (RefusalCode::OutOfBounds, "too many requests at once: try again in a moment"),
         Err(TrySendError::Closed(_)) => (RefusalCode::Unreachable, "the cluster has stopped: press q to quit"),
     };
-    Some(Observation::Answered { id, answer: Answer::Refused { code, why: String::from(reason) } })
+    Some(Observation::Answered { id, answer: Answer::Refused { code, message: String::from(reason) } })
 }
 
 /// Returns the interval between frames. The rate is 20 per second normally, 10 over SSH, 4 after a

@@ -25,7 +25,7 @@ impl Attachment {
             return Err("switching would stop this cluster: quit, and run `raft-tui attach --context NAME`".into());
         }
         match self.contexts.iter().position(|known| known == name) {
-            Some(_) if view.faults.iter().any(|fault| fault.own) => {
+            Some(_) if view.faults.iter().any(|fault| fault.is_ours) => {
                 Err("you have active faults: heal them before you switch".into())
             }
             Some(index) => Ok(index),

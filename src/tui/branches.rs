@@ -43,7 +43,7 @@ impl Branches {
     }
 
     /// Switches to `branch` at cluster time `at_us`, saving the history of the current branch.
-    pub fn go_to(&mut self, branch: String, at_us: u64, state: &mut State, recorder: &mut SessionRecorder) {
+    pub fn switch_to(&mut self, branch: String, at_us: u64, state: &mut State, recorder: &mut SessionRecorder) {
         let saved = BranchHistory {
             events: state.events.clone(),
             entries: state.entry_history.clone(),
@@ -65,9 +65,9 @@ impl Branches {
 impl BranchHistory {
     fn until(mut self, at_us: u64) -> Self {
         self.events.lines.retain(|line| event_time_us(line) <= at_us.cast_signed());
-        self.events.at = None;
+        self.events.cursor = None;
         self.entries = self.entries.until(at_us);
-        self.recorder.forget_after(at_us);
+        self.recorder.truncate_after(at_us);
         self
     }
 }

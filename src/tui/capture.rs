@@ -210,7 +210,7 @@ impl Canvas {
             recorded.unwrap_or_else(|| RecordedLayout { is_automatic: true, ..self.state.recorded_layout() }),
         );
         // The export may be too small for a diagram that the user's terminal had room for.
-        if recorded.is_none_or(|recorded| recorded.shows_picture) {
+        if recorded.is_none_or(|recorded| recorded.shows_diagram) {
             layout::apply_automatic(&mut self.state);
         }
         // Hide the playback controls in exported images.

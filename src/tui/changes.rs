@@ -10,7 +10,7 @@ use crate::model::{ClusterView, NodeView};
 pub fn is_unchanged(old: &ClusterView, new: &ClusterView) -> bool {
     let state = |node: &NodeView| {
         let log = (node.first_index, node.last, node.commit, node.applied);
-        let is_known = (node.is_stale(), node.is_quarantined(), node.own.is_some());
+        let is_known = (node.is_stale(), node.is_quarantined(), node.native.is_some());
         (node.id, node.role, node.is_learner, node.term, node.voted_for, node.leader, log, is_known)
     };
     old.nodes.len() == new.nodes.len()

@@ -9,7 +9,8 @@ use super::widgets::text::sanitize;
 use crate::insight;
 use crate::model::grammar::Grammar;
 use crate::model::{
-    Answer, Can, Capabilities, ClusterView, Hosting, MemberPlan, NodeView, Operation, Pace, RunState, narrate, policy,
+    Answer, Capabilities, ClusterView, Hosting, MemberPlan, NodeView, Operation, Pace, RunState, Supported, narrate,
+    policy,
 };
 use crate::raft::NodeId;
 
@@ -61,13 +62,13 @@ pub fn forecast(
     line: &str,
 ) -> Option<Result<String, String>> {
     let operation = grammar.parse(line).ok()?;
-    if let Can::No(reason) = policy::can(&operation, &capabilities) {
+    if let Supported::No(reason) = policy::support_for(&operation, &capabilities) {
         return Some(Err(reason.to_owned()));
     }
     let expected =
-        insight::forecast(view, &operation).map(|it| sanitize(&insight::forecast_in_short(&it))).unwrap_or_default();
+        insight::forecast(view, &operation).map(|it| sanitize(&insight::brief_forecast(&it))).unwrap_or_default();
     if let Operation::Members(change) = &operation {
-        let plan = MemberPlan::of(view, change).map_err(|refused| sanitize(&refused.why));
+        let plan = MemberPlan::of(view, change).map_err(|refused| sanitize(&refused.message));
         return Some(plan.map(|plan| format!("{}; {expected}", plan.tolerance())));
     }
     (!expected.is_empty()).then_some(Ok(expected))
@@ -104,13 +105,13 @@ pub fn stopped_nodes_suffix(view: &ClusterView) -> String {
 pub fn answer(grammar: Grammar, answer: &Answer) -> (String, Tone) {
     let tone = match answer {
         Answer::Done(_) | Answer::Status(_) => Tone::Info,
-        Answer::Client { .. } if answer.is_good() => Tone::Good,
+        Answer::Client { .. } if answer.is_ok() => Tone::Good,
         Answer::Client { .. } | Answer::TimedOut { .. } => Tone::Warn,
         Answer::Refused { .. } => Tone::Bad,
     };
     let text = match answer {
         Answer::Status(view) => insight::summary(view),
-        answer => narrate::answer_with(answer, grammar.commands()),
+        answer => narrate::describe_answer_with(answer, grammar.commands()),
     };
     (sanitize(&text), tone)
 }

@@ -32,7 +32,7 @@ impl CurrentTheme {
         let env_var = |name: &str| std::env::var(name).ok();
         let depth = options.depth.unwrap_or_else(|| Depth::detect(env_var));
         let requested = options.theme.clone();
-        let dirs = options.theme_folders.clone();
+        let dirs = options.theme_dirs.clone();
         let mut created = Self {
             active: Theme::plain(),
             requested: requested.clone(),

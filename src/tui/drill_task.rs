@@ -55,11 +55,11 @@ impl DrillTask {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;
         let settings = DrillSettings {
             seed: now >> 20,
-            run: now,
+            run_id: now,
             reason: format!("drill {}, run from the dashboard", request.name),
             confirmed: request.confirmed,
-            patience: REQUEST_TIMEOUT,
-            lines: Some(lines.clone()),
+            request_timeout: REQUEST_TIMEOUT,
+            input_lines: Some(lines.clone()),
             recorder: None,
             progress: Some(Arc::new(progress_sender)),
             ..DrillSettings::default()

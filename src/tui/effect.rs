@@ -21,13 +21,13 @@ pub enum Effect {
     /// Compare the named branch with the current one.
     Compare(String),
     /// Send an operation to the cluster.
-    Ask(Request),
+    Send(Request),
     /// Draw with the next theme.
     NextTheme,
     /// Enable or disable mouse capture.
     Mouse(bool),
     /// Write this text to the speaker's notes file.
-    Notes(String),
+    WriteNotes(String),
     /// Move within the history, entering replay mode if necessary.
     Replay(Seek),
     /// Leave replay mode, and resume the simulation from the displayed moment.

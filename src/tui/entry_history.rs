@@ -101,7 +101,7 @@ impl EntryHistory {
     /// Records the replication progress from the leader's report.
     pub fn reported(&mut self, view: &ClusterView) {
         self.track_uncommitted(view);
-        let Some((leader, status, own)) = view.leader().and_then(|it| Some((it, it.status()?, it.own.as_ref()?)))
+        let Some((leader, status, own)) = view.leader().and_then(|it| Some((it, it.status()?, it.native.as_ref()?)))
         else {
             return;
         };

@@ -38,7 +38,7 @@ pub enum UiEvent {
         name: String,
     },
     /// The session has ended, and no more observations will arrive.
-    ClusterGone,
+    SessionEnded,
 }
 
 /// A mouse event at a zero-based cell position.

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::elements::Tone;
-use crate::model::Before;
-use crate::model::narrate::Vain;
+use crate::model::JournalHistory;
+use crate::model::narrate::ElectionRetry;
 use crate::raft::{NodeId, Term};
 
 /// How many events are kept.
@@ -22,7 +22,7 @@ pub struct EventLine {
     /// The local wall-clock time in microseconds since the Unix epoch, if known.
     pub unix_us: Option<u64>,
     /// Whether the event predates this session and was read from a node's journal.
-    pub earlier: bool,
+    pub is_from_journal: bool,
     /// The time of the last event merged into this line.
     pub last_us: u64,
     pub node: Option<NodeId>,
@@ -35,7 +35,7 @@ pub struct EventLine {
     /// The kind of recurring event, if this line can be merged with similar ones.
     pub routine: Option<Routine>,
     /// The number of events merged into this line.
-    pub times: u64,
+    pub count: u64,
 }
 
 impl EventLine {
@@ -48,14 +48,14 @@ impl EventLine {
             serial: 0,
             at_us,
             unix_us,
-            earlier: false,
+            is_from_journal: false,
             last_us: at_us,
             node: None,
             text,
             cause: None,
             tone,
             routine: None,
-            times: 1,
+            count: 1,
         }
     }
 }
@@ -66,7 +66,7 @@ pub enum Routine {
     Committed,
     Applied,
     /// An unsuccessful election attempt in the given term.
-    Vain(Vain, Term),
+    FailedElection(ElectionRetry, Term),
 }
 
 impl Routine {
@@ -95,9 +95,9 @@ pub struct EventLog {
     /// The serial number of the next line.
     pub next_serial: u64,
     /// The scroll position and selection, or `None` to follow the newest events.
-    pub at: Option<EventCursor>,
+    pub cursor: Option<EventCursor>,
     /// The journal events from before this session that `lines` already includes.
-    pub before: Arc<Before>,
+    pub journal: Arc<JournalHistory>,
     /// Disables the size limit. A replay sets this, because its recording is already bounded.
     pub keeps_all: bool,
 }
@@ -130,12 +130,12 @@ impl EventLog {
             let max = if routine.is_normal_work() { 2 } else { MERGE_LOOKBACK };
             let recent = self.lines.iter_mut().rev().take_while(passes).take(max);
             if let Some(earlier) = recent.into_iter().find(joins) {
-                earlier.times += 1;
+                earlier.count += 1;
                 earlier.last_us = line.at_us;
                 // Commits and applies show the latest event. Other lines keep their first text and
                 // time, which preserves their order.
                 if routine.is_normal_work() {
-                    *earlier = EventLine { serial: earlier.serial, times: earlier.times, ..line };
+                    *earlier = EventLine { serial: earlier.serial, count: earlier.count, ..line };
                 }
                 return;
             }
@@ -147,7 +147,7 @@ impl EventLog {
             let oldest = self.lines.iter().take(MAX_EVENTS / 2).position(|line| line.milestone.is_none());
             self.lines.remove(oldest.unwrap_or(0));
         }
-        if let (Some(at), Some(oldest)) = (self.at.as_mut(), self.lines.front()) {
+        if let (Some(at), Some(oldest)) = (self.cursor.as_mut(), self.lines.front()) {
             at.top = at.top.max(oldest.serial);
             at.selected = at.selected.max(oldest.serial);
         }
@@ -155,21 +155,21 @@ impl EventLog {
 
     /// Replaces the lines from before this session with `earlier`, which is sorted oldest first.
     /// Returns the shift in the serial numbers of the other lines.
-    pub fn set_earlier(&mut self, earlier: Vec<EventLine>) -> i64 {
-        let known = self.lines.iter().take_while(|line| line.earlier).count();
+    pub fn replace_journal_lines(&mut self, earlier: Vec<EventLine>) -> i64 {
+        let known = self.lines.iter().take_while(|line| line.is_from_journal).count();
         let first = self.lines.get(known).map_or(self.next_serial, |line| line.serial);
         self.lines.drain(..known);
         let available = MAX_EVENTS.saturating_sub(self.lines.len());
         for line in earlier.into_iter().rev().take(available) {
             self.lines.push_front(line);
         }
-        let now = self.lines.iter().take_while(|line| line.earlier).count() as u64;
+        let now = self.lines.iter().take_while(|line| line.is_from_journal).count() as u64;
         let moved = now.cast_signed() - first.cast_signed();
         for (serial, line) in (0..).zip(&mut self.lines) {
             line.serial = serial;
         }
         self.next_serial = self.lines.len() as u64;
-        if let Some(at) = &mut self.at {
+        if let Some(at) = &mut self.cursor {
             at.top = at.top.saturating_add_signed(moved);
             at.selected = at.selected.saturating_add_signed(moved);
         }
@@ -193,5 +193,5 @@ impl EventLog {
 /// Returns an event's cluster time, which is negative for events before this session.
 #[must_use]
 pub fn event_time_us(line: &EventLine) -> i64 {
-    if line.earlier { -line.at_us.cast_signed() } else { line.at_us.cast_signed() }
+    if line.is_from_journal { -line.at_us.cast_signed() } else { line.at_us.cast_signed() }
 }

@@ -23,23 +23,23 @@ pub struct Flight {
     pub from: NodeId,
     pub message: SentMessage,
     /// A heartbeat, or the reply to one.
-    pub is_quiet: bool,
+    pub is_heartbeat: bool,
     age_ms: u64,
-    lasts_ms: u64,
+    duration_ms: u64,
 }
 
 impl Flight {
     /// Returns the message's progress, from 0 at the sender to 1 at the receiver.
     #[must_use]
-    pub fn part(&self) -> f64 {
-        let part = self.age_ms as f64 / self.lasts_ms.max(1) as f64;
+    pub fn progress(&self) -> f64 {
+        let part = self.age_ms as f64 / self.duration_ms.max(1) as f64;
         if self.is_lost() { part.min(0.5) } else { part.min(1.0) }
     }
 
     /// Returns whether the message is lost and has reached the end of its animation path.
     #[must_use]
     pub fn has_vanished(&self) -> bool {
-        self.is_lost() && self.age_ms * 2 >= self.lasts_ms
+        self.is_lost() && self.age_ms * 2 >= self.duration_ms
     }
 
     #[must_use]
@@ -85,8 +85,8 @@ impl Flights {
             let due_us = message.due_us.filter(|due_us| *due_us >= view.now_us)?;
             let age_ms = real_ms(view, view.now_us.checked_sub(message.sent_us)?);
             let confirmed = view.node(message.to)?.follower(from).and_then(|follower| follower.match_index);
-            let lasts_ms = real_ms(view, due_us - message.sent_us);
-            Some(Flight { from, message, is_quiet: is_quiet(&message, confirmed), age_ms, lasts_ms })
+            let duration_ms = real_ms(view, due_us - message.sent_us);
+            Some(Flight { from, message, is_heartbeat: is_quiet(&message, confirmed), age_ms, duration_ms })
         };
         let drawn = sent(view).filter(|_| view.pace.is_slow() || view.stopped).filter_map(flight).collect();
         Self { drawn, seen: BTreeMap::new() }
@@ -97,11 +97,11 @@ impl Flights {
         let is_reply = message.kind == MessageKind::AppendEntriesReply;
         let is_stream = is_quiet || (view.load.is_some() && (is_reply || message.kind == MessageKind::AppendEntries));
         let is_sampled =
-            |flight: &Flight| (flight.from, flight.message.to, flight.is_quiet) == (from, message.to, is_quiet);
+            |flight: &Flight| (flight.from, flight.message.to, flight.is_heartbeat) == (from, message.to, is_quiet);
         if is_stream && (is_reply || message.due_us.is_none() || self.drawn.iter().any(is_sampled)) {
             return;
         }
-        let lasts_ms = match message.due_us {
+        let duration_ms = match message.due_us {
             None => LOST_MS,
             Some(_) if is_stream => SAMPLE_MS,
             Some(due_us) => real_ms(view, due_us.saturating_sub(message.sent_us)).clamp(ANIMATION_MS.0, ANIMATION_MS.1),
@@ -109,7 +109,7 @@ impl Flights {
         if self.drawn.len() >= FLIGHTS_MAX {
             self.drawn.pop_front();
         }
-        self.drawn.push_back(Flight { from, message, is_quiet, age_ms: 0, lasts_ms });
+        self.drawn.push_back(Flight { from, message, is_heartbeat: is_quiet, age_ms: 0, duration_ms });
     }
 
     /// Advances the messages by this much real time.
@@ -117,7 +117,7 @@ impl Flights {
         for flight in &mut self.drawn {
             flight.age_ms = flight.age_ms.saturating_add(by_ms);
         }
-        self.drawn.retain(|flight| flight.age_ms < flight.lasts_ms);
+        self.drawn.retain(|flight| flight.age_ms < flight.duration_ms);
     }
 
     /// Returns the messages, oldest first.
@@ -151,7 +151,7 @@ fn real_ms(view: &ClusterView, us: u64) -> u64 {
 
 /// Describes a message for readers who do not know the protocol.
 #[must_use]
-pub fn meaning(message: &SentMessage) -> String {
+pub fn describe_message(message: &SentMessage) -> String {
     let says = |yes: &str, no: &str, neither: &str| match message.is_success {
         Some(true) => yes.to_owned(),
         Some(false) => no.to_owned(),

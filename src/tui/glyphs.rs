@@ -22,10 +22,10 @@ pub struct Glyphs {
     pub starting: &'static str,
     pub paused: &'static str,
     /// An unreachable node, or one whose role is unknown.
-    pub unheard: &'static str,
+    pub unreachable: &'static str,
     pub quarantined: &'static str,
     pub unknown: &'static str,
-    pub mark: &'static str,
+    pub marker: &'static str,
     pub bar_full: &'static str,
     pub bar_rest: &'static str,
     pub missing: &'static str,
@@ -33,7 +33,7 @@ pub struct Glyphs {
     pub separator: &'static str,
     pub dot: &'static str,
     /// A heartbeat in flight.
-    pub beat: &'static str,
+    pub heartbeat: &'static str,
     pub running: &'static str,
     pub stopped: &'static str,
     pub to: &'static str,
@@ -67,17 +67,17 @@ pub const UNICODE: Glyphs = Glyphs {
     halted: "■",
     starting: "◌",
     paused: "‖",
-    unheard: "?",
+    unreachable: "?",
     quarantined: "□",
     unknown: "–",
-    mark: "▶",
+    marker: "▶",
     bar_full: "━",
     bar_rest: "─",
     missing: "·",
     ellipsis: "…",
     separator: "│",
     dot: "·",
-    beat: "•",
+    heartbeat: "•",
     running: "▶",
     stopped: "■",
     to: "→",
@@ -108,17 +108,17 @@ pub const ASCII: Glyphs = Glyphs {
     halted: "#",
     starting: "+",
     paused: "=",
-    unheard: "?",
+    unreachable: "?",
     quarantined: "q",
     unknown: "-",
-    mark: ">",
+    marker: ">",
     bar_full: "#",
     bar_rest: "-",
     missing: ".",
     ellipsis: "~",
     separator: "|",
     dot: "-",
-    beat: "o",
+    heartbeat: "o",
     running: ">",
     stopped: "#",
     to: ">",
@@ -148,7 +148,7 @@ impl Glyphs {
     /// In the ASCII set, replaces the dashboard's Unicode punctuation and arrows with ASCII. Other
     /// characters are unchanged.
     #[must_use]
-    pub fn spell<'a>(&self, text: &'a str) -> Cow<'a, str> {
+    pub fn transliterate<'a>(&self, text: &'a str) -> Cow<'a, str> {
         if self.ellipsis == UNICODE.ellipsis || text.is_ascii() {
             return Cow::Borrowed(text);
         }
@@ -187,7 +187,7 @@ impl Glyphs {
             (RunState::Crashed { .. }, _) => self.down,
             (RunState::Halted { .. }, _) => self.halted,
             (RunState::Paused | RunState::Sealed, _) => self.paused,
-            (RunState::Unreachable { .. }, _) | (RunState::Running, None) => self.unheard,
+            (RunState::Unreachable { .. }, _) | (RunState::Running, None) => self.unreachable,
             (RunState::Connecting | RunState::Starting, _) => self.starting,
             (RunState::Running, _) if node.is_quarantined() => self.quarantined,
             (RunState::Running, Some(Role::Leader)) => self.leader,

@@ -92,13 +92,13 @@ impl InputParser {
         self.expire(now_ms, events);
         for byte in bytes {
             self.last_ms = now_ms;
-            self.take(*byte, now_ms, events);
+            self.feed(*byte, now_ms, events);
         }
     }
 
     /// Returns when the current sequence times out, unless more bytes arrive.
     #[must_use]
-    pub fn due_ms(&self) -> Option<u64> {
+    pub fn deadline_ms(&self) -> Option<u64> {
         match self.state {
             ParseState::Nothing => None,
             ParseState::Escape | ParseState::TwoEscapes => Some(self.last_ms + ESCAPE_TIMEOUT_MS),
@@ -110,7 +110,7 @@ impl InputParser {
 
     /// Ends the current sequence if it has timed out.
     pub fn expire(&mut self, now_ms: u64, events: &mut Vec<UiEvent>) {
-        if self.due_ms().is_none_or(|due_ms| now_ms < due_ms) {
+        if self.deadline_ms().is_none_or(|due_ms| now_ms < due_ms) {
             return;
         }
         let state = std::mem::take(&mut self.state);
@@ -134,14 +134,14 @@ impl InputParser {
         self.begun_ms = now_ms;
     }
 
-    fn take(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
+    fn feed(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
         // Another byte has arrived, so the ambiguous byte was part of a sequence.
         self.ambiguous_key = None;
         match std::mem::take(&mut self.state) {
-            ParseState::Nothing => self.first(byte, now_ms, events),
+            ParseState::Nothing => self.feed_outside_sequence(byte, now_ms, events),
             ParseState::Character { left, mut bytes } => {
                 if byte & 0xc0 != 0x80 {
-                    return self.first(byte, now_ms, events);
+                    return self.feed_outside_sequence(byte, now_ms, events);
                 }
                 bytes.push(byte);
                 if left > 1 {
@@ -205,7 +205,7 @@ impl InputParser {
             _ => {
                 // ESC followed by a character means Alt with that character.
                 let before = events.len();
-                self.first(byte, now_ms, events);
+                self.feed_outside_sequence(byte, now_ms, events);
                 if let Some(UiEvent::Key(key)) = events.get_mut(before) {
                     key.alt = true;
                 }
@@ -221,7 +221,7 @@ impl InputParser {
     }
 
     /// Handles a byte outside any sequence.
-    fn first(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
+    fn feed_outside_sequence(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
         let late = self.escaped_ms.take().is_some_and(|escaped_ms| now_ms <= escaped_ms + LATE_SEQUENCE_MS);
         if late && self.start_sequence(byte, now_ms) {
             // This is either a key pressed after Esc, or the rest of a slow sequence. Among the

@@ -4,7 +4,7 @@
 
 use std::borrow::Cow;
 
-use super::action::{Action, Binding, BrowseAction, Context, TABLE};
+use super::action::{Action, BINDINGS, Binding, BrowseAction, Context};
 use super::event::Key;
 use crate::util::text::{nearest, sanitize_str};
 
@@ -19,13 +19,13 @@ pub enum KeyMatch {
     Nothing,
 }
 
-/// The keys of all actions, in the order of [`TABLE`].
+/// The keys of all actions, in the order of [`BINDINGS`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keymap(Vec<Vec<Cow<'static, str>>>);
 
 impl Default for Keymap {
     fn default() -> Self {
-        Self(TABLE.iter().map(|row| row.keys.iter().map(|key| Cow::Borrowed(*key)).collect()).collect())
+        Self(BINDINGS.iter().map(|row| row.keys.iter().map(|key| Cow::Borrowed(*key)).collect()).collect())
     }
 }
 
@@ -49,13 +49,13 @@ fn normalize(keys: &str) -> Result<String, String> {
 impl Keymap {
     /// Creates the default keymap with `changes` applied. An error holds the action's name and a
     /// message.
-    pub fn with(changes: &[(&str, Vec<String>)]) -> Result<Self, (String, String)> {
+    pub fn with_overrides(changes: &[(&str, Vec<String>)]) -> Result<Self, (String, String)> {
         let mut map = Self::default();
         let mut changed: Vec<(usize, Vec<String>)> = Vec::new();
         for (name, keys) in changes {
             let error = |reason: String| ((*name).to_owned(), reason);
-            let Some(at) = TABLE.iter().position(|row| row.name == *name) else {
-                let names: Vec<_> = TABLE.iter().map(|row| row.name).collect();
+            let Some(at) = BINDINGS.iter().position(|row| row.name == *name) else {
+                let names: Vec<_> = BINDINGS.iter().map(|row| row.name).collect();
                 let suggestion = nearest(name, &names).map(|suggestion| format!("did you mean `{suggestion}`?"));
                 let suggestion = suggestion.unwrap_or_else(|| String::from("docs/reference/keys.md lists them"));
                 return Err(error(format!("unknown action `{}`: {suggestion}", sanitize_str(name))));
@@ -63,8 +63,8 @@ impl Keymap {
             let keys = keys.iter().map(|keys| normalize(keys)).collect::<Result<Vec<_>, _>>().map_err(error)?;
             let taken = changed.iter().find_map(|(other, theirs)| {
                 let key = keys.iter().find(|key| theirs.contains(key))?;
-                share_context(&TABLE[at], &TABLE[*other])
-                    .then(|| format!("`{key}` is already bound to {}", TABLE[*other].name))
+                share_context(&BINDINGS[at], &BINDINGS[*other])
+                    .then(|| format!("`{key}` is already bound to {}", BINDINGS[*other].name))
             });
             if let Some(reason) = taken {
                 return Err(error(reason));
@@ -73,7 +73,7 @@ impl Keymap {
         }
         for (at, keys) in &changed {
             for (other, theirs) in map.0.iter_mut().enumerate() {
-                if share_context(&TABLE[*at], &TABLE[other]) {
+                if share_context(&BINDINGS[*at], &BINDINGS[other]) {
                     theirs.retain(|key| !keys.iter().any(|taken| taken == key));
                 }
             }
@@ -118,7 +118,7 @@ impl Keymap {
     }
 
     fn rows(&self) -> impl Iterator<Item = (&'static Binding, &[Cow<'static, str>])> {
-        TABLE.iter().zip(self.0.iter().map(Vec::as_slice))
+        BINDINGS.iter().zip(self.0.iter().map(Vec::as_slice))
     }
 
     /// Returns the keys of an action.
@@ -129,10 +129,10 @@ impl Keymap {
 
     /// Returns the keys of an action as hints and the help show them.
     #[must_use]
-    pub fn shown(&self, row: &Binding) -> Cow<'static, str> {
+    pub fn key_label(&self, row: &Binding) -> Cow<'static, str> {
         let keys = self.keys(row);
         if keys.iter().eq(row.keys.iter()) {
-            Cow::Borrowed(row.shown)
+            Cow::Borrowed(row.key_label)
         } else {
             Cow::Owned(keys.join(if keys.iter().any(|key| key.contains(' ')) { ", " } else { " " }))
         }
@@ -147,7 +147,7 @@ impl Keymap {
 
     /// Looks up a key among the bindings of `context` and the global bindings.
     #[must_use]
-    pub fn look_up(&self, context: Context, key: Key) -> KeyMatch {
+    pub fn lookup(&self, context: Context, key: Key) -> KeyMatch {
         let wanted = key.to_string();
         let is_typing = key.is_text() && matches!(context, Context::Prompt | Context::Form);
         let here = || {
@@ -162,8 +162,8 @@ impl Keymap {
 
     /// Returns whether a key stands for this action on the main screen.
     #[must_use]
-    pub fn means(&self, key: Key, action: BrowseAction) -> bool {
-        self.look_up(Context::Browse, key) == KeyMatch::Action(Action::Browse(action))
+    pub fn is_bound_to(&self, key: Key, action: BrowseAction) -> bool {
+        self.lookup(Context::Browse, key) == KeyMatch::Action(Action::Browse(action))
     }
 
     /// Returns the keys that can follow a prefix, and their actions.

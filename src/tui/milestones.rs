@@ -16,7 +16,7 @@ pub fn describe(
     message: &str,
     dropped: Option<&str>,
 ) -> Option<String> {
-    match &cluster_event.what {
+    match &cluster_event.kind {
         ClusterEventKind::Node { node, event } => describe_node_event(view, *node, event, dropped).or_else(|| {
             let is_notable = is_notable(&event.kind) || narrate::severity(cluster_event) == Severity::Error;
             is_notable.then(|| without_reference(message).to_owned())
@@ -26,9 +26,9 @@ pub fn describe(
         }
         // Skip pace changes and pauses, which the header shows. The other clock events are
         // simulation breakpoints.
-        ClusterEventKind::Clock { what } => (!narrate::is_clock_setting(what)).then(|| message.to_owned()),
-        ClusterEventKind::Faults { what } => Some(narrate::safe(what)),
-        ClusterEventKind::Outage(outage) => Some(format!("writes work again after {}", duration(outage.for_us))),
+        ClusterEventKind::Clock { message: what } => (!narrate::is_clock_setting(what)).then(|| message.to_owned()),
+        ClusterEventKind::Faults { message: what } => Some(narrate::safe(what)),
+        ClusterEventKind::Outage(outage) => Some(format!("writes work again after {}", duration(outage.duration_us))),
         ClusterEventKind::Applied { .. } | ClusterEventKind::Dropped { .. } | ClusterEventKind::Forecast { .. } => None,
     }
 }
@@ -94,7 +94,7 @@ pub fn is_echo(operation: &Operation, answer: &Answer) -> bool {
         }
         other => impact::is_fault(other) || changes_clock(other),
     };
-    is_shown && answer.is_good()
+    is_shown && answer.is_ok()
 }
 
 #[must_use]

@@ -67,7 +67,7 @@ pub struct TuiOptions {
     /// Whether messages are animated in the cluster diagram.
     pub motion: bool,
     /// Whether to start with the cluster diagram, or `None` to decide by pace and terminal size.
-    pub picture: Option<bool>,
+    pub diagram: Option<bool>,
     /// The node table's columns, from [`filters::COLUMNS`]. If empty, as many as fit are shown.
     pub columns: Vec<String>,
     /// The mouse selects nodes and scrolls, instead of selecting text.
@@ -85,7 +85,7 @@ pub struct TuiOptions {
     /// The file to which the session's recording is saved on exit.
     pub record: Option<PathBuf>,
     /// Directories that are searched for themes before the built-in themes.
-    pub theme_folders: Vec<PathBuf>,
+    pub theme_dirs: Vec<PathBuf>,
     /// The connection settings, if the cluster is attached.
     pub attachment: Attachment,
     /// All Raft groups, if the cluster has many.
@@ -104,13 +104,13 @@ impl Default for TuiOptions {
             mouse: true,
             clipboard: false,
             tour: false,
-            picture: None,
+            diagram: None,
             columns: Vec::new(),
             keymap: Keymap::default(),
             scenes: Vec::new(),
             notes: None,
             record: None,
-            theme_folders: theme::usual_folders(|name| std::env::var(name).ok()),
+            theme_dirs: theme::default_dirs(|name| std::env::var(name).ok()),
             attachment: Attachment::default(),
             groups: None,
             write_report: None,

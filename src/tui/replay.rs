@@ -15,10 +15,10 @@ use super::flights::Flights;
 use super::seek::{Position, SPEEDS, Seek};
 use super::state::State;
 use super::update::{update, warn};
-use crate::insight::{self, History};
+use crate::insight::{self, HistoryTracker};
 use crate::model::grammar::Grammar;
-use crate::model::{Can, Capabilities, ClusterView, Observation, Past};
-use crate::recording::{Record, Recorded, RecordedLayout, Recording};
+use crate::model::{Capabilities, ClusterHistory, ClusterView, Observation, Supported};
+use crate::recording::{Record, RecordedLayout, Recording, TimedRecord};
 
 /// The index of normal speed in [`SPEEDS`].
 const NORMAL_SPEED: usize = 4;
@@ -26,7 +26,7 @@ const NORMAL_SPEED: usize = 4;
 /// How long a cluster in slow motion may take to start, in milliseconds.
 const STARTUP_MS: u64 = 8_000;
 
-const READ_ONLY: Can = Can::No("history is read-only");
+const READ_ONLY: Supported = Supported::No("history is read-only");
 
 /// The capabilities of a replay, which allow no operations.
 pub const CAPABILITIES: Capabilities = Capabilities {
@@ -42,7 +42,7 @@ pub const CAPABILITIES: Capabilities = Capabilities {
     simulation: READ_ONLY,
     clients: READ_ONLY,
     admin: READ_ONLY,
-    is_own: false,
+    owns_cluster: false,
 };
 
 /// A recording with a playback position.
@@ -52,7 +52,7 @@ pub struct Replay {
     /// All events of the recording.
     events: EventLog,
     entry_history: EntryHistory,
-    past: Arc<Past>,
+    past: Arc<ClusterHistory>,
     /// The layouts of a file, each with the time from which it was shown.
     layouts: Vec<(u64, RecordedLayout)>,
     /// The times at which the cluster changed, in ascending order. Set only for recordings from a
@@ -60,7 +60,7 @@ pub struct Replay {
     changes_ms: Vec<u64>,
     /// The index of the block that is decoded in `records`.
     block: usize,
-    records: Vec<Recorded>,
+    records: Vec<TimedRecord>,
     played: usize,
     position: Position,
 }
@@ -68,19 +68,19 @@ pub struct Replay {
 impl Replay {
     /// Creates a replay of the live session, positioned at its end.
     #[must_use]
-    pub fn of_session(state: &State, recording: Recording) -> Self {
+    pub fn from_session(state: &State, recording: Recording) -> Self {
         let events = state.events.clone();
         let entry_history = state.entry_history.clone();
-        Self::new(recording, events, entry_history, Arc::clone(&state.view.past), true)
+        Self::new(recording, events, entry_history, Arc::clone(&state.view.history), true)
     }
 
     /// Creates a replay of a recording from a file, positioned at its start.
     #[must_use]
-    pub fn of_file(recording: Recording, grammar: Grammar) -> Self {
+    pub fn from_recording(recording: Recording, grammar: Grammar) -> Self {
         let mut state = State::new(Arc::default(), CAPABILITIES);
         state.session.set_grammar(grammar);
         state.events.keeps_all = true;
-        let mut history = History::default();
+        let mut history = HistoryTracker::default();
         let mut layouts = Vec::new();
         let mut changes_ms = Vec::new();
         for recorded in recording.blocks.iter().flat_map(|block| block.records().unwrap_or_default()) {
@@ -93,7 +93,7 @@ impl Replay {
             apply_record(&mut state, &mut history, recorded.record);
         }
         let State { events, entry_history, view, .. } = state;
-        let mut replay = Self::new(recording, events, entry_history, Arc::clone(&view.past), false);
+        let mut replay = Self::new(recording, events, entry_history, Arc::clone(&view.history), false);
         replay.layouts = layouts;
         replay.changes_ms = changes_ms;
         replay.seek(Seek::First);
@@ -104,7 +104,7 @@ impl Replay {
         recording: Recording,
         events: EventLog,
         entry_history: EntryHistory,
-        past: Arc<Past>,
+        past: Arc<ClusterHistory>,
         is_live: bool,
     ) -> Self {
         let (first_ms, last_ms) = recording.span_ms();
@@ -138,8 +138,8 @@ impl Replay {
         let views: Vec<_> = records.filter_map(|one| Some((one.at_ms, view_in(&one.record)?))).collect();
         let first = |test: fn(&ClusterView) -> bool| views.iter().find(|(_, view)| test(view)).map(|(at_ms, _)| *at_ms);
         let settled = first(|view| {
-            insight::verdict(view).is_good()
-                && view.leader().is_some_and(|leader| view.believers(leader) == view.nodes.len())
+            insight::verdict(view).is_healthy()
+                && view.leader().is_some_and(|leader| view.supporter_count(leader) == view.nodes.len())
         });
         if let Some(at_ms) = settled.or_else(|| first(insight::is_known)) {
             self.seek_to_ms(at_ms);
@@ -200,7 +200,8 @@ impl Replay {
                 let blocks = &self.recording.blocks;
                 let block = blocks.partition_point(|block| block.last_us < us).min(blocks.len().saturating_sub(1));
                 self.open(block);
-                let is_played = |record: &Recorded| !matches!(&record.record, Record::View(view) if view.now_us > us);
+                let is_played =
+                    |record: &TimedRecord| !matches!(&record.record, Record::View(view) if view.now_us > us);
                 self.played = self.records.iter().take_while(|record| is_played(record)).count();
                 self.sync_position();
             }
@@ -310,7 +311,7 @@ impl Replay {
         };
         let after = || self.records.iter().find_map(|recorded| view_in(&recorded.record));
         let mut view = here.or_else(before).or_else(after).unwrap_or_default();
-        view.past = Arc::new(self.past.until(view.now_us));
+        view.history = Arc::new(self.past.until(view.now_us));
         Arc::new(view)
     }
 
@@ -324,9 +325,14 @@ impl Replay {
         let kept = past().enumerate().filter(|(index, line)| *index >= dropped || line.milestone.is_some());
         let lines: std::collections::VecDeque<_> = kept.map(|(_, line)| line.clone()).collect();
         let newest = lines.back().map_or(0, |line| line.serial);
-        let at = state.events.at.filter(|at| at.selected <= newest && at.top <= newest);
-        state.events =
-            EventLog { lines, next_serial: newest + 1, at, before: Arc::clone(&self.events.before), keeps_all: false };
+        let at = state.events.cursor.filter(|at| at.selected <= newest && at.top <= newest);
+        state.events = EventLog {
+            lines,
+            next_serial: newest + 1,
+            cursor: at,
+            journal: Arc::clone(&self.events.journal),
+            keeps_all: false,
+        };
         state.entry_history = self.entry_history.until(view.now_us);
         state.panels.diagram.set_flights(Flights::at(&view));
         state.clock.record_view();
@@ -345,7 +351,7 @@ fn is_change(old: &ClusterView, record: &Record) -> bool {
     let Record::View(new) = record else { return true };
     // The user steps through a stopped cluster, so each of its moments is of interest.
     let is_step = new.stopped && new.now_us != old.now_us;
-    is_step || !is_unchanged(old, new) || insight::verdict(old).word() != insight::verdict(new).word()
+    is_step || !is_unchanged(old, new) || insight::verdict(old).kind() != insight::verdict(new).kind()
 }
 
 fn view_in(record: &Record) -> Option<ClusterView> {
@@ -353,19 +359,19 @@ fn view_in(record: &Record) -> Option<ClusterView> {
 }
 
 /// Applies a record to `state` as if it had arrived from a live session.
-fn apply_record(state: &mut State, history: &mut History, record: Record) {
+fn apply_record(state: &mut State, history: &mut HistoryTracker, record: Record) {
     match record {
         Record::View(mut view) => {
-            history.see(&mut view);
+            history.record_view(&mut view);
             update(state, UiEvent::View(Arc::new(*view)));
         }
         Record::Event(event) => {
-            history.event(&event);
+            history.record_event(&event);
             update(state, UiEvent::Observed(Observation::Event(Arc::new(event))));
         }
         Record::Layout(_) | Record::Indirect(_) => {}
-        Record::Answer { at_us, line, is_good, is_milestone } => {
-            let tone = if is_good { Tone::Info } else { Tone::Bad };
+        Record::Answer { at_us, line, is_ok, is_milestone } => {
+            let tone = if is_ok { Tone::Info } else { Tone::Bad };
             state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), line, tone, is_milestone));
         }
     }

@@ -51,7 +51,7 @@ impl Requests {
         self.calls.begin(id, &operation, &line, view.now_us);
         self.last_line = Some(line.clone());
         let undo = if impact::is_fault(&operation) {
-            impact::undo_alone(&impact::resolve(view, operation.clone()))
+            impact::undo_only(&impact::resolve(view, operation.clone()))
         } else {
             Vec::new()
         };
@@ -64,7 +64,7 @@ impl Requests {
         let index = self.pending.iter().position(|pending| pending.id == id)?;
         let mut finished = self.pending.remove(index);
         self.calls.end(id, answer, now_us);
-        if answer.is_good() && !finished.undo.is_empty() {
+        if answer.is_ok() && !finished.undo.is_empty() {
             self.undo.push(UndoStep { line: finished.line.clone(), operations: std::mem::take(&mut finished.undo) });
         }
         Some(finished)

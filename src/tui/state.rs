@@ -167,7 +167,7 @@ impl State {
     /// or has not reported.
     #[must_use]
     pub fn age_us(&self, node: &NodeView) -> Option<u64> {
-        node.reach.as_ref()?.age_us.map(|age| age + self.since_view_us())
+        node.connection.as_ref()?.age_us.map(|age| age + self.since_view_us())
     }
 
     /// Returns the age of a running node's last report, if that report is stale.
@@ -190,7 +190,7 @@ impl State {
         self.display.is_animated()
             && self.shows_flights()
             && self.replay.is_none()
-            && self.panels.diagram.flights().iter().any(|flight| !flight.is_quiet)
+            && self.panels.diagram.flights().iter().any(|flight| !flight.is_heartbeat)
     }
 
     /// Returns the search text of the open page, which is empty if there is no search.
@@ -215,7 +215,7 @@ impl State {
     #[must_use]
     pub fn recorded_layout(&self) -> RecordedLayout {
         RecordedLayout {
-            shows_picture: self.layout.shows_diagram(),
+            shows_diagram: self.layout.shows_diagram(),
             is_automatic: self.layout.is_automatic(),
             focus: self.layout.focus() as usize,
             is_zoomed: self.layout.is_zoomed(),
@@ -226,7 +226,7 @@ impl State {
 
     /// Restores the layout of a recording.
     pub fn restore_layout(&mut self, layout: RecordedLayout) {
-        self.layout.show_diagram(layout.shows_picture);
+        self.layout.show_diagram(layout.shows_diagram);
         self.layout.set_automatic(layout.is_automatic);
         self.layout.set_focus(Pane::ALL.get(layout.focus).copied().unwrap_or_default());
         self.layout.set_zoomed(layout.is_zoomed);

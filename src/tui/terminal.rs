@@ -56,7 +56,7 @@ pub struct Screen {
 }
 
 impl Screen {
-    pub fn take() -> io::Result<Self> {
+    pub fn open() -> io::Result<Self> {
         enter()?;
         // The theme has already been reduced to the right color depth.
         force_colors();
@@ -78,7 +78,7 @@ impl Screen {
     }
 
     /// Enables or disables mouse capture.
-    pub fn use_mouse(&mut self, is_used: bool) -> io::Result<()> {
+    pub fn set_mouse_capture(&mut self, is_used: bool) -> io::Result<()> {
         if HAS_MOUSE.swap(is_used, Ordering::SeqCst) != is_used {
             let mut out = io::stdout();
             out.write_all(if is_used { MOUSE_ON } else { MOUSE_OFF }.as_bytes())?;
@@ -150,7 +150,7 @@ impl Screen {
         let stopped = rustix::process::kill_current_process_group(rustix::process::Signal::TSTP);
         // Execution continues here after the shell sends SIGCONT.
         enter()?;
-        self.use_mouse(has_mouse)?;
+        self.set_mouse_capture(has_mouse)?;
         self.keys = Some(InputReader::open(InputParser::default())?);
         stopped.map_err(io::Error::from)?;
         self.invalidate()
@@ -234,7 +234,7 @@ fn read_keys(
     let mut bytes = [0; 4096];
     let now_ms = || u64::try_from(opened.elapsed().as_millis()).unwrap_or(u64::MAX);
     loop {
-        let left_ms = input.due_ms().map(|due_ms| due_ms.saturating_sub(now_ms()));
+        let left_ms = input.deadline_ms().map(|due_ms| due_ms.saturating_sub(now_ms()));
         let left = left_ms.and_then(|ms| Timespec::try_from(Duration::from_millis(ms)).ok());
         let mut waiting = [PollFd::new(tty, PollFlags::IN), PollFd::new(stopped, PollFlags::IN)];
         match poll(&mut waiting, left.as_ref()) {

@@ -5,20 +5,20 @@ use crate::check::live::{
     LiveChecker, OperationEnd, ReportCoverage, SafetyReport, SafetyRule, SafetyVerdict, SafetyView,
 };
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
-use crate::model::OwnReport;
+use crate::model::NativeReport;
 use crate::raft::{Cause, Digest, Epoch, Event, EventKind, Index, LogPosition, NodeId, Role, Term};
 use bytes::Bytes;
 
 use crate::support::views;
 
 /// Returns a sample status report for node `number`, including the log's hash at its last entry.
-fn node(number: u64) -> OwnReport {
+fn node(number: u64) -> NativeReport {
     let mut report = views::report(number);
     report.facts.hashes = vec![(report.status.last, Digest(131))];
     report
 }
 
-fn leader(number: u64, term: u64) -> OwnReport {
+fn leader(number: u64, term: u64) -> NativeReport {
     let mut report = node(number);
     report.status.role = Role::Leader;
     report.status.hard_state.current_term = Term(term);
@@ -27,9 +27,9 @@ fn leader(number: u64, term: u64) -> OwnReport {
 
 /// Returns a report from a node whose log has diverged. Its last entry has an older term than the
 /// other nodes' last entries.
-fn other_log(number: u64) -> OwnReport {
+fn other_log(number: u64) -> NativeReport {
     let mut report = node(number);
-    report.status.terms = views::runs(&[(97, 5), (104, 6)]);
+    report.status.terms = views::term_runs(&[(97, 5), (104, 6)]);
     report.status.last = LogPosition::new(131, 6);
     report.facts.hashes = vec![(report.status.last, Digest(6))];
     report
@@ -45,19 +45,14 @@ impl Fixture {
         Self { checker: LiveChecker::default(), at_us: 0 }
     }
 
-    fn receive(&mut self, report: &OwnReport) {
+    fn receive(&mut self, report: &NativeReport) {
         self.at_us += 1;
-        let marks = report.facts.hashes.as_slice();
+        let log_hashes = report.facts.hashes.as_slice();
         let acknowledged = report.facts.acknowledged;
-        self.checker.report(&SafetyReport {
-            status: &report.status,
-            log_hashes: marks,
-            acknowledged,
-            at_us: self.at_us,
-        });
+        self.checker.report(&SafetyReport { status: &report.status, log_hashes, acknowledged, at_us: self.at_us });
     }
 
-    fn with_reports(reports: &[OwnReport]) -> Self {
+    fn with_reports(reports: &[NativeReport]) -> Self {
         let mut fixture = Self::new();
         for report in reports {
             fixture.receive(report);
@@ -76,11 +71,11 @@ impl Fixture {
 
 #[test]
 fn live_checker_detects_violation_of_each_safety_rule() {
-    let changed = |mut report: OwnReport, change: fn(&mut OwnReport)| {
+    let changed = |mut report: NativeReport, change: fn(&mut NativeReport)| {
         change(&mut report);
         report
     };
-    let short = |report: OwnReport| {
+    let short = |report: NativeReport| {
         changed(report, |report| {
             report.status.last = LogPosition::new(130, 7);
             report.status.durable = Index(130);
@@ -133,7 +128,7 @@ fn live_checker_detects_violation_of_each_safety_rule() {
                 report.status.applied = Index(128);
             })],
         ),
-        (SafetyRule::OwnChecks, vec![changed(node(1), |report| report.status.halted = Some("two leaders".into()))]),
+        (SafetyRule::NodeChecks, vec![changed(node(1), |report| report.status.halted = Some("two leaders".into()))]),
     ];
     for (rule, reports) in cases {
         let fixture = Fixture::with_reports(&reports);

@@ -9,14 +9,14 @@ use super::{RunArguments, SNAPSHOT_ENTRIES, hooks};
 use crate::cli::contexts::ClusterContext;
 use crate::cli::engine_args::parse_endpoints;
 use crate::cli::errors::NotAllowed;
-use crate::cli::headless::{self, SessionNeeds};
+use crate::cli::headless::{self, SessionOptions};
 use crate::drill::command::CommandEnvironment;
 use crate::drill::{Drill, DrillSettings, needed_access};
 use crate::engine::EngineDescriptor;
 use crate::engine::native::{self, ProcessSpec, Spec};
 use crate::model::RunState;
 use crate::server::Timing;
-use crate::session::{FaultsLast, Guard, Session};
+use crate::session::{FaultDuration, Guard, Session};
 use crate::util::text::sanitize_str;
 
 /// The margin added to the TTL of faults on an existing cluster. A fault expires after this extra
@@ -45,7 +45,7 @@ pub fn simulated(spec: Spec) -> Spec {
 /// Describes the cluster that the drills will run on, for the first line of output.
 pub(super) fn describe(arguments: &RunArguments) -> anyhow::Result<String> {
     if arguments.uses_existing_cluster() {
-        let target = arguments.endpoints.find()?;
+        let target = arguments.endpoints.resolve()?;
         let context = target.context.map(|name| format!(" (context {name})")).unwrap_or_default();
         let kind = if target.cluster.production { "production" } else { "existing" };
         return Ok(sanitize_str(&format!(
@@ -59,8 +59,11 @@ pub(super) fn describe(arguments: &RunArguments) -> anyhow::Result<String> {
         None if arguments.simulated => "simulated nodes".to_owned(),
         None => "nodes in this process".to_owned(),
     };
-    let hint =
-        if arguments.endpoints.find().is_ok() { "; pass --context or --endpoints to use an existing one" } else { "" };
+    let hint = if arguments.endpoints.resolve().is_ok() {
+        "; pass --context or --endpoints to use an existing one"
+    } else {
+        ""
+    };
     Ok(format!("running on a new cluster of {} {nodes}{hint}", arguments.nodes))
 }
 
@@ -114,7 +117,7 @@ fn unsupported_engine() -> NotAllowed {
 }
 
 async fn attach(drill: &Drill, arguments: &RunArguments) -> anyhow::Result<(Session, Guard, DrillSettings)> {
-    let target = arguments.endpoints.find()?;
+    let target = arguments.endpoints.resolve()?;
     if target.engine().is_some_and(|engine| !engine.supports_hook_drills) {
         return Err(unsupported_engine().into());
     }
@@ -133,8 +136,8 @@ async fn attach(drill: &Drill, arguments: &RunArguments) -> anyhow::Result<(Sess
         }
     }
     let ttl_us = drill.steps.iter().map(|step| step.ttl_us).max().unwrap_or(0);
-    let faults_last = FaultsLast::For(Duration::from_micros(ttl_us) + TTL_MARGIN);
-    let needs = SessionNeeds { wanted: true, faults_last, ..SessionNeeds::default() };
+    let faults_last = FaultDuration::Fixed(Duration::from_micros(ttl_us) + TTL_MARGIN);
+    let needs = SessionOptions { follow_events: true, faults_last, ..SessionOptions::default() };
     let (session, guard) = headless::connect(&arguments.endpoints, needed_access(drill, &hooks), needs).await?;
     let is_production = target.cluster.production;
     let environment = variables(&target.cluster, target.context, true);

@@ -178,7 +178,7 @@ pub fn run(arguments: &ElectionsArguments, out: &mut dyn Write) -> anyhow::Resul
         pre_vote: *prevote == Switch::On,
     };
     if let Err(message) = settings.check() {
-        return Err(crate::model::grammar::GrammarError { sentence: message, at: 0 }.into());
+        return Err(crate::model::grammar::GrammarError { message, offset: 0 }.into());
     }
     let results = run_all(&settings, *trials);
     let summary = Summary::of(&results);
@@ -210,7 +210,7 @@ pub fn run(arguments: &ElectionsArguments, out: &mut dyn Write) -> anyhow::Resul
             writeln!(out, "{}", serde_json::to_string(&document(&[]))?)?;
         }
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }
 
 fn write_table(summary: &Summary, out: &mut dyn Write) -> std::io::Result<()> {

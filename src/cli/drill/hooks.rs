@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use super::RunArguments;
-use crate::cli::contexts::{AccessArg, Settings, check_name};
+use crate::cli::contexts::{AccessArg, ContextsFile, check_name};
 use crate::cli::errors::NotAllowed;
 use crate::cli::target::ClusterTarget;
 use crate::drill::hooks::lease::HookLease;
@@ -14,7 +14,7 @@ use crate::util::text::sanitize_str;
 
 fn journal(context: &str) -> anyhow::Result<PathBuf> {
     check_name(context)?;
-    Ok(Settings::path()?.with_file_name("faults").join(format!("{context}.toml")))
+    Ok(ContextsFile::path()?.with_file_name("faults").join(format!("{context}.toml")))
 }
 
 /// Returns the context's hooks. Fails if the drill needs them and the user has not allowed them.
@@ -27,7 +27,7 @@ pub(super) fn allowed(target: &ClusterTarget, drill: &Drill, arguments: &RunArgu
         members: target.cluster.members.clone(),
         journal: journal(context)?,
     };
-    let message = match HookLease::left_over(&hooks.journal).map_err(NotAllowed)? {
+    let message = match HookLease::from_journal(&hooks.journal).map_err(NotAllowed)? {
         Some(HookLease { call, .. }) => format!(
             "an earlier drill did not confirm that `{}` was undone. `raft-tui drill undo --context {context}` runs `{}`",
             sanitize_str(&call.fault),
@@ -47,9 +47,9 @@ pub(super) fn allowed(target: &ClusterTarget, drill: &Drill, arguments: &RunArgu
 }
 
 pub(super) fn undo(context: &str, out: &mut dyn Write) -> anyhow::Result<()> {
-    let Some(lease) = HookLease::left_over(&journal(context)?).map_err(NotAllowed)? else {
-        let path = Settings::path()?;
-        Settings::load(&path)?.get(context, &path)?;
+    let Some(lease) = HookLease::from_journal(&journal(context)?).map_err(NotAllowed)? else {
+        let path = ContextsFile::path()?;
+        ContextsFile::load(&path)?.get(context, &path)?;
         return Ok(writeln!(out, "no fault to undo in context {context}")?);
     };
     let fault = sanitize_str(&lease.call.fault);

@@ -21,14 +21,14 @@ use tokio::sync::{broadcast, watch};
 use super::contexts::ClusterContext;
 use super::engine_args::LocalEngineArguments;
 use super::errors::ConfigError;
-use super::headless::{End, Endpoints, Output, OutputArguments};
+use super::headless::{Endpoints, Output, OutputArguments, ShutdownSignal};
 use super::parse::read_settings_file;
 use super::{Exit, engine_args, stdio};
 use crate::drill::report::text;
 use crate::drill::{Drill, DrillFileError, DrillReport, DrillSettings, DrillVerdict, SuiteReport, catalog, file};
 use crate::model::grammar::GrammarError;
 use crate::node::driver::HaltReason;
-use crate::recording::{KEPT_BYTES, SessionRecorder};
+use crate::recording::{DEFAULT_LIMIT_BYTES, SessionRecorder};
 use crate::util::input;
 use crate::util::settings::describe_toml_error;
 use crate::util::sync::lock;
@@ -177,7 +177,7 @@ impl RunArguments {
     fn suite(&self, reports: Vec<DrillReport>, not_run: Vec<String>) -> SuiteReport {
         SuiteReport {
             command: self.repeat_command(&reports),
-            ..SuiteReport::new(self.what.clone(), reports).cut_short(not_run)
+            ..SuiteReport::new(self.what.clone(), reports).with_skipped(not_run)
         }
     }
 
@@ -221,11 +221,11 @@ fn choice_name(choice: &impl clap::ValueEnum) -> Option<String> {
 impl From<DrillVerdict> for Exit {
     fn from(verdict: DrillVerdict) -> Self {
         match verdict {
-            DrillVerdict::Held => Self::Fine,
+            DrillVerdict::Held => Self::Success,
             DrillVerdict::Broke => Self::Failed,
             DrillVerdict::Aborted => Self::Aborted,
             DrillVerdict::Inconclusive => Self::Inconclusive,
-            DrillVerdict::Violated => Self::Broken,
+            DrillVerdict::Violated => Self::Violation,
             DrillVerdict::Refused => Self::Refused,
         }
     }
@@ -245,11 +245,11 @@ pub(super) fn with_line(path: &Path, text: &str, error: DrillFileError, known: &
     };
     let (line, message) = match error {
         DrillFileError::Toml(error) => describe_toml_error(text, &error, example),
-        DrillFileError::Value { at, why: message } => {
+        DrillFileError::Value { at, message } => {
             (text.bytes().take(at).filter(|byte| *byte == b'\n').count() + 1, message)
         }
     };
-    ConfigError::Line { path: path.to_owned(), line, why: message }
+    ConfigError::Line { path: path.to_owned(), line, message }
 }
 
 /// Reads a drill file. A missing file is reported as a usage error.
@@ -263,7 +263,7 @@ fn read_drill_text(path: &Path) -> anyhow::Result<String> {
 }
 
 fn not_found(message: String) -> anyhow::Error {
-    GrammarError { sentence: message, at: 0 }.into()
+    GrammarError { message, offset: 0 }.into()
 }
 
 fn read(path: &Path) -> anyhow::Result<Drill> {
@@ -283,7 +283,7 @@ fn find(argument: &str) -> anyhow::Result<Vec<Drill>> {
             let mut drill = built_in(name)?;
             drill.steps.iter_mut().for_each(|step| step.manual |= suite.pauses);
             if suite.pauses {
-                drill.ask.get_or_insert_with(|| PREDICTION_PROMPT.to_owned());
+                drill.question.get_or_insert_with(|| PREDICTION_PROMPT.to_owned());
             }
             Ok(drill)
         };
@@ -324,7 +324,7 @@ fn list(out: &mut dyn Write) -> anyhow::Result<()> {
     catalog::DRILLS.iter().try_for_each(|(name, _)| print_summary(name, out))?;
     writeln!(out)?;
     for suite in catalog::SUITES {
-        writeln!(out, "{:<18}{}", suite.name, suite.about)?;
+        writeln!(out, "{:<18}{}", suite.name, suite.description)?;
     }
     Ok(())
 }
@@ -336,12 +336,12 @@ pub fn run(arguments: &DrillArguments, out: &mut dyn Write, err: &mut (dyn Write
         DrillCommand::Check { files } => {
             for path in files {
                 let drill = read(path)?;
-                if let Some((message, about)) = drill.impossibility() {
+                if let Some((message, about)) = drill.find_contradiction() {
                     let text = read_drill_text(path)?;
                     // Prefer a quoted match, because the text may also appear in the hypothesis or
                     // a comment.
                     let at = text.find(&format!("\"{about}\"")).or_else(|| text.find(&about)).unwrap_or(0);
-                    return Err(with_line(path, &text, DrillFileError::Value { at, why: message }, &[]).into());
+                    return Err(with_line(path, &text, DrillFileError::Value { at, message }, &[]).into());
                 }
                 let steps = crate::util::units::counted(drill.steps.len(), "step", "steps");
                 writeln!(out, "{}: {}, {steps}", path.display(), drill.name)?;
@@ -351,7 +351,7 @@ pub fn run(arguments: &DrillArguments, out: &mut dyn Write, err: &mut (dyn Write
         DrillCommand::Run(arguments) => return run_all(arguments, out, err),
         DrillCommand::Elections(arguments) => return elections::run(arguments, out),
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }
 
 fn run_all(arguments: &RunArguments, out: &mut dyn Write, err: &mut (dyn Write + Send)) -> anyhow::Result<Exit> {
@@ -401,7 +401,7 @@ async fn run_each(
     arguments: &RunArguments,
     out: &mut dyn Write,
     err: &mut (dyn Write + Send),
-    end: &End,
+    end: &ShutdownSignal,
 ) -> anyhow::Result<(Vec<DrillReport>, Vec<String>)> {
     let mut reports: Vec<DrillReport> = Vec::new();
     let runs: Vec<_> = drills.iter().flat_map(|drill| (0..arguments.repeat).map(move |run| (drill, run))).collect();
@@ -413,10 +413,10 @@ async fn run_each(
         arguments.uses_existing_cluster() && (last.verdict >= DrillVerdict::Aborted || is_unclear(last))
     };
     while let Some((drill, run)) = runs.get(reports.len()).copied() {
-        if end.has_come() || reports.last().is_some_and(harmed) {
+        if end.is_requested() || reports.last().is_some_and(harmed) {
             break;
         }
-        let about = match &drill.ask {
+        let about = match &drill.question {
             None => drill.hypothesis.clone(),
             // Hide the hypothesis if the user will be asked to predict the result.
             Some(_) => drill.steps.iter().map(|step| step.note.as_str()).collect::<Vec<_>>().join(", then "),
@@ -449,14 +449,14 @@ fn failed_start_report(
     before: &[DrillReport],
     error: anyhow::Error,
 ) -> anyhow::Result<DrillReport> {
-    let verdict = match Exit::of(&error) {
+    let verdict = match Exit::from_error(&error) {
         Exit::Refused => DrillVerdict::Refused,
-        Exit::NotReached => DrillVerdict::Inconclusive,
+        Exit::Unreachable => DrillVerdict::Inconclusive,
         _ if before.is_empty() => return Err(error),
         _ => DrillVerdict::Inconclusive,
     };
     let seed = arguments.seed.or(drill.seed).unwrap_or_default();
-    Ok(DrillReport { verdict, reason: super::errors::with_causes(&error), ..DrillReport::blank(drill, seed) })
+    Ok(DrillReport { verdict, reason: super::errors::with_causes(&error), ..DrillReport::empty(drill, seed) })
 }
 
 async fn run_one(
@@ -465,7 +465,7 @@ async fn run_one(
     arguments: &RunArguments,
     save: &(dyn Fn(DrillReport) + Sync),
     err: &mut (dyn Write + Send),
-    end: &End,
+    end: &ShutdownSignal,
 ) -> anyhow::Result<DrillReport> {
     let random = RandomState::new().hash_one("drill");
     // Each repetition needs a different seed, or all repetitions would be identical.
@@ -474,25 +474,27 @@ async fn run_one(
         writeln!(err, "to repeat this run: --seed {seed}")?;
     }
     let (session, guard, cluster_settings) = cluster::open(drill, arguments, seed).await?;
-    let recorder = arguments.report.as_ref().map(|_| Arc::new(Mutex::new(SessionRecorder::new(KEPT_BYTES))));
+    let recorder = arguments.report.as_ref().map(|_| Arc::new(Mutex::new(SessionRecorder::new(DEFAULT_LIMIT_BYTES))));
     let settings = DrillSettings {
         seed,
         // A simulated run must depend only on its seed.
-        run: if arguments.simulated { seed } else { random },
+        run_id: if arguments.simulated { seed } else { random },
         reason: format!("{}: {}", arguments.arm, drill.name),
         confirmed: arguments.yes,
-        patience: arguments.endpoints.patience(),
-        lines: (cluster_settings.is_production || drill.ask.is_some() || drill.steps.iter().any(|step| step.manual))
-            .then(terminal_lines)
-            .flatten(),
+        request_timeout: arguments.endpoints.timeout_or_default(),
+        input_lines: (cluster_settings.is_production
+            || drill.question.is_some()
+            || drill.steps.iter().any(|step| step.manual))
+        .then(terminal_lines)
+        .flatten(),
         guess: arguments.guess.clone(),
         recorder: recorder.clone(),
         confirmed_name: arguments.confirm.clone(),
-        partial: arguments.report.as_ref().map(|_| Arc::new(watch::Sender::new(DrillReport::blank(drill, seed)))),
+        partial: arguments.report.as_ref().map(|_| Arc::new(watch::Sender::new(DrillReport::empty(drill, seed)))),
         ..cluster_settings
     };
     let end = end.clone();
-    let interrupt = Box::pin(async move { end.came().await });
+    let interrupt = Box::pin(async move { end.requested().await });
     let mut on_progress = |line: &str| {
         if let Some(partial) = &settings.partial {
             save(partial.borrow().clone());
@@ -501,7 +503,7 @@ async fn run_one(
         let _ = writeln!(err, "{line}");
     };
     let mut report = crate::drill::run(session, drill, &settings, &mut on_progress, interrupt).await;
-    let halt_reason = tokio::time::timeout(SHUTDOWN_TIMEOUT, guard.ended()).await;
+    let halt_reason = tokio::time::timeout(SHUTDOWN_TIMEOUT, guard.join()).await;
     if halt_reason == Ok(Some(HaltReason::Violation)) && report.verdict != DrillVerdict::Violated {
         report.verdict = DrillVerdict::Violated;
         report.reason = String::from("a node stopped because of a safety violation");

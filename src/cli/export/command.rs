@@ -10,7 +10,7 @@ use serde_json::json;
 use super::story::ReplayData;
 use super::{html, markdown, script};
 use crate::cli::Exit;
-use crate::cli::replay::{moment, seek_to};
+use crate::cli::replay::{parse_position, seek_to};
 use crate::cli::stdio::{self, Printer};
 use crate::model::grammar::Grammar;
 use crate::tui::TuiOptions;
@@ -62,7 +62,7 @@ pub struct ExportArguments {
     pub script: Option<PathBuf>,
 
     /// Time offset for --svg [default: the end]
-    #[arg(long, value_name = "TIME", value_parser = moment, requires = "svg")]
+    #[arg(long, value_name = "TIME", value_parser = parse_position, requires = "svg")]
     pub at: Option<Seek>,
 
     /// Columns and rows of the dashboard in --svg and --cast
@@ -105,11 +105,11 @@ fn asciicast(canvas: &mut Canvas, mut replay: Replay, (width, height): (u16, u16
 pub fn run(arguments: &ExportArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let recording = crate::cli::replay::open(&arguments.file)?;
     let grammar = Grammar::default();
-    let replay = || Replay::of_file(recording.clone(), grammar);
+    let replay = || Replay::from_recording(recording.clone(), grammar);
     let options = TuiOptions { theme: arguments.theme.clone(), depth: Some(Depth::True), ..TuiOptions::default() };
     let mut canvas = Canvas::new(&options, arguments.size)?;
     if let Some(file) = &arguments.html {
-        let story = ReplayData::of(recording.clone(), grammar);
+        let story = ReplayData::from_recording(recording.clone(), grammar);
         for omission in &story.omissions {
             stdio::warn(&format!("the HTML page shows only {omission}; use `raft-tui replay` to see everything"));
         }
@@ -129,5 +129,5 @@ pub fn run(arguments: &ExportArguments, out: &mut dyn Write) -> anyhow::Result<E
     if let Some(file) = &arguments.script {
         write(file, &script::script(recording.clone(), grammar), out)?;
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }

@@ -21,14 +21,14 @@ fn time(view: &ClusterView, at_us: u64) -> Span {
 }
 
 fn outages(page: &mut Document, view: &ClusterView) {
-    let interruptions = &view.past.interruptions;
+    let interruptions = &view.history.interruptions;
     page.heading(2, spans!["Write outages"]);
     if interruptions.is_empty() {
         page.paragraph(spans!["No outages were observed."]);
         return;
     }
     let rows = interruptions.iter().map(|outage| {
-        let cause = insight::explain(&outage.seen).map_or_else(|| "unknown".to_owned(), |cause| cause.sentence());
+        let cause = insight::explain(&outage.view).map_or_else(|| "unknown".to_owned(), |cause| cause.message());
         spans![time(view, outage.began_us), literal(outage.outage(view.now_us)), plain(&cause)]
     });
     page.table(&["start", "duration", "cause"], rows);
@@ -36,17 +36,17 @@ fn outages(page: &mut Document, view: &ClusterView) {
 
 fn leaders(page: &mut Document, view: &ClusterView) {
     page.heading(2, spans!["Leaders"]);
-    let changes = view.past.leaders.iter();
+    let changes = view.history.leaders.iter();
     let rows = changes.map(|change| spans![time(view, change.since_us), literal(change.leader), literal(change.term)]);
     page.table(&["start", "node", "term"], rows);
 }
 
 fn faults(page: &mut Document, view: &ClusterView) {
-    if view.past.faults.is_empty() {
+    if view.history.faults.is_empty() {
         return;
     }
     page.heading(2, spans!["Faults and node downtime"]);
-    let rows = view.past.faults.iter().map(|fault| {
+    let rows = view.history.faults.iter().map(|fault| {
         let lasted =
             fault.ended_us.map_or_else(|| "until the end".to_owned(), |us| age(us.saturating_sub(fault.began_us)));
         spans![time(view, fault.began_us), literal(lasted), plain(&fault.text)]
@@ -57,7 +57,7 @@ fn faults(page: &mut Document, view: &ClusterView) {
 /// Renders the report.
 #[must_use]
 pub fn page(recording: Recording, grammar: Grammar) -> String {
-    let mut replay = Replay::of_file(recording, grammar);
+    let mut replay = Replay::from_recording(recording, grammar);
     let first = replay.view();
     replay.seek(Seek::Last);
     let view = replay.view();
@@ -85,7 +85,7 @@ pub fn page(recording: Recording, grammar: Grammar) -> String {
         .events()
         .lines
         .iter()
-        .filter(|line| !line.earlier && (line.milestone.is_some() || line.text.starts_with("$ ")));
+        .filter(|line| !line.is_from_journal && (line.milestone.is_some() || line.text.starts_with("$ ")));
     let events: Vec<_> = events.collect();
     let omitted = events.len().saturating_sub(EVENTS_MAX);
     page.heading(2, spans!["Events"]);

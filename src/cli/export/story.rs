@@ -13,13 +13,13 @@ use crate::model::{ClusterView, NodeView};
 use crate::raft::{Index, MessageKind, NodeId};
 use crate::recording::{Record, Recording};
 use crate::tui::elements::Tone;
-use crate::tui::flights::meaning;
+use crate::tui::flights::describe_message;
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 
 /// The maximum number of views exported, which covers ten minutes of a busy cluster. Longer
 /// recordings are sampled evenly.
-pub const MOMENTS_MAX: usize = 6_000;
+pub const MAX_FRAMES: usize = 6_000;
 
 /// The maximum number of messages exported. Heartbeats and append replies are dropped first, and
 /// then the oldest messages.
@@ -80,9 +80,11 @@ pub struct ReplayData {
     /// Descriptions of the data that was truncated, such as "10000 of 12000 messages".
     #[serde(skip)]
     pub omissions: Vec<String>,
-    lasts_ms: u64,
+    #[serde(rename = "lasts_ms")]
+    duration_ms: u64,
     /// The initial playback position.
-    opens_ms: u64,
+    #[serde(rename = "opens_ms")]
+    initial_ms: u64,
     /// The start and end of each write outage, in cluster time.
     outages: Vec<(u64, Option<u64>)>,
     /// The Unix time at which the recording started.
@@ -137,7 +139,7 @@ fn node_frame(view: &ClusterView, node: &NodeView) -> NodeFrame {
 fn log_rows(view: &ClusterView, strings: &mut StringTable) -> (Vec<u64>, Vec<usize>) {
     let end = view.nodes.iter().filter_map(NodeView::status).map(|status| status.last.index.0).max().unwrap_or(0);
     let first = end.saturating_sub(VISIBLE_ENTRIES) + 1;
-    let conflict = logs::standouts(view).into_iter().find(|item| item.is_conflict && item.from < first);
+    let conflict = logs::find_anomalies(view).into_iter().find(|item| item.is_conflict && item.from < first);
     let indexes: Vec<_> = conflict.map(|item| item.from).into_iter().chain(first..=end).collect();
     let leader = view.leader();
     let shows_values = logs::shows_values(view);
@@ -214,18 +216,18 @@ const fn tone(tone: Tone) -> &'static str {
 
 impl ReplayData {
     #[must_use]
-    pub fn of(recording: Recording, grammar: Grammar) -> Self {
+    pub fn from_recording(recording: Recording, grammar: Grammar) -> Self {
         let times = view_times(&recording);
-        let mut replay = Replay::of_file(recording, grammar);
+        let mut replay = Replay::from_recording(recording, grammar);
         let first_ms = replay.position().first_ms;
         replay.skip_startup();
-        let opens_ms = replay.position().at_ms - first_ms;
+        let initial_ms = replay.position().at_ms - first_ms;
         let mut strings = StringTable::default();
         let mut clock = Vec::new();
         let mut cluster = Vec::new();
         let mut nodes: BTreeMap<NodeId, Vec<(u64, Option<NodeFrame>)>> = BTreeMap::new();
         let mut sent = SentMessages::new();
-        for &at_ms in times.iter().step_by(times.len().div_ceil(MOMENTS_MAX).max(1)) {
+        for &at_ms in times.iter().step_by(times.len().div_ceil(MAX_FRAMES).max(1)) {
             replay.seek(Seek::By(at_ms.cast_signed() - replay.position().at_ms.cast_signed()));
             let view = replay.view();
             let at_ms = at_ms - first_ms;
@@ -239,13 +241,13 @@ impl ReplayData {
             for node in &view.nodes {
                 for message in &node.sent {
                     let key = (message.sent_us, node.id, message.to, message.kind);
-                    sent.entry(key).or_insert_with(|| (message.due_us, meaning(message)));
+                    sent.entry(key).or_insert_with(|| (message.due_us, describe_message(message)));
                 }
             }
         }
         replay.seek(Seek::Last);
         let last = replay.view();
-        let events = replay.events().lines.iter().filter(|line| !line.earlier).map(|line| ReplayEvent {
+        let events = replay.events().lines.iter().filter(|line| !line.is_from_journal).map(|line| ReplayEvent {
             us: line.at_us,
             text: line.milestone.as_ref().unwrap_or(&line.text).clone(),
             cause: line.cause.clone(),
@@ -258,7 +260,7 @@ impl ReplayData {
         let mut events: Vec<_> = kept.map(|(_, event)| event).collect();
         let messages = messages(sent, &mut strings);
         events.sort_by_key(|event| event.us);
-        let past = &last.past;
+        let past = &last.history;
         let leaders = past.leaders.iter();
         let faults = past.faults.iter();
         let began_us = clock.first().map_or(0, |(_, us)| *us);
@@ -269,16 +271,16 @@ impl ReplayData {
                 (events.len(), all_events),
                 (messages.len(), all_messages),
             ]),
-            opens_ms,
+            initial_ms,
             outages: past.interruptions.iter().map(|item| (item.began_us, item.ended_us)).collect(),
             name: last.name.clone(),
-            lasts_ms: replay.position().last_ms - first_ms,
+            duration_ms: replay.position().last_ms - first_ms,
             unix_ms: last.unix_us_at(began_us).map(|us| us / 1_000),
             events,
             messages,
             leaders: leaders.map(|item| (item.since_us, item.leader.to_string(), item.term.0)).collect(),
             faults: faults.map(|item| (item.began_us, item.ended_us, item.text.clone())).collect(),
-            writes: past.moments.iter().filter_map(|item| Some((item.at_us, item.per_second?))).collect(),
+            writes: past.samples.iter().filter_map(|item| Some((item.at_us, item.per_second?))).collect(),
             nodes: nodes.into_iter().map(|(id, changes)| NodeHistory { id: id.to_string(), changes }).collect(),
             clock,
             cluster,

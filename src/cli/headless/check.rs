@@ -16,11 +16,11 @@ use super::{Endpoints, Output, OutputArguments, time};
 use crate::check::live::RuleView;
 use crate::check::revisions::NOT_COMPARED;
 use crate::cli::Exit;
-use crate::cli::lines::Form;
+use crate::cli::lines::LineFormat;
 use crate::insight::group_list::GroupList;
 use crate::insight::report::{Number, VERSION};
-use crate::insight::{self, Presence, Reason, Upkeep, UpkeepLimits, Verdict};
-use crate::model::narrate::{safe, who_leads};
+use crate::insight::{self, MaintenanceLimits, MaintenanceMetrics, Presence, Reason, Verdict};
+use crate::model::narrate::{describe_leader, safe};
 use crate::model::{Alarm, AlarmKind, ClusterView, ConnectFailure, NodeView, RunState, SafetyVerdict, values};
 use crate::session::Session;
 use crate::session::handle::is_reached;
@@ -102,10 +102,10 @@ fn free_space(text: &str) -> Result<u64, values::ValueError> {
 }
 
 impl CheckArguments {
-    fn limits(&self) -> UpkeepLimits {
-        let defaults = UpkeepLimits::default();
+    fn limits(&self) -> MaintenanceLimits {
+        let defaults = MaintenanceLimits::default();
         let us = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        UpkeepLimits {
+        MaintenanceLimits {
             certificate_days: self.certificate_warning.map(i64::from),
             sync_us: self.sync_warning.map_or(defaults.sync_us, us),
             free_bytes: self.disk_warning.unwrap_or(defaults.free_bytes),
@@ -116,7 +116,7 @@ impl CheckArguments {
 
 /// The result of a health check.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CheckVerdict {
+pub struct CheckResult {
     pub exit: Exit,
     /// The output in the monitoring plugin format.
     pub line: String,
@@ -134,7 +134,8 @@ pub struct CheckDocument {
     exit: u8,
     critical: Vec<String>,
     warnings: Vec<String>,
-    why: Option<String>,
+    #[serde(rename = "why")]
+    reason: Option<String>,
     leader: Option<String>,
     term: Option<Number>,
     expected: Number,
@@ -168,10 +169,10 @@ pub async fn run(
 ) -> anyhow::Result<Exit> {
     let mut first_verdict = None;
     let verdict = loop {
-        let (view, list) = observe::diagnosis(&session, &mut groups, arguments.endpoints.patience()).await;
+        let (view, list) = observe::diagnosis(&session, &mut groups, arguments.endpoints.timeout_or_default()).await;
         let verdict = match list.transpose() {
             Ok(groups) => evaluate_with_groups(&view, groups.as_deref(), arguments),
-            Err(message) => CheckVerdict::unknown(&format!("cannot read the groups: {message}"), arguments),
+            Err(message) => CheckResult::unknown(&format!("cannot read the groups: {message}"), arguments),
         };
         let longest = view.nodes.iter().filter_map(|node| node.vitals.election_timeout_us).max().unwrap_or(0);
         let began = *first_verdict.get_or_insert_with(Instant::now);
@@ -204,32 +205,32 @@ impl CheckState {
 
     const fn exit(self, arguments: &CheckArguments) -> Exit {
         match (self, arguments.sysexits) {
-            (Self::Ok, _) => Exit::Fine,
+            (Self::Ok, _) => Exit::Success,
             (Self::Warning, false) => Exit::Failed,
             (Self::Warning, true) => Exit::Degraded,
             (Self::Critical, false) => Exit::Critical,
             (Self::Critical, true) => Exit::NoQuorum,
             (Self::Unknown, false) => Exit::UNKNOWN,
-            (Self::Unknown, true) => Exit::NotReached,
+            (Self::Unknown, true) => Exit::Unreachable,
         }
     }
 }
 
-impl CheckVerdict {
+impl CheckResult {
     /// Returns an UNKNOWN result with the given reason.
     #[must_use]
     pub fn unknown(message: &str, arguments: &CheckArguments) -> Self {
         let exit = CheckState::Unknown.exit(arguments);
         let message = safe(message);
         let line = format!("UNKNOWN - {message}");
-        let document = CheckDocument { why: Some(message), ..CheckDocument::empty(CheckState::Unknown, arguments) };
+        let document = CheckDocument { reason: Some(message), ..CheckDocument::empty(CheckState::Unknown, arguments) };
         Self { exit, line, document, may_be_transient: false }
     }
 
     /// Prints the result in the given format, and returns the exit code.
     pub fn write(&self, form: Output, out: &mut dyn Write) -> anyhow::Result<Exit> {
         match form {
-            Output::Table => writeln!(out, "{}", Form::for_people().spell(&self.line))?,
+            Output::Table => writeln!(out, "{}", LineFormat::text_for_locale().transliterate(&self.line))?,
             Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&self.document)?)?,
             Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&self.document)?)?,
         }
@@ -246,7 +247,7 @@ impl CheckDocument {
             exit: state.exit(arguments) as u8,
             critical: Vec::new(),
             warnings: Vec::new(),
-            why: None,
+            reason: None,
             leader: None,
             term: None,
             expected: Number(arguments.expect),
@@ -272,14 +273,14 @@ impl CheckDocument {
 
 /// Returns the number of nodes that are up, or `None` if it or the membership is unknown.
 fn up_count(view: &ClusterView) -> Option<usize> {
-    insight::up(view).filter(|_| !view.is_polled() || view.knows_voters())
+    insight::count_up(view).filter(|_| !view.is_polled() || view.knows_voters())
 }
 
 /// Returns how long the leader or this console has gone without hearing from a node, if known.
 fn silent_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
     let by_leader = view.leader().and_then(|leader| leader.follower(node.id));
     let by_leader = by_leader.and_then(|peer| peer.silent_us);
-    let from_here = node.reach.as_ref().and_then(|reach| reach.age_us);
+    let from_here = node.connection.as_ref().and_then(|reach| reach.age_us);
     by_leader.max(from_here)
 }
 
@@ -290,7 +291,7 @@ fn follows(node: &NodeView, leader: &NodeView) -> bool {
 /// Returns whether writes are stalled only because the cluster has no leader.
 fn awaits_leader(view: &ClusterView) -> bool {
     let reason = insight::explain(view).map(|message| message.reason);
-    matches!(reason, Some(Reason::Electing { .. } | Reason::NoLeader { .. } | Reason::LeaderUnheard { .. }))
+    matches!(reason, Some(Reason::Electing { .. } | Reason::NoLeader { .. } | Reason::LeaderNotReporting { .. }))
 }
 
 /// The problems and metrics found in a cluster view.
@@ -321,7 +322,7 @@ struct WorstMetrics {
 }
 
 impl WorstMetrics {
-    fn of(all: &[Upkeep]) -> Self {
+    fn of(all: &[MaintenanceMetrics]) -> Self {
         Self {
             certificate_days: all.iter().filter_map(|one| one.certificate_days).min(),
             sync_us: all.iter().filter_map(|one| one.sync_us).max(),
@@ -332,7 +333,7 @@ impl WorstMetrics {
     }
 
     /// Formats the metrics as plugin performance data. A threshold that ends in `:` is a minimum.
-    fn perf_data(&self, limits: &UpkeepLimits) -> Vec<String> {
+    fn perf_data(&self, limits: &MaintenanceLimits) -> Vec<String> {
         let seconds = |us: u64| us as f64 / 1e6;
         let least = limits.certificate_days.map(|days| format!("{days}:")).unwrap_or_default();
         let certificate = self.certificate_days.map(|days| format!("certificate_days={days};{least}"));
@@ -350,8 +351,8 @@ impl Findings {
     fn of(view: &ClusterView, arguments: &CheckArguments) -> Self {
         let mut found = Self { lag: Some(0), ..Self::default() };
         match insight::verdict(view) {
-            Verdict::Stalled { .. } => found.critical.push(insight::sentence(view)),
-            Verdict::Slow { .. } => found.warnings.push(insight::sentence(view)),
+            Verdict::Stalled { .. } => found.critical.push(insight::describe_writes(view)),
+            Verdict::Slow { .. } => found.warnings.push(insight::describe_writes(view)),
             Verdict::Unknown { .. } | Verdict::Idle | Verdict::Ok { .. } => {}
         }
         if let violated @ SafetyVerdict::Violated { evidence, .. } = &view.safety.verdict()
@@ -373,8 +374,8 @@ impl Findings {
         }
         let message = insight::explain(view).filter(|_| view.is_polled());
         let is_in_verdict =
-            |id: &_| message.iter().flat_map(|message| message.reason.missing()).any(|(node, _)| node == id);
-        let concerns = insight::concerns(view);
+            |id: &_| message.iter().flat_map(|message| message.reason.problems()).any(|(node, _)| node == id);
+        let concerns = insight::node_warnings(view);
         for node in &view.nodes {
             found.add_node(view, node, arguments, concerns.iter().any(|(concerned, _)| *concerned == node.id));
         }
@@ -388,9 +389,9 @@ impl Findings {
             found.transient_count += usize::from(stale.vitals.polling.is_some());
             found.warnings.push(format!("{} is a stale leader of term {}", stale.id, or_dash(stale.term)));
         }
-        let node_metrics = insight::upkeep(view);
+        let node_metrics = insight::maintenance_metrics(view);
         let limits = arguments.limits();
-        found.warnings.extend(node_metrics.iter().flat_map(|one| one.beyond(&limits)));
+        found.warnings.extend(node_metrics.iter().flat_map(|one| one.warnings(&limits)));
         found.worst = WorstMetrics::of(&node_metrics);
         found.warnings.extend(Some(insight::broken_links(view)).filter(|broken| !broken.is_empty()));
         // The verdict, the run states and the limits already cover these alarms.
@@ -427,8 +428,8 @@ impl Findings {
             return;
         }
         if !node.is_running() {
-            let detail = match (&node.run_state, node.reach.as_ref().and_then(|reach| reach.failure)) {
-                (RunState::Halted { why: message }, _) => format!(" ({})", safe(message)),
+            let detail = match (&node.run_state, node.connection.as_ref().and_then(|reach| reach.failure)) {
+                (RunState::Halted { reason: message }, _) => format!(" ({})", safe(message)),
                 (_, Some(failure)) => format!(" ({})", failure.name()),
                 _ => String::new(),
             };
@@ -531,17 +532,18 @@ impl Findings {
 
 /// Evaluates the health of a cluster view.
 #[must_use]
-pub fn judge(view: &ClusterView, arguments: &CheckArguments) -> CheckVerdict {
+pub fn evaluate(view: &ClusterView, arguments: &CheckArguments) -> CheckResult {
     evaluate_with_groups(view, None, arguments)
 }
 
-fn evaluate_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: &CheckArguments) -> CheckVerdict {
+fn evaluate_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: &CheckArguments) -> CheckResult {
     if !is_reached(view) {
-        return CheckVerdict::unknown("no node was reached in time", arguments);
+        return CheckResult::unknown("no node was reached in time", arguments);
     }
     if let Verdict::Unknown { .. } = insight::verdict(view) {
-        let reason: Vec<_> = std::iter::once(insight::sentence(view)).chain(insight::engine_warnings(view)).collect();
-        return CheckVerdict::unknown(&reason.join(", "), arguments);
+        let reason: Vec<_> =
+            std::iter::once(insight::describe_writes(view)).chain(insight::engine_warnings(view)).collect();
+        return CheckResult::unknown(&reason.join(", "), arguments);
     }
     let found = Findings::of(view, arguments).with_groups(groups, arguments);
     let state = match (found.critical.is_empty(), found.warnings.is_empty()) {
@@ -553,15 +555,15 @@ fn evaluate_with_groups(view: &ClusterView, groups: Option<&GroupList>, argument
     let may_be_transient =
         found.transient_count > 0 && found.transient_count == found.critical.len() + found.warnings.len();
     let leader = view.known_leader();
-    let leads = leader.map(|_| who_leads(view));
-    let learners = (!view.members.learners().is_empty()).then(|| insight::membership_words(view));
+    let leads = leader.map(|_| describe_leader(view));
+    let learners = (!view.members.learners().is_empty()).then(|| insight::describe_membership(view));
     let facts =
         [format!("{}/{} nodes", or_dash(up_count(view)), arguments.expect), format!("lag {}", or_dash(found.lag))];
     let safety = view.safety.verdict();
     let safe = (!matches!(safety, SafetyVerdict::Violated { .. }))
         .then(|| format!("safety {}{}", safety.name(), insight::safety_scope(view)));
-    let mut reporting = view.nodes.iter().filter(|node| node.own.is_some()).peekable();
-    let lease_reads = reporting.peek().is_some().then(|| reporting.any(|node| node.surroundings.lease_reads));
+    let mut reporting = view.nodes.iter().filter(|node| node.native.is_some()).peekable();
+    let lease_reads = reporting.peek().is_some().then(|| reporting.any(|node| node.environment.lease_reads));
     let leases = lease_reads.filter(|on| *on).map(|_| LEASE_READS.to_owned());
     let missing = insight::missing_sources(view);
     let findings = found.critical.iter().chain(&found.warnings).cloned();
@@ -578,9 +580,9 @@ fn evaluate_with_groups(view: &ClusterView, groups: Option<&GroupList>, argument
         leader: leader.map(|(leader, _)| leader.to_string()),
         term: leader.and_then(|(_, term)| term).map(|term| Number(term.0)),
         members: count(view.nodes.len()),
-        running: count(view.running()),
+        running: count(view.running_count()),
         up: up_count(view).map(|up| Number(up as u64)),
-        tolerates: insight::tolerates(view).and_then(count),
+        tolerates: insight::tolerated_failures(view).and_then(count),
         verdict: insight::verdict(view).name(),
         safety: view.safety.verdict().name(),
         quorum: count(view.quorum()).filter(|_| view.knows_voters()),
@@ -594,5 +596,5 @@ fn evaluate_with_groups(view: &ClusterView, groups: Option<&GroupList>, argument
         warnings: found.warnings,
         ..CheckDocument::empty(state, arguments)
     };
-    CheckVerdict { exit, line, document, may_be_transient }
+    CheckResult { exit, line, document, may_be_transient }
 }

@@ -19,14 +19,14 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::outcome::{OperationOutcome, operation};
-use super::{End, Endpoints};
+use super::{Endpoints, ShutdownSignal};
 use crate::check::history::{self, HistoryEvent, HistoryRecord, InvalidRecord};
 use crate::cli::Exit;
 use crate::cli::errors::with_causes;
-use crate::cli::plain::{Read, read_lines};
+use crate::cli::plain::{ReadLine, read_lines};
 use crate::insight::report::VERSION;
 use crate::machine;
-use crate::model::{Access, Level, Operation, RefusalCode};
+use crate::model::{Access, Operation, ReadLevel, RefusalCode};
 use crate::raft::NodeId;
 use crate::session::Session;
 use crate::util::codec::describe_json_error;
@@ -65,7 +65,7 @@ pub struct ClientArguments {
 struct ParsedRequest {
     op: Value,
     operation: Operation,
-    within: Duration,
+    timeout: Duration,
 }
 
 /// Returns a shareable handle. Fails unless the cluster runs the key-value store.
@@ -87,19 +87,19 @@ type Connected = Result<Session, String>;
 struct Requester {
     connected: watch::Receiver<Option<Connected>>,
     reason: String,
-    end: End,
+    end: ShutdownSignal,
 }
 
 impl Requester {
     /// Runs one request. Connecting and arming count toward this request's timeout, and do not
     /// block other requests.
-    async fn ask(
+    async fn run(
         mut self,
-        ParsedRequest { op, operation, within: time_limit }: ParsedRequest,
+        ParsedRequest { op, operation, timeout: time_limit }: ParsedRequest,
     ) -> (Value, OperationOutcome) {
         let began = Instant::now();
         let fail = OperationOutcome::not_sent;
-        if self.end.has_come() {
+        if self.end.is_requested() {
             return (op, fail("the client exited before sending this request"));
         }
         let connected = tokio::select! {
@@ -107,7 +107,7 @@ impl Requester {
                 Ok(connected) => connected.ok().and_then(|connected| connected.clone()),
                 Err(_) => return (op, fail("no node responded in time")),
             },
-            () = self.end.came() => None,
+            () = self.end.requested() => None,
         };
         let session = match connected {
             Some(Ok(session)) => session,
@@ -124,8 +124,8 @@ impl Requester {
             }
         };
         let outcome = tokio::select! {
-            request = request => OperationOutcome::of(request, session.commands),
-            () = self.end.came() => OperationOutcome::Info { code: RefusalCode::Unknown, why: "the client exited before the response arrived".into() },
+            request = request => OperationOutcome::from_result(request, session.commands),
+            () = self.end.requested() => OperationOutcome::Info { code: RefusalCode::Unknown, reason: "the client exited before the response arrived".into() },
         };
         (op, outcome)
     }
@@ -138,16 +138,16 @@ pub async fn run(
     arguments: &ClientArguments,
     input: impl AsyncBufRead + Send + Unpin + 'static,
     out: &mut dyn Write,
-    end: &End,
+    end: &ShutdownSignal,
 ) -> anyhow::Result<Exit> {
-    let default_timeout = arguments.endpoints.patience();
+    let default_timeout = arguments.endpoints.timeout_or_default();
     let mut connecting = pin!(connecting);
     let (connect, connected) = watch::channel(None);
     let requester = Requester { connected, reason: arguments.arm.clone(), end: end.clone() };
     let (read, mut lines) = mpsc::channel(LINES_AHEAD);
     let reader = tokio::spawn(read_lines(input, read, "write other bytes as {\"b64\":\"…\"}, in base64"));
     let mut in_flight: JoinSet<(Value, OperationOutcome)> = JoinSet::new();
-    let mut exit = Exit::Fine;
+    let mut exit = Exit::Success;
     let mut connect_error = None;
     let mut reading = true;
     let mut ending = false;
@@ -156,7 +156,7 @@ pub async fn run(
             // Poll the connection before the input, so that a connection error is reported even for
             // empty input.
             biased;
-            () = end.came(), if !ending => {
+            () = end.requested(), if !ending => {
                 // Stop reading, but still respond to the lines that were already read.
                 reader.abort();
                 ending = true;
@@ -183,12 +183,12 @@ pub async fn run(
                         reading = false;
                         continue;
                     }
-                    Some(Read::Line(request)) if request.text.trim().is_empty() => continue,
-                    Some(Read::Line(request)) => parse_request(&request.text, default_timeout).map_err(|message| (request.line, message)),
-                    Some(Read::Wrong(request, message)) => Err((request.line, (Value::Null, message))),
+                    Some(ReadLine::Line(request)) if request.text.trim().is_empty() => continue,
+                    Some(ReadLine::Line(request)) => parse_request(&request.text, default_timeout).map_err(|message| (request.line, message)),
+                    Some(ReadLine::Invalid(request, message)) => Err((request.line, (Value::Null, message))),
                 };
                 match requested {
-                    Ok(requested) => drop(in_flight.spawn(requester.clone().ask(requested))),
+                    Ok(requested) => drop(in_flight.spawn(requester.clone().run(requested))),
                     Err((line, (op, message))) => {
                         exit = Exit::Failed;
                         writeln!(out, "{}", error_line(&op, line, &message))?;
@@ -248,7 +248,7 @@ fn parse_request(line: &str, default_timeout: Duration) -> Result<ParsedRequest,
         return Err((Value::Null, format!("{message} {}", example("get"))));
     }
     read_fields(&mut fields, default_timeout)
-        .map(|(operation, time_limit)| ParsedRequest { op: op.clone(), operation, within: time_limit })
+        .map(|(operation, time_limit)| ParsedRequest { op: op.clone(), operation, timeout: time_limit })
         .map_err(|message| (op, message))
 }
 
@@ -269,7 +269,7 @@ fn read_fields(fields: &mut Value, default_timeout: Duration) -> Result<(Operati
         }
     };
     let requested = match &fields["level"] {
-        Value::Null => Level::Linearizable,
+        Value::Null => ReadLevel::Linearizable,
         given => {
             let level = given.as_str().and_then(|level| level.parse().ok());
             level.ok_or("the field `level` is not linearizable, lease or local")?
@@ -289,7 +289,7 @@ fn read_fields(fields: &mut Value, default_timeout: Duration) -> Result<(Operati
             let mut operation = operation(key, call, via);
             match &mut operation {
                 Operation::Read { level, .. } => *level = requested,
-                _ if requested != Level::Linearizable => return Err("the field `level` is only for `get`".into()),
+                _ if requested != ReadLevel::Linearizable => return Err("the field `level` is only for `get`".into()),
                 _ => {}
             }
             Ok((operation, time_limit))

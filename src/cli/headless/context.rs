@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 
-use crate::cli::contexts::{AccessArg, ClusterContext, Settings, TargetError, check_name};
+use crate::cli::contexts::{AccessArg, ClusterContext, ContextsFile, TargetError, check_name};
 use crate::cli::engine_args::{self, EngineArgs};
 use crate::cli::target::check_cluster;
-use crate::cli::target::{self, listed};
+use crate::cli::target::{self, split_endpoints};
 use crate::cli::{Exit, toml_file};
 use crate::model::Access;
 use crate::util::text::sanitize_str;
@@ -82,7 +82,7 @@ pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> an
     let is_edit = !matches!(arguments.what, ContextCommand::List | ContextCommand::Show { .. });
     let _lock =
         is_edit.then(|| toml_file::lock(path)).transpose().with_context(|| format!("writing {}", path.display()))?;
-    let mut settings = Settings::load(path)?;
+    let mut settings = ContextsFile::load(path)?;
     match &arguments.what {
         ContextCommand::List => {
             let width = settings.contexts.keys().map(String::len).max().unwrap_or_default();
@@ -107,7 +107,7 @@ pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> an
         }
         ContextCommand::Set { name, endpoints, token_file, tls_ca, access, console, production, engine } => {
             check_name(name)?;
-            let endpoints = &listed(endpoints.iter().map(String::as_str));
+            let endpoints = &split_endpoints(endpoints.iter().map(String::as_str));
             let mut cluster = settings.contexts.get(name).cloned().unwrap_or_default();
             if !endpoints.is_empty() {
                 cluster.endpoints.clone_from(endpoints);
@@ -149,7 +149,7 @@ pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> an
             writeln!(out, "deleted context {}", sanitize_str(name))?;
         }
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }
 
 fn show(name: &str, cluster: &ClusterContext, out: &mut dyn Write) -> std::io::Result<()> {

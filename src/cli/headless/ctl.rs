@@ -11,10 +11,10 @@ use anyhow::Context as _;
 use clap::Args;
 
 use super::plan::{Approval, planner};
-use super::{End, Endpoints, Output, OutputArguments, not_armed, time};
+use super::{Endpoints, Output, OutputArguments, ShutdownSignal, arming_error, time};
 use crate::cli::Exit;
 use crate::cli::errors::{NotAllowed, UsageError};
-use crate::cli::lines::{Form, InputLine};
+use crate::cli::lines::{InputLine, LineFormat};
 use crate::engine::plan::{PlanRequest, PlannedOperation};
 use crate::insight;
 use crate::insight::report::forecast::ForecastDocument;
@@ -23,7 +23,7 @@ use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::impact::{self, Impact};
 use crate::model::{Access, Answer, ClusterView, Hosting, MemberPlan, Operation, policy};
 use crate::server::control::leases::TTL_MS_MAX;
-use crate::session::{FaultsLast, NoReply, Reply, Session};
+use crate::session::{FaultDuration, NoReply, Reply, Session};
 use crate::util::input;
 use crate::util::text::sanitize_str;
 
@@ -82,11 +82,11 @@ pub struct CtlArguments {
 impl CtlArguments {
     /// Returns how long injected faults should last, which is as long as this command runs. Scripts
     /// get a higher minimum, because operations after a fault also take time.
-    pub fn faults_last(&self) -> FaultsLast {
+    pub fn fault_lifetime(&self) -> FaultDuration {
         let minimum = if self.script.is_some() { Duration::from_mins(1) } else { Duration::from_secs(1) };
         match self.hold_time() {
-            Some(hold) => FaultsLast::For(hold.clamp(minimum, Duration::from_millis(TTL_MS_MAX))),
-            None => FaultsLast::WithCommand,
+            Some(hold) => FaultDuration::Fixed(hold.clamp(minimum, Duration::from_millis(TTL_MS_MAX))),
+            None => FaultDuration::UntilExit,
         }
     }
 
@@ -141,7 +141,7 @@ impl Script {
             Some(file) => Self::Lines(read_text(file)?),
         };
         // The members of another engine have names, which are known only after connecting.
-        if !arguments.endpoints.find().is_ok_and(|found| found.is_foreign()) {
+        if !arguments.endpoints.resolve().is_ok_and(|found| found.is_foreign()) {
             script.parse_any()?;
         }
         Ok(script)
@@ -163,9 +163,9 @@ impl Script {
         };
         let mut plan = Vec::new();
         for (line, text) in (1..).zip(text.lines()) {
-            let operation = grammar.read_line(text).map_err(|GrammarError { sentence: message, at }| GrammarError {
-                sentence: format!("line {line}: {message}"),
-                at,
+            let operation = grammar.read_line(text).map_err(|GrammarError { message, offset }| GrammarError {
+                message: format!("line {line}: {message}"),
+                offset,
             })?;
             plan.extend(operation.map(|operation| (InputLine { line, text: text.to_owned() }, operation)));
         }
@@ -195,7 +195,7 @@ impl Script {
 }
 
 fn access(plan: &Plan) -> Access {
-    plan.iter().map(|(_, operation)| policy::of(operation).access).max().unwrap_or(Access::Viewer)
+    plan.iter().map(|(_, operation)| policy::required_for(operation).access).max().unwrap_or(Access::Viewer)
 }
 
 /// Returns the text of the last operation if it is a fault that expires with the session.
@@ -206,9 +206,14 @@ fn trailing_fault(plan: &Plan) -> Option<String> {
 
 /// Sends an operation and waits up to `--timeout`. Without that flag, submits and reads use the
 /// default timeout, and other operations wait until they finish.
-async fn ask(session: &Session, input_line: &InputLine, mut operation: Operation, endpoints: &Endpoints) -> Reply {
+async fn send_operation(
+    session: &Session,
+    input_line: &InputLine,
+    mut operation: Operation,
+    endpoints: &Endpoints,
+) -> Reply {
     let within = match &mut operation {
-        Operation::Submit { .. } | Operation::Read { .. } => Some(endpoints.patience()),
+        Operation::Submit { .. } | Operation::Read { .. } => Some(endpoints.timeout_or_default()),
         Operation::Load { .. } => None,
         Operation::Wait { timeout_us, .. } => {
             let has_own_timeout = input_line.text.split_whitespace().any(|word| word.eq_ignore_ascii_case("timeout"));
@@ -223,8 +228,8 @@ async fn ask(session: &Session, input_line: &InputLine, mut operation: Operation
 }
 
 /// Returns the message for an operation that got no response.
-fn no_response_message(end: &End) -> &'static str {
-    if end.has_come() {
+fn no_response_message(end: &ShutdownSignal) -> &'static str {
+    if end.is_requested() {
         "interrupted before the response arrived; the operation may still take effect"
     } else {
         "timed out; the operation may still take effect"
@@ -234,19 +239,19 @@ fn no_response_message(end: &End) -> &'static str {
 /// Fails if a risky operation is unconfirmed, or if the last fault would expire immediately.
 fn check(plan: &Plan, view: &ClusterView, arguments: &CtlArguments) -> anyhow::Result<()> {
     for (input_line, operation) in plan {
-        let Some(impact) = impact::of(view, operation).filter(|impact| !impact.is_mild()) else { continue };
-        let Impact { object, count, wants, .. } = impact;
-        let expected = insight::expected(view, operation);
+        let Some(impact) = impact::estimate(view, operation).filter(|impact| !impact.is_mild()) else { continue };
+        let Impact { target, count, confirmation, .. } = impact;
+        let expected = insight::describe_expected_effect(view, operation);
         // Healing cannot undo a membership change, so --yes is not enough.
         let (is_confirmed, add) = if matches!(operation, Operation::Members(_)) {
-            (arguments.confirm.as_ref() == Some(&wants), format!("--confirm {wants}"))
+            (arguments.confirm.as_ref() == Some(&confirmation), format!("--confirm {confirmation}"))
         } else {
             (arguments.yes, "--yes".to_owned())
         };
         if !is_confirmed {
             let text = sanitize_str(input_line.text.trim());
             return Err(
-                NotAllowed(format!("`{text}` affects {object}; {count}. {expected}. Add {add} to proceed")).into()
+                NotAllowed(format!("`{text}` affects {target}; {count}. {expected}. Add {add} to proceed")).into()
             );
         }
     }
@@ -258,7 +263,7 @@ fn check(plan: &Plan, view: &ClusterView, arguments: &CtlArguments) -> anyhow::R
             "`{text}` would expire as soon as this command exits: set a duration with --hold TIME, as in \
              --hold 30s"
         );
-        return Err(GrammarError { sentence: message, at: 0 }.into());
+        return Err(GrammarError { message, offset: 0 }.into());
     }
     Ok(())
 }
@@ -270,7 +275,7 @@ fn forecast_document(view: &ClusterView, operation: &Operation) -> Option<Foreca
 /// Returns whether an operation must be checked against the state of all nodes. Other operations
 /// need not wait for unresponsive nodes.
 fn needs_whole_view(operation: &Operation) -> bool {
-    policy::of(operation).armed_for() == Access::Chaos
+    policy::required_for(operation).armed_for() == Access::Chaos
         || matches!(operation, Operation::Members(_) | Operation::Transfer(_))
 }
 
@@ -279,7 +284,11 @@ fn print_forecasts(plan: &Plan, view: &ClusterView, output: Output, out: &mut dy
     for (input_line, operation) in plan {
         let command = sanitize_str(input_line.text.trim());
         if output == Output::Table {
-            writeln!(out, "{}", format!("would run `{command}`. {}", insight::expected(view, operation)).trim_end())?;
+            writeln!(
+                out,
+                "{}",
+                format!("would run `{command}`. {}", insight::describe_expected_effect(view, operation)).trim_end()
+            )?;
         } else {
             writeln!(
                 out,
@@ -288,7 +297,7 @@ fn print_forecasts(plan: &Plan, view: &ClusterView, output: Output, out: &mut dy
             )?;
         }
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }
 
 /// Runs the script and prints each result.
@@ -298,9 +307,9 @@ pub async fn run(
     script: &Script,
     out: &mut dyn Write,
     err: &mut dyn Write,
-    end: &End,
+    end: &ShutdownSignal,
 ) -> anyhow::Result<Exit> {
-    let timeout = arguments.endpoints.patience();
+    let timeout = arguments.endpoints.timeout_or_default();
     let plan = script.parse_for(&session, timeout).await?;
     let needs_view = plan.iter().any(|(_, operation)| needs_whole_view(operation));
     let view = if needs_view { session.settled_with_leader(timeout).await } else { session.latest() };
@@ -309,13 +318,15 @@ pub async fn run(
     }
     check(&plan, &view, arguments)?;
     if let Some(reason) = &arguments.arm {
-        session.arm(access(&plan), reason, timeout).await.map_err(not_armed)?;
+        session.arm(access(&plan), reason, timeout).await.map_err(arming_error)?;
     }
-    let form = if arguments.output.output == Output::Table { Form::for_people() } else { Form::Json };
+    let form = if arguments.output.output == Output::Table { LineFormat::text_for_locale() } else { LineFormat::Json };
     let mut faults = false;
     for (input_line, operation) in plan {
         faults |= impact::ends_with_session(&operation);
-        if arguments.arm.is_none() && !session.latest().session.mode.allows(policy::of(&operation).armed_for()) {
+        if arguments.arm.is_none()
+            && !session.latest().session.mode.allows(policy::required_for(&operation).armed_for())
+        {
             let text = sanitize_str(input_line.text.trim());
             return Err(NotAllowed(format!("`{text}` changes the cluster: add --arm REASON")).into());
         }
@@ -327,8 +338,8 @@ pub async fn run(
         }
         let forecast = forecast_document(&session.latest(), &operation);
         let answer = tokio::select! {
-            answer = ask(&session, &input_line, operation, &arguments.endpoints) => answer,
-            () = end.came() => Err(NoReply::OutcomeUnknown),
+            answer = send_operation(&session, &input_line, operation, &arguments.endpoints) => answer,
+            () = end.requested() => Err(NoReply::OutcomeUnknown),
         };
         let (line, succeeded) = match answer {
             Ok(answer) => (
@@ -336,14 +347,14 @@ pub async fn run(
                 answer.is_success(session.commands),
             ),
             Err(NoReply::OutcomeUnknown) => (
-                form.answered(
+                form.response(
                     &input_line,
-                    &Answer::TimedOut { why: no_response_message(end).to_owned() },
+                    &Answer::TimedOut { message: no_response_message(end).to_owned() },
                     session.commands,
                 ),
                 false,
             ),
-            Err(NoReply::NotSent) => (form.wrong(&input_line, "the cluster has stopped"), false),
+            Err(NoReply::NotSent) => (form.rejection(&input_line, "the cluster has stopped"), false),
         };
         writeln!(out, "{line}")?;
         out.flush()?;
@@ -355,7 +366,7 @@ pub async fn run(
         Some(hold) => {
             // Stop holding early on a signal, or if the session ends.
             let over = async {
-                tokio::select! { () = end.came() => {}, () = session.wait_until_closed() => {} }
+                tokio::select! { () = end.requested() => {}, () = session.wait_until_closed() => {} }
             };
             let _ = tokio::time::timeout(hold, over).await;
         }
@@ -364,5 +375,5 @@ pub async fn run(
         }
         None => {}
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }

@@ -6,8 +6,8 @@ use clap::Args;
 
 use super::{Endpoints, Output, OutputArguments};
 use crate::cli::Exit;
-use crate::cli::errors::NotReached;
-use crate::cli::lines::Form;
+use crate::cli::errors::UnreachableError;
+use crate::cli::lines::LineFormat;
 use crate::insight;
 use crate::insight::report::forecast::ForecastDocument;
 use crate::model::grammar::{self, GrammarError};
@@ -52,9 +52,9 @@ pub async fn run(
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let operation = arguments.parse()?;
-    let view = session.settled(arguments.endpoints.patience()).await;
+    let view = session.settled(arguments.endpoints.timeout_or_default()).await;
     if !is_reached(&view) {
-        return Err(NotReached::in_time().into());
+        return Err(UnreachableError::timed_out().into());
     }
     let Some(forecast) = insight::forecast(&view, &operation) else {
         let message =
@@ -65,10 +65,14 @@ pub async fn run(
     let document = || ForecastDocument::of(&view, &forecast);
     match arguments.output.output {
         Output::Table => {
-            writeln!(out, "{}", Form::for_people().spell(&insight::forecast_sentence(&view, &forecast)))?;
+            writeln!(
+                out,
+                "{}",
+                LineFormat::text_for_locale().transliterate(&insight::describe_forecast(&view, &forecast))
+            )?;
         }
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&document())?)?,
         Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&document())?)?,
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }

@@ -5,7 +5,7 @@ use std::io::Write;
 use super::status::StatusArguments;
 use super::{Endpoints, Output};
 use crate::cli::Exit;
-use crate::cli::errors::{NotReached, UsageError};
+use crate::cli::errors::{UnreachableError, UsageError};
 use crate::cli::target::TokenChoice;
 use crate::engine::EngineDescriptor;
 use crate::insight::group_list::GroupHealth;
@@ -16,9 +16,9 @@ use crate::util::text::columns;
 
 /// Reads all Raft groups. Returns `None` if the engine has a single group.
 async fn survey(endpoints: &Endpoints) -> anyhow::Result<Option<SurveyResult>> {
-    let spec = endpoints.find()?.spec(TokenChoice::For(Access::Viewer))?;
+    let spec = endpoints.resolve()?.spec(TokenChoice::For(Access::Viewer))?;
     let Some(mut source) = spec.groups() else { return Ok(None) };
-    spec.look_up().await;
+    spec.resolve_hosts().await;
     Ok(Some(groups::list(&mut *source).await))
 }
 
@@ -29,7 +29,8 @@ fn single_group_error() -> UsageError {
 }
 
 pub(super) fn run(arguments: &StatusArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let list = super::block_on(survey(&arguments.endpoints))?.ok_or_else(single_group_error)?.map_err(NotReached)?;
+    let list =
+        super::block_on(survey(&arguments.endpoints))?.ok_or_else(single_group_error)?.map_err(UnreachableError)?;
     let document = || serde_json::json!({"version": VERSION, "groups": list.groups()});
     match arguments.output.output {
         Output::Table => {
@@ -43,5 +44,5 @@ pub(super) fn run(arguments: &StatusArguments, out: &mut dyn Write) -> anyhow::R
         Output::Json => writeln!(out, "{:#}", document())?,
         Output::Jsonl => writeln!(out, "{}", document())?,
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }

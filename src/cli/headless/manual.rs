@@ -38,7 +38,7 @@ pub fn completions(arguments: &CompletionsArguments, out: &mut dyn Write) -> any
     let mut text = Vec::new();
     clap_complete::generate(arguments.shell, &mut definition(), "raft-tui", &mut text);
     out.write_all(&text)?;
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }
 
 /// Writes manual pages.
@@ -55,5 +55,5 @@ pub fn man(arguments: &ManArguments, out: &mut dyn Write) -> anyhow::Result<Exit
             clap_mangen::generate_to(command, dir).with_context(|| format!("writing pages to {}", dir.display()))?;
         }
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }

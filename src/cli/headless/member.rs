@@ -8,9 +8,9 @@ use serde::Serialize;
 use super::Output;
 use super::status::StatusArguments;
 use crate::cli::Exit;
-use crate::cli::errors::NotReached;
+use crate::cli::errors::UnreachableError;
 use crate::insight::report::VERSION;
-use crate::model::{ClusterView, NodeView, Reach};
+use crate::model::{ClusterView, ConnectionInfo, NodeView};
 use crate::session::Session;
 use crate::session::handle::is_reached;
 use crate::util::text::{columns, safe};
@@ -48,8 +48,8 @@ struct Row {
 
 impl Row {
     fn of(view: &ClusterView, node: &NodeView) -> Self {
-        let text = |field: fn(&Reach) -> &String| {
-            node.reach.as_ref().map(field).filter(|it| !it.is_empty()).map(|it| safe(it))
+        let text = |field: fn(&ConnectionInfo) -> &String| {
+            node.connection.as_ref().map(field).filter(|it| !it.is_empty()).map(|it| safe(it))
         };
         Self {
             id: node.id.to_string(),
@@ -78,9 +78,9 @@ impl Row {
 }
 
 pub async fn run(session: Session, arguments: &StatusArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let view = session.status(arguments.endpoints.patience()).await;
+    let view = session.status(arguments.endpoints.timeout_or_default()).await;
     if !is_reached(&view) {
-        return Err(NotReached::in_time().into());
+        return Err(UnreachableError::timed_out().into());
     }
     let rows: Vec<_> = view.nodes.iter().map(|node| Row::of(&view, node)).collect();
     let document = || serde_json::json!({"version": VERSION, "members": rows});
@@ -94,5 +94,5 @@ pub async fn run(session: Session, arguments: &StatusArguments, out: &mut dyn Wr
         Output::Json => writeln!(out, "{:#}", document())?,
         Output::Jsonl => writeln!(out, "{}", document())?,
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }

@@ -32,15 +32,15 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::Exit;
-use super::contexts::Settings;
-use super::errors::{NotAllowed, NotReached};
-pub use super::shutdown::End;
+use super::contexts::ContextsFile;
+use super::errors::{NotAllowed, UnreachableError};
+pub use super::shutdown::ShutdownSignal;
 use super::shutdown::{RUNTIME_SHUTDOWN_TIMEOUT, shutdown_on_signal};
 use super::target::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
 use crate::engine::native::Spec;
 use crate::engine::{AttachSpec, attach, native};
 use crate::model::{Access, ClusterView, Condition, Operation, RefusalCode, Refused, values};
-use crate::session::{ClusterError, FaultsLast, Guard, Session};
+use crate::session::{ClusterError, FaultDuration, Guard, Session};
 use crate::util::units;
 
 #[derive(Clone, Debug, Subcommand)]
@@ -118,12 +118,12 @@ pub struct Endpoints {
 
 impl Endpoints {
     /// Resolves the target cluster from the flags, the environment and the contexts file.
-    pub(super) fn find(&self) -> anyhow::Result<ClusterTarget> {
-        self.connect.find(&self.endpoints, &Environment::here())
+    pub(super) fn resolve(&self) -> anyhow::Result<ClusterTarget> {
+        self.connect.resolve(&self.endpoints, &Environment::from_process())
     }
 
     fn groups(&self) -> anyhow::Result<observe::Groups> {
-        let target = self.find()?;
+        let target = self.resolve()?;
         if target.engine().is_none_or(|engine| engine.groups.is_none()) || target.cluster.group.is_some() {
             return Ok(None);
         }
@@ -132,7 +132,7 @@ impl Endpoints {
 
     /// Returns the value of `--timeout`, or its default.
     #[must_use]
-    pub fn patience(&self) -> Duration {
+    pub fn timeout_or_default(&self) -> Duration {
         self.timeout.unwrap_or(Duration::from_secs(5))
     }
 }
@@ -162,10 +162,10 @@ pub fn time(text: &str) -> Result<Duration, values::ValueError> {
 }
 
 /// Converts a refusal to arm the session into an error with the right exit code.
-pub fn not_armed(refused: Refused) -> anyhow::Error {
+pub fn arming_error(refused: Refused) -> anyhow::Error {
     match refused.code {
-        RefusalCode::Unreachable => NotReached(refused.why).into(),
-        _ => NotAllowed(refused.why).into(),
+        RefusalCode::Unreachable => UnreachableError(refused.message).into(),
+        _ => NotAllowed(refused.message).into(),
     }
 }
 
@@ -178,48 +178,48 @@ const SIGNAL_GRACE: Duration = Duration::from_secs(5);
 
 /// The session options that differ between subcommands.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct SessionNeeds {
+pub struct SessionOptions {
     /// Whether to subscribe to the nodes' events.
-    pub wanted: bool,
+    pub follow_events: bool,
     /// Whether to hide the values of commands in events.
     pub masking: Masking,
     /// Whether to fail immediately if no node is listening, instead of waiting for nodes to start.
-    pub at_once: bool,
+    pub fail_fast: bool,
     /// Whether the command reads stored values. All endpoints must then belong to one cluster.
     pub reads_values: bool,
     /// Whether to read the nodes' journals for events from before the command started.
     pub reads_journals: bool,
     /// How long faults last.
-    pub faults_last: FaultsLast,
+    pub faults_last: FaultDuration,
 }
 
 /// Connects to the target cluster, or starts an in-process cluster for `lab:N`.
 ///
 /// Connecting is retried until `--timeout`, so that a command can run right after the nodes start.
-pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionNeeds) -> anyhow::Result<(Session, Guard)> {
-    let target = endpoints.find()?;
-    let timeout = endpoints.patience();
+pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOptions) -> anyhow::Result<(Session, Guard)> {
+    let target = endpoints.resolve()?;
+    let timeout = endpoints.timeout_or_default();
     if let Some(nodes) = target.lab() {
         let (session, guard) =
-            native::start(Spec { follow_events: needs.wanted, ..Spec::new(nodes).real_time().in_memory() })?;
+            native::start(Spec { follow_events: needs.follow_events, ..Spec::new(nodes).real_time().in_memory() })?;
         // Wait for the first election, unless the command follows events and should show it.
-        if !needs.wanted {
+        if !needs.follow_events {
             let timeout_us = u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX);
             let _ = session.request(Operation::Wait { condition: Condition::Converged, timeout_us }, None).await;
         }
         return Ok((session, guard));
     }
     let spec = AttachSpec {
-        follow_events: needs.wanted,
+        follow_events: needs.follow_events,
         reads_journals: needs.reads_journals,
         mask_values: needs.masking.mask_values,
-        faults_last: needs.faults_last,
+        fault_duration: needs.faults_last,
         requires_one_cluster: access > Access::Viewer || needs.reads_values,
         ..target.spec(TokenChoice::For(access))?
     };
     // Resolve names first, because a lookup exceeds the default timeout if a name server is down.
     if endpoints.timeout.is_none() {
-        spec.look_up().await;
+        spec.resolve_hosts().await;
     }
     let to = target.cluster.endpoints.join(", ");
     let timeout_text = units::exact_duration(u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX));
@@ -227,7 +227,9 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionNeeds)
     let attached = tokio::time::timeout(timeout, async {
         loop {
             match attach(spec.clone()).await {
-                Err(error @ (ClusterError::NoAnswer { .. } | ClusterError::NoState { .. })) if !needs.at_once => {
+                Err(error @ (ClusterError::Unreachable { .. } | ClusterError::NoRaftState { .. }))
+                    if !needs.fail_fast =>
+                {
                     message = error.to_string();
                 }
                 attached => return attached,
@@ -235,11 +237,11 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionNeeds)
         }
     });
     match attached.await {
-        Ok(Err(error @ (ClusterError::NoAnswer { .. } | ClusterError::NoState { .. }))) => {
-            Err(NotReached(error.to_string()).into())
+        Ok(Err(error @ (ClusterError::Unreachable { .. } | ClusterError::NoRaftState { .. }))) => {
+            Err(UnreachableError(error.to_string()).into())
         }
         Ok(attached) => Ok(attached?),
-        Err(_) => Err(NotReached(message).into()),
+        Err(_) => Err(UnreachableError(message).into()),
     }
 }
 
@@ -248,7 +250,7 @@ impl Headless {
     pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> anyhow::Result<Exit> {
         match self {
             Self::Groups(arguments) => groups::run(arguments, out),
-            Self::Context(arguments) => context::run(arguments, &Settings::path()?, out),
+            Self::Context(arguments) => context::run(arguments, &ContextsFile::path()?, out),
             Self::Completions(arguments) => manual::completions(arguments, out),
             Self::Man(arguments) => manual::man(arguments, out),
             Self::Recover(arguments) => recover::run(arguments, &mut io::stdin().lock(), out, err),
@@ -291,16 +293,18 @@ impl Headless {
         }
     }
 
-    fn needs(&self) -> SessionNeeds {
+    fn session_options(&self) -> SessionOptions {
         match self {
             Self::Watch(arguments) => {
-                SessionNeeds { wanted: true, masking: arguments.masking, ..SessionNeeds::default() }
+                SessionOptions { follow_events: true, masking: arguments.masking, ..SessionOptions::default() }
             }
-            Self::Read(_) => SessionNeeds { reads_values: true, ..SessionNeeds::default() },
-            Self::Check(_) => SessionNeeds { at_once: true, reads_journals: true, ..SessionNeeds::default() },
-            Self::Why(_) => SessionNeeds { reads_journals: true, ..SessionNeeds::default() },
-            Self::Ctl(arguments) => SessionNeeds { faults_last: arguments.faults_last(), ..SessionNeeds::default() },
-            _ => SessionNeeds::default(),
+            Self::Read(_) => SessionOptions { reads_values: true, ..SessionOptions::default() },
+            Self::Check(_) => SessionOptions { fail_fast: true, reads_journals: true, ..SessionOptions::default() },
+            Self::Why(_) => SessionOptions { reads_journals: true, ..SessionOptions::default() },
+            Self::Ctl(arguments) => {
+                SessionOptions { faults_last: arguments.fault_lifetime(), ..SessionOptions::default() }
+            }
+            _ => SessionOptions::default(),
         }
     }
 
@@ -312,7 +316,7 @@ impl Headless {
         // Report an invalid topic before connecting. On other engines the topic may be a member
         // name, which is not known yet.
         if let Self::Why(arguments) = self
-            && !arguments.endpoints.find().is_ok_and(|target| target.is_foreign())
+            && !arguments.endpoints.resolve().is_ok_and(|target| target.is_foreign())
         {
             arguments.topic(&ClusterView::default())?;
         }
@@ -327,11 +331,11 @@ impl Headless {
             if let Self::Client(arguments) = self {
                 return run_client(arguments, access, out, &end).await;
             }
-            let (session, guard) = match connect(&endpoints, access, self.needs()).await {
+            let (session, guard) = match connect(&endpoints, access, self.session_options()).await {
                 // `check` reports a connection error in the monitoring plugin format.
                 Err(error) => match self {
-                    Self::Check(arguments) if error.is::<NotReached>() || !arguments.sysexits => {
-                        let verdict = check::CheckVerdict::unknown(&super::errors::with_causes(&error), arguments);
+                    Self::Check(arguments) if error.is::<UnreachableError>() || !arguments.sysexits => {
+                        let verdict = check::CheckResult::unknown(&super::errors::with_causes(&error), arguments);
                         return verdict.write(arguments.output.output, out);
                     }
                     _ => return Err(error),
@@ -344,7 +348,7 @@ impl Headless {
                 Self::Why(arguments) => why::run(session, endpoints.groups()?, arguments, out, err).await,
                 Self::Forecast(arguments) => forecast::run(session, arguments, out, err).await,
                 Self::Watch(arguments) => {
-                    until_stdout_closes(watch::run(session, arguments, out, &end), Exit::Fine).await
+                    until_stdout_closes(watch::run(session, arguments, out, &end), Exit::Success).await
                 }
                 Self::Check(arguments) => check::run(session, endpoints.groups()?, arguments, out).await,
                 Self::Submit(arguments) => submit::submit(session, arguments, out, err).await,
@@ -358,7 +362,7 @@ impl Headless {
                 | Self::Recover(_)
                 | Self::Context(_)
                 | Self::Completions(_)
-                | Self::Man(_) => Ok(Exit::Fine),
+                | Self::Man(_) => Ok(Exit::Success),
             };
             wait_for_shutdown(guard).await;
             result
@@ -387,7 +391,7 @@ async fn until_stdout_closes(
 
 /// Waits a limited time for the cluster to shut down after its session was dropped.
 async fn wait_for_shutdown(guard: Guard) {
-    let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, guard.ended()).await;
+    let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, guard.join()).await;
 }
 
 /// Runs `client`, which accepts input immediately while the connection is retried in the
@@ -396,13 +400,13 @@ async fn run_client(
     arguments: &client::ClientArguments,
     access: Access,
     out: &mut dyn Write,
-    end: &End,
+    end: &ShutdownSignal,
 ) -> anyhow::Result<Exit> {
     let mut guard = None;
     let connecting = async {
         loop {
-            match connect(&arguments.endpoints, access, SessionNeeds::default()).await {
-                Err(error) if error.is::<NotReached>() => tokio::time::sleep(RECONNECT_DELAY).await,
+            match connect(&arguments.endpoints, access, SessionOptions::default()).await {
+                Err(error) if error.is::<UnreachableError>() => tokio::time::sleep(RECONNECT_DELAY).await,
                 connected => {
                     let (session, new_guard) = connected?;
                     guard = Some(new_guard);

@@ -24,11 +24,11 @@ impl OperationOutcome {
                 swapped: *swapped,
                 ..Line::empty(op)
             },
-            Self::Fail { code, why: message } => {
-                Line { e: "fail", code: Some(code.name()), why: Some(message), ..Line::empty(op) }
+            Self::Fail { code, reason: message } => {
+                Line { e: "fail", code: Some(code.name()), reason: Some(message), ..Line::empty(op) }
             }
-            Self::Info { code, why: message } => {
-                Line { e: "info", code: Some(code.name()), why: Some(message), ..Line::empty(op) }
+            Self::Info { code, reason: message } => {
+                Line { e: "info", code: Some(code.name()), reason: Some(message), ..Line::empty(op) }
             }
         };
         // Serializing plain strings and numbers cannot fail.
@@ -48,7 +48,8 @@ struct Line<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     code: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    why: Option<&'a str>,
+    #[serde(rename = "why")]
+    reason: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     term: Option<Number>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -68,7 +69,7 @@ impl<'a> Line<'a> {
             r: None,
             more: None,
             code: None,
-            why: None,
+            reason: None,
             term: None,
             i: None,
             n: None,

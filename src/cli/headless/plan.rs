@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::{Endpoints, Output, OutputArguments, SIGNAL_GRACE};
 use crate::cli::contexts::TargetError;
-use crate::cli::errors::{NotAllowed, NotReached, with_causes};
+use crate::cli::errors::{NotAllowed, UnreachableError, with_causes};
 use crate::cli::shutdown::shutdown_on_signal;
 use crate::cli::target::{ClusterTarget, TokenChoice};
 use crate::cli::{Exit, engine_args};
@@ -101,12 +101,12 @@ struct Document<'a> {
 /// Returns the planner of the target's engine. Invalid settings give `None`, and are reported when
 /// the command connects.
 pub(super) fn planner(endpoints: &Endpoints) -> Option<Planner> {
-    endpoints.find().ok()?.engine()?.planner
+    endpoints.resolve().ok()?.engine()?.planner
 }
 
 /// Returns the operation for a request that can only run as a plan.
 pub(super) fn require(endpoints: &Endpoints, request: PlanRequest) -> anyhow::Result<Box<dyn PlannedOperation>> {
-    let planner = endpoints.find()?.engine().and_then(|engine| engine.planner).ok_or_else(unsupported)?;
+    let planner = endpoints.resolve()?.engine().and_then(|engine| engine.planner).ok_or_else(unsupported)?;
     Ok(planner(request)?.ok_or_else(unsupported)?)
 }
 
@@ -142,7 +142,7 @@ pub(super) async fn run(
     output: Output,
     out: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
-    let target = endpoints.find()?;
+    let target = endpoints.resolve()?;
     let (scheme, addresses) = engine_args::parse_endpoints(&target.cluster.endpoints)?.ok_or_else(unsupported)?;
     let options = engine_args::options(&target.cluster, scheme, addresses)?;
     let (mut plan, mut runner) = operation.plan(options).await.map_err(with_exit_code)?;
@@ -163,7 +163,7 @@ pub(super) async fn run(
     for index in 0..step_count {
         let result = tokio::select! {
             result = runner.run_step(index) => result.map_err(with_exit_code),
-            () = end.came() => Err(anyhow::anyhow!("interrupted; the step may still take effect")),
+            () = end.requested() => Err(anyhow::anyhow!("interrupted; the step may still take effect")),
         };
         match result.with_context(|| format!("stopped at step {} of {step_count}", index + 1)) {
             Ok(outcome) => {
@@ -192,7 +192,7 @@ pub(super) async fn run(
             }
         }
     }
-    failure.map_or(Ok(if ok { Exit::Fine } else { Exit::Failed }), Err)
+    failure.map_or(Ok(if ok { Exit::Success } else { Exit::Failed }), Err)
 }
 
 fn print(plan: &Plan, reason: Option<&str>, out: &mut dyn Write) -> std::io::Result<()> {
@@ -208,7 +208,7 @@ fn print(plan: &Plan, reason: Option<&str>, out: &mut dyn Write) -> std::io::Res
 
 fn with_exit_code(error: PlanError) -> anyhow::Error {
     match error {
-        PlanError::Unreachable(message) => NotReached(message).into(),
+        PlanError::Unreachable(message) => UnreachableError(message).into(),
         PlanError::Other(_) => error.into(),
     }
 }

@@ -109,7 +109,7 @@ fn print_result(id: NodeId, name: Option<&str>, to: &Path, out: &mut dyn Write) 
     let name = name.or_else(|| recovery::has_cluster_name(to, DEFAULT_CLUSTER_NAME).then_some(DEFAULT_CLUSTER_NAME));
     print_start_command(id, &[id], name.unwrap_or("ITS-FORMER-NAME"), to, out)?;
     writeln!(out, "then start the others as new nodes with `node --join`, and add each with `member add`")?;
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }
 
 /// Returns the default destination, which is `data_dir` with the suffix `.recovered`.

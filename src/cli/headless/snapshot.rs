@@ -13,9 +13,9 @@ use serde::Serialize;
 use super::ownership::OwnerChange;
 use super::plan::{self, PlanArguments};
 use super::spool::Spool;
-use super::{End, Endpoints, Output, OutputArguments};
+use super::{Endpoints, Output, OutputArguments, ShutdownSignal};
 use crate::cli::Exit;
-use crate::cli::errors::{NotAllowed, NotReached, UsageError};
+use crate::cli::errors::{NotAllowed, UnreachableError, UsageError};
 use crate::cli::node::cluster_name;
 use crate::engine::plan::PlanRequest;
 use crate::insight::report::VERSION;
@@ -210,17 +210,22 @@ pub async fn save(
     session: Session,
     arguments: &SnapshotArguments,
     out: &mut dyn Write,
-    end: &End,
+    end: &ShutdownSignal,
 ) -> anyhow::Result<Exit> {
-    let SnapshotCommand::Save(arguments) = &arguments.what else { return Ok(Exit::Fine) };
+    let SnapshotCommand::Save(arguments) = &arguments.what else { return Ok(Exit::Success) };
     let SaveArguments { file, force, via, endpoints, output, .. } = arguments;
     let taken_at_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let spool = Spool::new(file)?;
-    let spec =
-        BackupSpec { file: &spool.file(), replaces: *force, via: *via, within: endpoints.patience(), taken_at_s };
+    let spec = BackupSpec {
+        file: &spool.file(),
+        overwrite: *force,
+        via: *via,
+        timeout: endpoints.timeout_or_default(),
+        taken_at_s,
+    };
     let saved = tokio::select! {
         saved = session.backups.save(spec) => saved,
-        () = end.came() => anyhow::bail!("interrupted; no backup was taken"),
+        () = end.requested() => anyhow::bail!("interrupted; no backup was taken"),
     };
     let backup = saved.map_err(|error| match error {
         BackupError::Exists => {
@@ -230,11 +235,11 @@ pub async fn save(
         }
         BackupError::File(error) => ClusterError::Stores(error).into(),
         BackupError::Refused(refused) => match refused.code {
-            RefusalCode::AccessDenied => anyhow::Error::from(NotAllowed(refused.why)),
+            RefusalCode::AccessDenied => anyhow::Error::from(NotAllowed(refused.message)),
             RefusalCode::NoLeader | RefusalCode::Unreachable | RefusalCode::NotRunning | RefusalCode::NotReady => {
-                NotReached(format!("no backup was taken: {}", refused.why)).into()
+                UnreachableError(format!("no backup was taken: {}", refused.message)).into()
             }
-            _ => anyhow::anyhow!("no backup was taken: {}", refused.why),
+            _ => anyhow::anyhow!("no backup was taken: {}", refused.message),
         },
     })?;
     spool.drain()?;
@@ -244,7 +249,7 @@ pub async fn save(
 /// Runs `snapshot inspect` or `snapshot restore`, which need no cluster.
 pub fn run(arguments: &SnapshotArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     match &arguments.what {
-        SnapshotCommand::Save(_) => Ok(Exit::Fine),
+        SnapshotCommand::Save(_) => Ok(Exit::Success),
         SnapshotCommand::Inspect { file, output } => {
             print_summary(&recovery::read_backup(&Spool::new(file)?.fill()?.file())?, file, output.output, out)
         }
@@ -279,7 +284,7 @@ fn print_summary(backup: &Backup, file: &Path, output: Output, out: &mut dyn Wri
             lines.iter().try_for_each(|(label, value)| writeln!(out, "{label:<10}{}", sanitize_str(value)))?;
         }
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }
 
 fn restore(arguments: &RestoreArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
@@ -331,5 +336,5 @@ pub(super) fn print_start_command(
         out,
         "keep the node's TLS and token settings; in a node.toml, `id`, `cluster`, `peers` and `data-dir` must match"
     )?;
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }

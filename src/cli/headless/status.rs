@@ -6,8 +6,8 @@ use clap::Args;
 
 use super::{Endpoints, Output, OutputArguments};
 use crate::cli::Exit;
-use crate::cli::errors::NotReached;
-use crate::cli::lines::Form;
+use crate::cli::errors::UnreachableError;
+use crate::cli::lines::LineFormat;
 use crate::insight::report::status::StatusDocument;
 use crate::insight::report::table::table;
 use crate::model::ClusterView;
@@ -32,20 +32,21 @@ pub struct StatusArguments {
 /// Writes the state of the cluster.
 pub async fn run(session: Session, arguments: &StatusArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let view =
-        super::observe::view(&session, arguments.endpoints.patience(), crate::insight::time_to_count_members).await;
+        super::observe::view(&session, arguments.endpoints.timeout_or_default(), crate::insight::time_to_count_members)
+            .await;
     write_status(&view, arguments.output.output, out)?;
     if !is_reached(&view) {
-        return Err(NotReached::in_time().into());
+        return Err(UnreachableError::timed_out().into());
     }
-    Ok(Exit::Fine)
+    Ok(Exit::Success)
 }
 
 /// Prints a cluster view in the given output format.
 pub fn write_status(view: &ClusterView, output: Output, out: &mut dyn Write) -> anyhow::Result<()> {
     match output {
         Output::Table => {
-            let form = Form::for_people();
-            table(view).iter().try_for_each(|line| writeln!(out, "{}", form.spell(line)))?;
+            let form = LineFormat::text_for_locale();
+            table(view).iter().try_for_each(|line| writeln!(out, "{}", form.transliterate(line)))?;
         }
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&StatusDocument::of(view))?)?,
         Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&StatusDocument::of(view))?)?,

@@ -13,7 +13,7 @@ use crate::cli::Exit;
 use crate::cli::errors::NotAllowed;
 use crate::machine::{CommandSet, ReplyValue};
 use crate::model::grammar::{Grammar, GrammarError};
-use crate::model::{Access, Answer, Level, Operation, RefusalCode, values};
+use crate::model::{Access, Answer, Operation, ReadLevel, RefusalCode, values};
 use crate::raft::NodeId;
 use crate::session::Session;
 use crate::util::text::is_safe;
@@ -70,7 +70,7 @@ pub struct ReadArguments {
     /// Consistency level: linearizable (sees all acknowledged writes), lease (the same, but relies on clocks if the
     /// cluster allows it) or local (may be stale; needs no leader)
     #[arg(long, value_name = "LEVEL", default_value = "linearizable")]
-    pub level: Level,
+    pub level: ReadLevel,
 
     /// Print the raw value without a trailing newline
     #[arg(long, conflicts_with = "output")]
@@ -111,13 +111,13 @@ pub async fn submit(
 ) -> anyhow::Result<Exit> {
     let operation = parse(session.commands, "submit", arguments.via, &arguments.command)?;
     warn_about_invisible_characters(&arguments.command, err)?;
-    let timeout = arguments.endpoints.patience();
+    let timeout = arguments.endpoints.timeout_or_default();
     let response = session.request_armed(operation, Access::Operator, &arguments.arm, timeout).await;
-    if let Ok(Answer::Refused { code: RefusalCode::AccessDenied, why: message }) = response {
+    if let Ok(Answer::Refused { code: RefusalCode::AccessDenied, message }) = response {
         return Err(NotAllowed(message).into());
     }
     let options = PrintOptions { output: arguments.output.output, raw: false, is_read: false };
-    print_outcome(&OperationOutcome::of(response, session.commands), session.commands, options, out, err)
+    print_outcome(&OperationOutcome::from_result(response, session.commands), session.commands, options, out, err)
 }
 
 /// Runs a query and prints the value.
@@ -128,13 +128,13 @@ pub async fn read(
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let verb = match arguments.level {
-        Level::Linearizable => "read".to_owned(),
+        ReadLevel::Linearizable => "read".to_owned(),
         level => format!("read {}", level.name()),
     };
     let operation = parse(session.commands, &verb, arguments.via, &arguments.query)?;
     warn_about_invisible_characters(&arguments.query, err)?;
-    let timeout = arguments.endpoints.patience();
-    let outcome = OperationOutcome::of(session.request(operation, Some(timeout)).await, session.commands);
+    let timeout = arguments.endpoints.timeout_or_default();
+    let outcome = OperationOutcome::from_result(session.request(operation, Some(timeout)).await, session.commands);
     let options = PrintOptions { output: arguments.output.output, raw: arguments.raw, is_read: true };
     print_outcome(&outcome, session.commands, options, out, err)
 }
@@ -166,9 +166,9 @@ fn print_outcome(
             _ => writeln!(out, "{}", commands.print_reply(reply))?,
         },
         OperationOutcome::Ok { .. } => {}
-        OperationOutcome::Fail { why: message, .. } if is_read => writeln!(err, "read failed: {message}")?,
-        OperationOutcome::Fail { why: message, .. } => writeln!(err, "failed without any effect: {message}")?,
-        OperationOutcome::Info { why: message, .. } => {
+        OperationOutcome::Fail { reason: message, .. } if is_read => writeln!(err, "read failed: {message}")?,
+        OperationOutcome::Fail { reason: message, .. } => writeln!(err, "failed without any effect: {message}")?,
+        OperationOutcome::Info { reason: message, .. } => {
             writeln!(err, "outcome unknown, it may still be applied: {message}")?;
         }
     }
@@ -178,5 +178,5 @@ fn print_outcome(
         OperationOutcome::Ok { value, .. } => !(is_read && *value == ReplyValue::Missing),
         OperationOutcome::Fail { .. } | OperationOutcome::Info { .. } => false,
     };
-    Ok(if is_done { Exit::Fine } else { Exit::Failed })
+    Ok(if is_done { Exit::Success } else { Exit::Failed })
 }

@@ -10,10 +10,10 @@ use std::time::Duration;
 use clap::Args;
 use serde::Serialize;
 
-use super::{End, Endpoints, Output, OutputArguments, time};
+use super::{Endpoints, Output, OutputArguments, ShutdownSignal, time};
 use crate::cli::Exit;
-use crate::cli::errors::NotReached;
-use crate::cli::lines::Form;
+use crate::cli::errors::UnreachableError;
+use crate::cli::lines::LineFormat;
 use crate::cli::repeats::EventCollapser;
 use crate::cli::target::Masking;
 use crate::insight::report::status::StatusDocument;
@@ -46,16 +46,21 @@ pub struct WatchArguments {
 }
 
 impl WatchArguments {
-    fn form(&self) -> Form {
+    fn form(&self) -> LineFormat {
         match self.output.output {
-            Output::Table if !self.jsonl => Form::for_people(),
-            Output::Table | Output::Json | Output::Jsonl => Form::Json,
+            Output::Table if !self.jsonl => LineFormat::text_for_locale(),
+            Output::Table | Output::Json | Output::Jsonl => LineFormat::Json,
         }
     }
 }
 
 /// Prints events until `--for` elapses, shutdown is requested, or the connection is lost.
-pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Write, end: &End) -> anyhow::Result<Exit> {
+pub async fn run(
+    session: Session,
+    arguments: &WatchArguments,
+    out: &mut dyn Write,
+    end: &ShutdownSignal,
+) -> anyhow::Result<Exit> {
     let mut events = session.subscribe();
     let mut view = session.view.clone();
     let mut deadline = pin!(async {
@@ -66,11 +71,11 @@ pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Wri
     });
     let form = arguments.form();
     let first = tokio::select! {
-        first = session.settled(arguments.endpoints.patience()) => first,
-        () = end.came() => return Ok(Exit::Fine),
+        first = session.settled(arguments.endpoints.timeout_or_default()) => first,
+        () = end.requested() => return Ok(Exit::Success),
     };
     if !is_reached(&first) {
-        return Err(NotReached::in_time().into());
+        return Err(UnreachableError::timed_out().into());
     }
     let mut last = standing(form, &first);
     writeln!(out, "{}", status_line(form, &first))?;
@@ -78,10 +83,10 @@ pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Wri
     let mut printer = EventPrinter { form, last_number: 0, repeats: EventCollapser::new(form) };
     loop {
         tokio::select! {
-            () = end.came() => return printer.end(out),
+            () = end.requested() => return printer.end(out),
             () = &mut deadline => return printer.end(out),
             event = events.recv() => {
-                let Some(event) = event else { return Err(NotReached("lost the connection to the cluster".into()).into()) };
+                let Some(event) = event else { return Err(UnreachableError("lost the connection to the cluster".into()).into()) };
                 printer.print(&event, &session.view.borrow(), out)?;
                 // Print all queued events before flushing.
                 while let Ok(event) = events.try_recv() {
@@ -91,7 +96,7 @@ pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Wri
             }
             changed = view.changed() => {
                 if changed.is_err() {
-                    return Err(NotReached("lost the connection to the cluster".into()).into());
+                    return Err(UnreachableError("lost the connection to the cluster".into()).into());
                 }
                 let seen = view.borrow_and_update().clone();
                 let now = standing(form, &seen);
@@ -107,7 +112,7 @@ pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Wri
 
 /// Prints events, reports dropped events and collapses repeated events.
 struct EventPrinter {
-    form: Form,
+    form: LineFormat,
     last_number: u64,
     repeats: EventCollapser,
 }
@@ -126,20 +131,20 @@ impl EventPrinter {
     }
 
     fn end(&mut self, out: &mut dyn Write) -> anyhow::Result<Exit> {
-        for line in self.repeats.rest() {
+        for line in self.repeats.finish() {
             writeln!(out, "{line}")?;
         }
         out.flush()?;
-        Ok(Exit::Fine)
+        Ok(Exit::Success)
     }
 }
 
 /// Returns the state that triggers a new status line when it changes. It excludes counters that
 /// rise constantly.
-fn standing(form: Form, view: &ClusterView) -> Vec<String> {
-    let mut standing = vec![insight::standing(view)];
+fn standing(form: LineFormat, view: &ClusterView) -> Vec<String> {
+    let mut standing = vec![insight::stable_summary(view)];
     // Only JSON status lines include these details, so text output ignores changes in them.
-    if form == Form::Json {
+    if form == LineFormat::Json {
         standing.extend(view.nodes.iter().map(|node| format!("{} {}", node.id, node.run_state.name())));
         standing.extend(view.faults.iter().map(|fault| fault.text.clone()));
         standing.extend(view.alarms.iter().map(|alarm| alarm.text.clone()));
@@ -155,14 +160,14 @@ struct StatusLine {
 }
 
 /// Formats the state of the cluster as one line.
-fn status_line(form: Form, view: &ClusterView) -> String {
+fn status_line(form: LineFormat, view: &ClusterView) -> String {
     match form {
-        Form::Sentences | Form::AsciiSentences => {
+        LineFormat::Text | LineFormat::AsciiText => {
             let masked = if view.session.values_masked { "; values are masked" } else { "" };
-            format!("= {}{masked}", form.spell(&summary(view)))
+            format!("= {}{masked}", form.transliterate(&summary(view)))
         }
         // Serializing plain strings and numbers cannot fail.
-        Form::Json => serde_json::to_string(&StatusLine { e: "status", status: StatusDocument::for_watch(view) })
+        LineFormat::Json => serde_json::to_string(&StatusLine { e: "status", status: StatusDocument::for_watch(view) })
             .unwrap_or_default(),
     }
 }

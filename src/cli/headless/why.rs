@@ -7,11 +7,11 @@ use clap::Args;
 use super::observe::{self, Groups};
 use super::{Endpoints, Output, OutputArguments};
 use crate::cli::Exit;
-use crate::cli::errors::NotReached;
-use crate::cli::lines::Form;
+use crate::cli::errors::UnreachableError;
+use crate::cli::lines::LineFormat;
 use crate::insight::group_list::GroupState;
 use crate::insight::report::why::WhyDocument;
-use crate::insight::{self, Explanation, Hold, NextStep};
+use crate::insight::{self, Explanation, NextStep, NodeProblem};
 use crate::model::grammar::{self, GrammarError};
 use crate::model::narrate::safe;
 use crate::model::{ClusterView, Operation, Topic};
@@ -65,12 +65,13 @@ fn add_groups(explanation: &mut Explanation, view: &ClusterView, list: &SurveyRe
         }
     };
     let causes: Vec<_> = list.causes().iter().map(|(cause, groups)| format!("{cause} in {groups}")).collect();
-    let is_specific = |(_, hold): &(_, Hold)| !matches!(hold, Hold::Reported(cause) if cause.is_secondary());
+    let is_specific =
+        |(_, hold): &(_, NodeProblem)| !matches!(hold, NodeProblem::Reported(cause) if cause.is_secondary());
     let is_explained = explanation.next_step.is_some()
-        && (!explanation.reason.is_good() || explanation.reason.missing().iter().any(is_specific));
+        && (!explanation.reason.is_healthy() || explanation.reason.problems().iter().any(is_specific));
     if let Some(worst) = list.groups().first().filter(|group| group.state != GroupState::Ok)
         && (!is_explained
-            || (worst.state == GroupState::Critical && explanation.reason.is_good() && worst.next_step.is_some()))
+            || (worst.state == GroupState::Critical && explanation.reason.is_healthy() && worst.next_step.is_some()))
     {
         let text = format!("ask about the worst group with --group {}", shell_word(&safe(&worst.name)));
         explanation.next_step = worst.next_step.clone().or(Some(NextStep { text, command: None }));
@@ -89,7 +90,7 @@ pub async fn run(
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let mut groups = groups.filter(|_| arguments.about.is_empty());
-    let (view, list) = observe::diagnosis(&session, &mut groups, arguments.endpoints.patience()).await;
+    let (view, list) = observe::diagnosis(&session, &mut groups, arguments.endpoints.timeout_or_default()).await;
     let topic = match (arguments.topic(&view), &arguments.about[..]) {
         (Ok(topic), _) => topic,
         (Err(_), [word]) if view.nodes.iter().any(|node| node.label.is_some()) => {
@@ -99,28 +100,28 @@ pub async fn run(
         }
         (Err(error), _) => return Err(error.into()),
     };
-    let mut explanation = insight::answer(&view, topic);
+    let mut explanation = insight::diagnose_topic(&view, topic);
     let prefix = list.map(|list| add_groups(&mut explanation, &view, &list)).unwrap_or_default();
     let document = || WhyDocument::new(&view, topic, &explanation, &prefix);
     let exists = explanation.refusal().is_none();
     match arguments.output.output {
         Output::Table => {
-            let form = Form::for_people();
-            let summary = format!("{prefix}{}", explanation.sentence());
+            let form = LineFormat::text_for_locale();
+            let summary = format!("{prefix}{}", explanation.message());
             let to: &mut dyn Write = if exists { &mut *out } else { &mut *err };
-            writeln!(to, "{}", form.spell(&summary))?;
+            writeln!(to, "{}", form.transliterate(&summary))?;
             for line in explanation.evidence.iter().filter(|_| exists) {
-                writeln!(to, "  {}", form.spell(line))?;
+                writeln!(to, "  {}", form.transliterate(line))?;
             }
             if let Some(next) = &explanation.next_step {
-                writeln!(to, "next: {}", form.spell(&next.to_string()))?;
+                writeln!(to, "next: {}", form.transliterate(&next.to_string()))?;
             }
         }
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&document())?)?,
         Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&document())?)?,
     }
     if !is_reached(&view) {
-        return Err(NotReached::in_time().into());
+        return Err(UnreachableError::timed_out().into());
     }
-    Ok(if exists { Exit::Fine } else { Exit::Failed })
+    Ok(if exists { Exit::Success } else { Exit::Failed })
 }

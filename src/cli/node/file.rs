@@ -151,11 +151,11 @@ impl NodeFile {
     pub fn parse(path: &Path, text: String) -> Result<Self, ConfigError> {
         if let Some((line, key)) = setting_below_peers(&text) {
             let message = format!("`{key}` is below [peers], so it is parsed as a member: move it above that line");
-            return Err(ConfigError::Line { path: path.to_owned(), line, why: message });
+            return Err(ConfigError::Line { path: path.to_owned(), line, message });
         }
         let values = toml::from_str(&text).map_err(|error: toml::de::Error| {
             let (line, message) = describe_toml_error(&text, &error, example);
-            ConfigError::Line { path: path.to_owned(), line, why: message }
+            ConfigError::Line { path: path.to_owned(), line, message }
         })?;
         Ok(Self { values, warnings: Vec::new(), path: path.to_owned(), text })
     }
@@ -165,7 +165,7 @@ impl NodeFile {
         let sets_key = |line: &str| line.split_once('=').is_some_and(|(name, _)| name.trim().trim_matches('"') == key);
         let table = format!("[{key}]");
         let line = self.text.lines().position(|line| sets_key(line) || line.trim() == table).map_or(1, |line| line + 1);
-        ConfigError::Value { place: format!("{}:{line}: ", self.path.display()), key, why: message }
+        ConfigError::Value { location: format!("{}:{line}: ", self.path.display()), key, message }
     }
 }
 

@@ -71,7 +71,7 @@ pub fn run(arguments: &NodeArguments) -> anyhow::Result<Exit> {
     if arguments.check {
         host::check(&settings.node)?;
         writeln!(Printer::Stdout, "the settings of {} are valid", settings.node.id)?;
-        return Ok(Exit::Fine);
+        return Ok(Exit::Success);
     }
     serve(settings, arguments.die_with_parent)
 }
@@ -97,7 +97,7 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
         let id = node.id;
         let cluster = node.cluster.clone();
         let started = tokio::select! {
-            () = &mut end => return Ok(Exit::Fine),
+            () = &mut end => return Ok(Exit::Success),
             started = host::start(node) => started,
         };
         let (host, monitoring) = start_monitoring(started?).await?;
@@ -123,7 +123,7 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
             never = reopen_log(&telemetry, &log_file, reopening) => match never {},
         };
         anyhow::Ok(match ended {
-            Ended::Stopped => Exit::Fine,
+            Ended::Stopped => Exit::Success,
             Ended::Halted { message, reason } => {
                 let is_removed = reason == HaltReason::Removed;
                 print_stderr(&if is_removed {
@@ -138,7 +138,7 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
     });
     runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
     let exit = match (trace.map(TraceFile::finish), exit) {
-        (Some(Err(error)), Ok(Exit::Fine)) => Err(error),
+        (Some(Err(error)), Ok(Exit::Success)) => Err(error),
         (Some(_) | None, exit) => exit,
     };
     telemetry.close(false);
@@ -243,7 +243,7 @@ fn exit_on_panic() {
         print_stderr(&format!("raft-tui crashed because of a bug: {message}"));
         std::thread::spawn(|| {
             std::thread::sleep(PANIC_GRACE);
-            std::process::exit(Exit::Broken as i32);
+            std::process::exit(Exit::Violation as i32);
         });
     }));
 }
@@ -251,7 +251,7 @@ fn exit_on_panic() {
 fn print_stderr(line: &str) {
     let line = if is_safe(line) { line.to_owned() } else { sanitize_str(line) };
     // A failure to write to standard error cannot be reported.
-    let _ = writeln!(io::stderr(), "{}", super::lines::Form::for_people().spell(&line));
+    let _ = writeln!(io::stderr(), "{}", super::lines::LineFormat::text_for_locale().transliterate(&line));
 }
 
 /// Writes the node's addresses to a file. The file is renamed into place, so it is never seen

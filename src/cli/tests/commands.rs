@@ -9,9 +9,9 @@ use crate::cli::errors::NotAllowed;
 use crate::cli::headless::client::{self, ClientArguments};
 use crate::cli::headless::ctl::{self, CtlArguments, Script};
 use crate::cli::headless::submit::{self, ReadArguments, SubmitArguments};
-use crate::cli::headless::{End, Output, OutputArguments};
+use crate::cli::headless::{Output, OutputArguments, ShutdownSignal};
 use crate::machine::default_commands;
-use crate::model::Level;
+use crate::model::ReadLevel;
 use crate::raft::NodeId;
 use tokio::io::BufReader;
 
@@ -45,7 +45,7 @@ async fn client_responses_match_golden_file() {
         drop(sender);
     };
     let arguments = ClientArguments::default();
-    let end = End::never();
+    let end = ShutdownSignal::never();
     let (exit, ()) =
         tokio::join!(client::run(ready(Ok(session)), &arguments, BufReader::new(typed), &mut out, &end), typing);
     assert_eq!(exit.expect("writing should succeed"), Exit::Failed, "the input contains invalid lines");
@@ -53,7 +53,7 @@ async fn client_responses_match_golden_file() {
         std::fs::write(dir.join("session.answers.jsonl"), written.text()).expect("the file should be writable");
     }
     assert_eq!(written.text(), expected, "if the change is intended, run with BLESS=1");
-    guard.ended().await;
+    guard.join().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -65,10 +65,10 @@ async fn client_finishes_pending_requests_after_input_ends() {
     let mut out = Vec::new();
     let arguments = ClientArguments::default();
     let input = std::io::Cursor::new(lines.into_bytes());
-    let exit = client::run(ready(Ok(session)), &arguments, input, &mut out, &End::never())
+    let exit = client::run(ready(Ok(session)), &arguments, input, &mut out, &ShutdownSignal::never())
         .await
         .expect("the command should run");
-    assert_eq!(exit, Exit::Fine);
+    assert_eq!(exit, Exit::Success);
     let answers: Vec<serde_json::Value> = String::from_utf8(out)
         .expect("the output should be UTF-8")
         .lines()
@@ -81,7 +81,7 @@ async fn client_finishes_pending_requests_after_input_ends() {
     sorted.dedup();
     assert_eq!(sorted.len(), sums.len(), "each increment gave another sum");
     assert!(sums.len() > 1_000, "most of them were applied, {}", sums.len());
-    guard.ended().await;
+    guard.join().await;
 }
 
 #[test]
@@ -103,8 +103,8 @@ async fn read_prints_raw_bytes_and_submit_prints_json() {
     let mut err = Vec::new();
     let arguments = ReadArguments { query: words("city"), raw: true, ..ReadArguments::default() };
     let exit = submit::read(session, &arguments, &mut out, &mut err).await.expect("the command should run");
-    assert_eq!((exit, out.as_slice(), err.as_slice()), (Exit::Fine, &b"New\nYork"[..], &b""[..]));
-    guard.ended().await;
+    assert_eq!((exit, out.as_slice(), err.as_slice()), (Exit::Success, &b"New\nYork"[..], &b""[..]));
+    guard.join().await;
 
     let (session, guard) = started(1, &["wait leader"]).await;
     let mut out = Vec::new();
@@ -112,18 +112,18 @@ async fn read_prints_raw_bytes_and_submit_prints_json() {
     let output = OutputArguments { output: Output::Json };
     let arguments = SubmitArguments { command: words("INCR n 7"), output, ..SubmitArguments::default() };
     let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("the command should run");
-    assert_eq!(exit, Exit::Fine);
+    assert_eq!(exit, Exit::Success);
     assert_eq!(String::from_utf8_lossy(&out), "{\"version\":2,\"op\":1,\"e\":\"ok\",\"r\":7,\"term\":1,\"i\":3}\n");
-    guard.ended().await;
+    guard.join().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_local_reads_succeed_without_quorum() {
     for (level, via, answered) in [
-        (Level::Local, Some(NodeId(2)), true),
-        (Level::Local, None, true),
-        (Level::Linearizable, Some(NodeId(2)), false),
-        (Level::Linearizable, None, false),
+        (ReadLevel::Local, Some(NodeId(2)), true),
+        (ReadLevel::Local, None, true),
+        (ReadLevel::Linearizable, Some(NodeId(2)), false),
+        (ReadLevel::Linearizable, None, false),
     ] {
         let lines = ["wait leader", "submit SET city Oslo", "wait converged", "isolate all"];
         let (session, guard) = started(3, &lines).await;
@@ -132,9 +132,9 @@ async fn only_local_reads_succeed_without_quorum() {
         let mut arguments = ReadArguments { query: words("city"), level, via, ..ReadArguments::default() };
         arguments.endpoints.timeout = Some(Duration::from_secs(if answered { 30 } else { 1 }));
         let exit = submit::read(session, &arguments, &mut out, &mut err).await.expect("the command should run");
-        let expected = if answered { (Exit::Fine, &b"Oslo\n"[..]) } else { (Exit::Failed, &b""[..]) };
+        let expected = if answered { (Exit::Success, &b"Oslo\n"[..]) } else { (Exit::Failed, &b""[..]) };
         assert_eq!((exit, out.as_slice()), expected, "{level:?} via {via:?}: {}", String::from_utf8_lossy(&err));
-        guard.ended().await;
+        guard.join().await;
     }
 }
 
@@ -148,7 +148,7 @@ async fn submit_distinguishes_failure_from_unknown_outcome() {
     let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("the command should run");
     assert_eq!((exit, out.as_slice()), (Exit::Failed, &b""[..]));
     assert!(String::from_utf8_lossy(&err).starts_with("failed without any effect"), "{err:?}");
-    guard.ended().await;
+    guard.join().await;
 
     // An isolated leader accepts this command but cannot commit it, so the outcome is unknown.
     let (session, guard) = started(3, &["wait leader", "isolate all"]).await;
@@ -160,7 +160,7 @@ async fn submit_distinguishes_failure_from_unknown_outcome() {
     let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("the command should run");
     assert_eq!((exit, out.as_slice()), (Exit::Failed, &b""[..]));
     assert!(String::from_utf8_lossy(&err).starts_with("outcome unknown, it may still be applied"), "{err:?}");
-    guard.ended().await;
+    guard.join().await;
 }
 
 fn plan(script: &str) -> anyhow::Result<Script> {
@@ -178,14 +178,15 @@ async fn script_runs_in_order_and_stops_at_first_failure() {
     let arguments = CtlArguments { yes: true, ..CtlArguments::default() };
     let script = "# a drill\nsubmit SET a 1\n\ncrash leader\nwait leader\nread a\ncrash n9\nsubmit SET a 2\n";
     let plan = plan(script).expect("the script should parse");
-    let exit =
-        ctl::run(session, &arguments, &plan, &mut out, &mut err, &End::never()).await.expect("the command should run");
+    let exit = ctl::run(session, &arguments, &plan, &mut out, &mut err, &ShutdownSignal::never())
+        .await
+        .expect("the command should run");
     assert_eq!(exit, Exit::Failed);
     let text = String::from_utf8(out).expect("the output should be UTF-8");
     let marks: String = text.lines().filter_map(|line| line.chars().next()).collect();
     assert_eq!(marks, "====!", "{text}");
     assert!(text.contains("= read a: 1 "), "{text}");
-    guard.ended().await;
+    guard.join().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -196,15 +197,15 @@ async fn script_that_crashes_leader_requires_yes() {
     let mut err = Vec::new();
     let plan = plan("submit SET a 1\ncrash leader\n").expect("the script should parse");
     let arguments = CtlArguments::default();
-    let result = ctl::run(session, &arguments, &plan, &mut out, &mut err, &End::never()).await;
+    let result = ctl::run(session, &arguments, &plan, &mut out, &mut err, &ShutdownSignal::never()).await;
     let error = result.expect_err("the script should need confirmation");
-    assert!(error.is::<NotAllowed>() && Exit::of(&error) == Exit::Refused, "{error}");
+    assert!(error.is::<NotAllowed>() && Exit::from_error(&error) == Exit::Refused, "{error}");
     // The leader's term is not checked, because a split vote may have increased it.
     let mentions = |what| error.to_string().contains(what);
     assert!(mentions("which leads term ") && mentions("; 1 of 3 nodes would stop counting"), "{error}");
     assert!(out.is_empty(), "nothing was begun");
     assert_eq!(view.borrow().clients.applied, 0);
-    guard.ended().await;
+    guard.join().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -214,17 +215,17 @@ async fn forced_member_removal_requires_cluster_name() {
     let view = session.view.clone();
     let plan = plan("member force remove n2").expect("the script should parse");
     let arguments = CtlArguments { yes: true, ..CtlArguments::default() };
-    let result = ctl::run(session, &arguments, &plan, &mut Vec::new(), &mut Vec::new(), &End::never()).await;
+    let result = ctl::run(session, &arguments, &plan, &mut Vec::new(), &mut Vec::new(), &ShutdownSignal::never()).await;
     let error = result.expect_err("the script should need confirmation");
-    assert!(Exit::of(&error) == Exit::Refused, "{error}");
+    assert!(Exit::from_error(&error) == Exit::Refused, "{error}");
     assert!(error.to_string().ends_with(&format!("Add --confirm {name} to proceed")), "{error}");
     assert_eq!(view.borrow().members.voters().len(), 3);
-    guard.ended().await;
+    guard.join().await;
 }
 
 #[test]
 fn invalid_script_is_rejected_with_line_number() {
     let error = plan("status\nfrobnicate n1\n").expect_err("the script should be rejected");
     assert!(error.to_string().starts_with("line 2: `frobnicate`"), "{error}");
-    assert_eq!(Exit::of(&error), Exit::Usage);
+    assert_eq!(Exit::from_error(&error), Exit::Usage);
 }

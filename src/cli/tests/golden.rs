@@ -8,13 +8,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cli::headless::check::{CheckArguments, CheckVerdict, judge};
+use crate::cli::headless::check::{CheckArguments, CheckResult, evaluate};
 use crate::cli::headless::ctl::{self, CtlArguments, Script};
 use crate::cli::headless::load::tally::Tally;
 use crate::cli::headless::outcome::OperationOutcome;
 use crate::cli::headless::watch::{self, WatchArguments};
-use crate::cli::headless::{End, Headless, Output};
-use crate::cli::lines::Form;
+use crate::cli::headless::{Headless, Output, ShutdownSignal};
+use crate::cli::lines::LineFormat;
 use crate::cli::plain::run_plain;
 use crate::cli::{Arguments, Command, Exit};
 use crate::insight::report::VERSION;
@@ -28,7 +28,9 @@ use tokio::sync::{mpsc, watch as latest};
 
 use super::status::troubled;
 use super::streams::SharedOutput;
-use crate::support::views::{ALL, applied_answer, deaf, drill, half_heard, healthy, value_answer};
+use crate::support::views::{
+    ALL, applied_answer, drill, healthy, leader_without_contact, partly_unreachable, value_answer,
+};
 
 /// Compares text with a golden file, or updates the file if `BLESS` is set.
 fn compare(name: &str, actual: &str) {
@@ -58,8 +60,8 @@ fn mock_cluster(view: ClusterView) -> (Session, MockCluster) {
 }
 
 impl MockCluster {
-    async fn send_event(&self, number: u64, what: ClusterEventKind) {
-        let happened = ClusterEvent { number, at_us: 61_002_000 + number, what };
+    async fn send_event(&self, number: u64, kind: ClusterEventKind) {
+        let happened = ClusterEvent { number, at_us: 61_002_000 + number, kind };
         self.sender.send(Observation::Event(Arc::new(happened))).await.expect("the receiver should be open");
     }
 
@@ -101,10 +103,10 @@ fn check_json_matches_golden_files() {
     let warned =
         CheckArguments { lag_warning: bounds.lag_critical, seen_warning: bounds.seen_critical, ..plain.clone() };
     let verdicts = [
-        ("check_ok", judge(&healthy(5), &bounds), Exit::Fine),
-        ("check_warning", judge(&troubled(), &warned), Exit::Failed),
-        ("check_critical", judge(&deaf(), &plain), Exit::Critical),
-        ("check_unknown", CheckVerdict::unknown("no node \u{1b}[31manswers", &bounds), Exit::UNKNOWN),
+        ("check_ok", evaluate(&healthy(5), &bounds), Exit::Success),
+        ("check_warning", evaluate(&troubled(), &warned), Exit::Failed),
+        ("check_critical", evaluate(&leader_without_contact(), &plain), Exit::Critical),
+        ("check_unknown", CheckResult::unknown("no node \u{1b}[31manswers", &bounds), Exit::UNKNOWN),
     ];
     for (name, verdict, exit) in verdicts {
         let mut out = Vec::new();
@@ -129,7 +131,7 @@ fn load_json_matches_golden_files() {
     };
     let mut tally = Tally::new().expect("the histogram should be created");
     compare("load_nothing.json", &shown(&tally, true));
-    let ok = OperationOutcome::of(Ok(applied()), default_commands());
+    let ok = OperationOutcome::from_result(Ok(applied()), default_commands());
     for number in 1..=1_000 {
         tally.add(false, &ok, Duration::from_micros(number * 10));
         tally.add(true, &ok, Duration::from_micros(number));
@@ -142,7 +144,7 @@ fn load_json_matches_golden_files() {
 #[tokio::test(flavor = "multi_thread")]
 async fn watch_json_matches_golden_file() {
     let (session, mock_cluster) = mock_cluster(healthy(3));
-    let (call, end) = End::new();
+    let (call, end) = ShutdownSignal::new();
     let mut out = SharedOutput::default();
     let written = out.clone();
     let lines = async |count: usize| {
@@ -159,7 +161,7 @@ async fn watch_json_matches_golden_file() {
         lines(2).await;
         mock_cluster.send_event(2, crashed()).await;
         lines(3).await;
-        mock_cluster.send_event(9, ClusterEventKind::Faults { what: "cut n3>n2".into() }).await;
+        mock_cluster.send_event(9, ClusterEventKind::Faults { message: "cut n3>n2".into() }).await;
         lines(5).await;
         mock_cluster.view.send_replace(Arc::new(troubled()));
         lines(6).await;
@@ -167,7 +169,7 @@ async fn watch_json_matches_golden_file() {
     };
     let arguments = WatchArguments { jsonl: true, ..WatchArguments::default() };
     let (exit, ()) = tokio::join!(watch::run(session, &arguments, &mut out, &end), task);
-    assert_eq!(exit.expect("writing should succeed"), Exit::Fine);
+    assert_eq!(exit.expect("writing should succeed"), Exit::Success);
     compare("watch.jsonl", &written.text());
 }
 
@@ -189,14 +191,15 @@ async fn ctl_json_matches_golden_file() {
         Answer::Done("n3 leads term 7".into()),
         applied(),
         value(),
-        Answer::Status(Arc::new(half_heard())),
-        Answer::Refused { code: RefusalCode::Invalid, why: "n1 runs".into() },
+        Answer::Status(Arc::new(partly_unreachable())),
+        Answer::Refused { code: RefusalCode::Invalid, message: "n1 runs".into() },
     ];
     let task = tokio::spawn(mock_cluster.answers(answers));
     let mut out = Vec::new();
     let mut err = Vec::new();
-    let exit =
-        ctl::run(session, &arguments, &plan, &mut out, &mut err, &End::never()).await.expect("the command should run");
+    let exit = ctl::run(session, &arguments, &plan, &mut out, &mut err, &ShutdownSignal::never())
+        .await
+        .expect("the command should run");
     assert_eq!(exit, Exit::Failed, "a script ends at the first that fails");
     assert!(err.is_empty());
     task.await.expect("the task should not panic");
@@ -216,25 +219,25 @@ async fn plain_json_matches_golden_file() {
         Answer::Client {
             outcome: ClientOutcome::Unknown { reason: "n3 was lost before it answered".into() },
             node: None,
-            took_us: 0,
+            elapsed_us: 0,
         },
         Answer::Client {
             outcome: ClientOutcome::NotApplied { reason: "n3 does not lead any more".into() },
             node: None,
-            took_us: 0,
+            elapsed_us: 0,
         },
-        Answer::Refused { code: RefusalCode::Invalid, why: "arm first".into() },
-        Answer::TimedOut { why: "n1 lacks 12 entries".into() },
+        Answer::Refused { code: RefusalCode::Invalid, message: "arm first".into() },
+        Answer::TimedOut { message: "n1 lacks 12 entries".into() },
     ];
     // Queue the events before the first response. The gap in their numbers simulates dropped
     // events.
     mock_cluster.send_event(1, leads()).await;
     mock_cluster.send_event(2, crashed()).await;
-    mock_cluster.send_event(9, ClusterEventKind::Clock { what: "the clock stands still".into() }).await;
+    mock_cluster.send_event(9, ClusterEventKind::Clock { message: "the clock stands still".into() }).await;
     let task = tokio::spawn(mock_cluster.answers(answers));
     let (output, mut taken) = tokio::io::duplex(1 << 20);
     let never = std::future::pending();
-    let exit = run_plain(session, script.as_bytes(), output, Form::Json, never).await;
+    let exit = run_plain(session, script.as_bytes(), output, LineFormat::Json, never).await;
     assert_eq!(exit, Exit::Failed);
     task.await.expect("the task should not panic");
     let mut text = String::new();

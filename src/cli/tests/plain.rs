@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use crate::cli::Exit;
-use crate::cli::lines::Form;
+use crate::cli::lines::LineFormat;
 use crate::cli::plain::run_plain;
 use crate::insight::report::VERSION;
 use crate::machine::default_commands;
@@ -34,7 +34,7 @@ fn view() -> ClusterView {
         now_us: 1_234_000,
         real_us: 0,
         unix_us: 1_797_951_600_000_000,
-        pace: Pace::PEOPLE,
+        pace: Pace::INTERACTIVE,
         stopped: false,
         seed: 42,
         nodes: Vec::new(),
@@ -47,8 +47,8 @@ fn view() -> ClusterView {
         dropped_details: 0,
         alarms: Vec::new(),
         safety: SafetyView::default(),
-        session: SessionView { mode: SessionMode::Own, ..SessionView::default() },
-        past: Arc::default(),
+        session: SessionView { mode: SessionMode::Owner, ..SessionView::default() },
+        history: Arc::default(),
         forecast_log: Arc::default(),
     }
 }
@@ -109,12 +109,16 @@ struct Harness {
 }
 
 impl Harness {
-    fn new(form: Form) -> Self {
+    fn new(form: LineFormat) -> Self {
         let captured = CapturedOutput::default();
         Self::with_output(form, captured.clone(), captured)
     }
 
-    fn with_output(form: Form, captured: CapturedOutput, output: impl AsyncWrite + Send + Unpin + 'static) -> Self {
+    fn with_output(
+        form: LineFormat,
+        captured: CapturedOutput,
+        output: impl AsyncWrite + Send + Unpin + 'static,
+    ) -> Self {
         let (operations, request) = mpsc::channel(16);
         let (sender, observations) = mpsc::channel(16);
         let (published, view) = watch::channel(Arc::new(view()));
@@ -149,8 +153,8 @@ impl Harness {
         self.sender.send(Observation::Answered { id, answer }).await.expect("the receiver should be open");
     }
 
-    async fn send_event(&self, what: ClusterEventKind) {
-        let event = Arc::new(ClusterEvent { number: 7, at_us: 61_002_000, what });
+    async fn send_event(&self, kind: ClusterEventKind) {
+        let event = Arc::new(ClusterEvent { number: 7, at_us: 61_002_000, kind });
         self.sender.send(Observation::Event(event)).await.expect("the receiver should be open");
     }
 
@@ -181,17 +185,17 @@ async fn settle() {
 
 #[tokio::test(start_paused = true)]
 async fn first_line_describes_cluster() {
-    let harness = Harness::new(Form::Sentences);
+    let harness = Harness::new(LineFormat::Text);
     settle().await;
     let expected =
         format!("raft-tui {}: cluster demo of 0 nodes, pace 1/5x, seed 42, data in memory", env!("CARGO_PKG_VERSION"));
     assert_eq!(harness.captured.lines(), [expected]);
-    assert_eq!(harness.end().await, (Exit::Fine, vec![]));
+    assert_eq!(harness.end().await, (Exit::Success, vec![]));
 }
 
 #[tokio::test(start_paused = true)]
 async fn commands_run_sequentially_while_events_print() {
-    let mut harness = Harness::new(Form::Sentences);
+    let mut harness = Harness::new(LineFormat::Text);
     harness.write("# who leads?\n\nwait leader\nsubmit SET a 1\n").await;
     let wait = harness.request().await;
     assert!(matches!(wait.operation, Operation::Wait { condition: Condition::Leader, timeout_us: 30_000_000 }));
@@ -211,12 +215,12 @@ async fn commands_run_sequentially_while_events_print() {
             Answer::Client {
                 outcome: ClientOutcome::Applied { position: LogPosition::new(5, 8), reply },
                 node: None,
-                took_us: 32_000,
+                elapsed_us: 32_000,
             },
         )
         .await;
     let (exit, lines) = harness.end().await;
-    assert_eq!(exit, Exit::Fine);
+    assert_eq!(exit, Exit::Success);
     assert_eq!(lines[0], "01:01.002 n3 leads term 8: a majority voted for it (§5.2)");
     assert_eq!(lines[1], "= wait leader: n3 leads term 8");
     assert!(lines[2].starts_with("= submit SET a 1: "), "{}", lines[2]);
@@ -226,10 +230,10 @@ async fn commands_run_sequentially_while_events_print() {
 
 #[tokio::test(start_paused = true)]
 async fn failed_command_is_marked_and_sets_exit_code() {
-    let mut harness = Harness::new(Form::Sentences);
+    let mut harness = Harness::new(LineFormat::Text);
     harness.write("crsh n2\nread k\nstop\n").await;
     let read = harness.request().await;
-    harness.answer(read.id, Answer::TimedOut { why: "nobody \u{1b}[31mleads".into() }).await;
+    harness.answer(read.id, Answer::TimedOut { message: "nobody \u{1b}[31mleads".into() }).await;
     let stop = harness.request().await;
     harness.answer(stop.id, Answer::Done("the clock stands still".into())).await;
     let (exit, lines) = harness.end().await;
@@ -246,7 +250,7 @@ async fn failed_command_is_marked_and_sets_exit_code() {
 
 #[tokio::test(start_paused = true)]
 async fn invalid_or_overlong_line_is_rejected_and_input_continues() {
-    let mut harness = Harness::new(Form::Sentences);
+    let mut harness = Harness::new(LineFormat::Text);
     let input = harness.input.as_mut().expect("the input should be open");
     input.write_all(b"submit SET k \xff\x1b\n").await.expect("the input should be open");
     let long = "x".repeat(2_500_000) + "\r\n";
@@ -270,19 +274,19 @@ async fn invalid_or_overlong_line_is_rejected_and_input_continues() {
 
 #[tokio::test(start_paused = true)]
 async fn quit_skips_remaining_commands() {
-    let mut harness = Harness::new(Form::Sentences);
+    let mut harness = Harness::new(LineFormat::Text);
     harness.write("quit\nstatus\n").await;
     let quit = harness.request().await;
     assert_eq!(quit.operation, Operation::Quit);
     harness.answer(quit.id, Answer::Done("all nodes stopped".into())).await;
     let task = harness.task.await.expect("the task should not panic");
-    assert_eq!(task, Exit::Fine);
+    assert_eq!(task, Exit::Success);
     assert_eq!(harness.captured.lines().split_off(1), ["= quit: all nodes stopped"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn signal_exits_within_a_second_if_cluster_hangs() {
-    let mut harness = Harness::new(Form::Sentences);
+    let mut harness = Harness::new(LineFormat::Text);
     harness.write("wait leader\n").await;
     let _ = harness.request().await;
     let begun = tokio::time::Instant::now();
@@ -295,18 +299,18 @@ async fn signal_exits_within_a_second_if_cluster_hangs() {
 
 #[tokio::test(start_paused = true)]
 async fn signal_between_commands_exits_successfully() {
-    let mut harness = Harness::new(Form::Sentences);
+    let mut harness = Harness::new(LineFormat::Text);
     settle().await;
     harness.end.take().expect("the signal should be sent only once").send(()).expect("the receiver should be open");
     let quit = harness.request().await;
     harness.answer(quit.id, Answer::Done("all nodes stopped".into())).await;
-    assert_eq!(harness.task.await.expect("the task should not panic"), Exit::Fine);
+    assert_eq!(harness.task.await.expect("the task should not panic"), Exit::Success);
 }
 
 #[tokio::test(start_paused = true)]
 async fn write_error_sets_io_exit_code() {
     for (kind, exit) in [(io::ErrorKind::BrokenPipe, Exit::Io), (io::ErrorKind::StorageFull, Exit::Io)] {
-        let mut harness = Harness::with_output(Form::Sentences, CapturedOutput::default(), BrokenOutput(Some(kind)));
+        let mut harness = Harness::with_output(LineFormat::Text, CapturedOutput::default(), BrokenOutput(Some(kind)));
         let quit = harness.request().await;
         assert_eq!(quit.operation, Operation::Quit);
         harness.answer(quit.id, Answer::Done("all nodes stopped".into())).await;
@@ -316,7 +320,7 @@ async fn write_error_sets_io_exit_code() {
 
 #[tokio::test(start_paused = true)]
 async fn blocked_output_does_not_block_cluster() {
-    let mut harness = Harness::with_output(Form::Sentences, CapturedOutput::default(), BrokenOutput(None));
+    let mut harness = Harness::with_output(LineFormat::Text, CapturedOutput::default(), BrokenOutput(None));
     harness.write("wait leader\nstatus\n").await;
     let wait = harness.request().await;
     for _ in 0..20_000 {
@@ -333,20 +337,20 @@ async fn blocked_output_does_not_block_cluster() {
 
 #[tokio::test(start_paused = true)]
 async fn safety_violation_sets_exit_code() {
-    let harness = Harness::new(Form::Sentences);
+    let harness = Harness::new(LineFormat::Text);
     let kind = EventKind::Violated { evidence: "two leaders in term 8".into() };
     harness
         .send_event(ClusterEventKind::Node { node: N3, event: Event { term: Term(8), cause: Cause::Tick, kind } })
         .await;
     settle().await;
     let (exit, lines) = harness.end().await;
-    assert_eq!(exit, Exit::Broken);
+    assert_eq!(exit, Exit::Violation);
     assert_eq!(lines, ["01:01.002 n3 stops: safety violation: two leaders in term 8"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn stopped_cluster_fails_pending_command() {
-    let mut harness = Harness::new(Form::Sentences);
+    let mut harness = Harness::new(LineFormat::Text);
     harness.write("wait leader\n").await;
     let _ = harness.request().await;
     drop(harness.sender);
@@ -356,7 +360,7 @@ async fn stopped_cluster_fails_pending_command() {
 
 #[tokio::test(start_paused = true)]
 async fn json_mode_prints_one_object_per_line() {
-    let mut harness = Harness::new(Form::Json);
+    let mut harness = Harness::new(LineFormat::Json);
     harness.write("status\nread k\ncrsh \u{9b}1\n").await;
     let status = harness.request().await;
     harness.answer(status.id, Answer::Status(Arc::new(view()))).await;
@@ -366,7 +370,11 @@ async fn json_mode_prints_one_object_per_line() {
     harness
         .answer(
             read.id,
-            Answer::Client { outcome: ClientOutcome::Value { index: Index(4), reply }, node: Some(N3), took_us: 900 },
+            Answer::Client {
+                outcome: ClientOutcome::Value { index: Index(4), reply },
+                node: Some(N3),
+                elapsed_us: 900,
+            },
         )
         .await;
     settle().await;

@@ -38,14 +38,14 @@ fn custom_key_bindings_work_and_are_displayed() {
     let preferences = parse("[keys]\ncrash = [\"x\", \"g x\"]\nsubmit = \"c\"").expect("the settings should parse");
     let look_up = |key: &str| {
         let key: Key = key.parse().expect("the key should parse");
-        preferences.keymap.look_up(Context::Browse, key)
+        preferences.keymap.lookup(Context::Browse, key)
     };
     assert_eq!(look_up("x"), KeyMatch::Action(Action::Browse(BrowseAction::Crash)));
     assert_eq!(look_up("c"), KeyMatch::Action(Action::Browse(BrowseAction::Submit)), "the new one takes it");
     assert_eq!(look_up("s"), KeyMatch::Nothing);
     let mut screen = Screen::new(120, 40, views::healthy(5));
     screen.state.keymap = preferences.keymap;
-    assert!(screen.shows(&["x, g x crash", "c submit"]), "{}", screen.picture());
+    assert!(screen.shows(&["x, g x crash", "c submit"]), "{}", screen.text());
     screen.keys("2x");
-    assert_eq!(screen.asked().len(), 1);
+    assert_eq!(screen.take_requests().len(), 1);
 }

@@ -1,13 +1,13 @@
 //! Tests for collapsing repeated events.
 
-use crate::cli::lines::Form;
+use crate::cli::lines::LineFormat;
 use crate::cli::repeats::EventCollapser;
 use crate::model::{ClusterEvent, ClusterEventKind};
 use crate::raft::{Cause, Event, EventKind, NodeId, Term};
 
 fn node_event(node: u64, at_ms: u64, kind: EventKind) -> ClusterEvent {
     let event = Event { term: Term(7), cause: Cause::Tick, kind };
-    ClusterEvent { number: at_ms, at_us: at_ms * 1_000, what: ClusterEventKind::Node { node: NodeId(node), event } }
+    ClusterEvent { number: at_ms, at_us: at_ms * 1_000, kind: ClusterEventKind::Node { node: NodeId(node), event } }
 }
 
 /// Generates failed election attempts, 200 ms apart, with two events each.
@@ -27,7 +27,7 @@ fn lines(repeats: &mut EventCollapser, all: impl Iterator<Item = ClusterEvent>) 
 
 #[test]
 fn repeats_print_at_powers_of_four_and_with_final_count() {
-    let mut repeats = EventCollapser::new(Form::Sentences);
+    let mut repeats = EventCollapser::new(LineFormat::Text);
     let printed = lines(&mut repeats, attempts(3, 3_000, 25));
     let pre_votes: Vec<_> = printed.iter().filter(|line| line.contains("could win term 8")).collect();
     let ends: Vec<_> = pre_votes.iter().map(|line| line.split(" (").nth(2).unwrap_or("no count")).collect();
@@ -41,12 +41,12 @@ fn repeats_print_at_powers_of_four_and_with_final_count() {
         then[..2].iter().all(|line| line.starts_with("00:07.800 n3") && line.ends_with("(no. 25 since 00:03.000)"))
     );
     assert!(then[2].contains("starts an election"), "{then:#?}");
-    assert!(repeats.rest().is_empty());
+    assert!(repeats.finish().is_empty());
 }
 
 #[test]
 fn unrelated_events_are_not_collapsed() {
-    let mut repeats = EventCollapser::new(Form::Sentences);
+    let mut repeats = EventCollapser::new(LineFormat::Text);
     // Another node, a long gap or an unrelated event each start a new series.
     assert_eq!(lines(&mut repeats, attempts(3, 3_000, 3)).len(), 2);
     assert_eq!(lines(&mut repeats, attempts(2, 3_000, 1)).len(), 2);
@@ -55,13 +55,13 @@ fn unrelated_events_are_not_collapsed() {
     let led = node_event(1, 9_100, EventKind::BecameLeader);
     assert_eq!(lines(&mut repeats, [led.clone(), led].into_iter()).len(), 2);
     lines(&mut repeats, attempts(3, 9_200, 2));
-    let rest = repeats.rest();
+    let rest = repeats.finish();
     assert!(rest.len() == 2 && rest.iter().all(|line| line.ends_with("(no. 3 since 00:09.000)")), "{rest:#?}");
 }
 
 #[test]
 fn json_output_keeps_every_event() {
-    let mut repeats = EventCollapser::new(Form::Json);
+    let mut repeats = EventCollapser::new(LineFormat::Json);
     assert_eq!(lines(&mut repeats, attempts(3, 3_000, 50)).len(), 100);
-    assert!(repeats.rest().is_empty());
+    assert!(repeats.finish().is_empty());
 }

@@ -4,16 +4,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::cli::Exit;
-use crate::cli::headless::check::{CheckArguments, CheckVerdict, judge};
+use crate::cli::headless::check::{CheckArguments, CheckResult, evaluate};
 use crate::cli::headless::status::StatusArguments;
 use crate::cli::headless::watch::{self, WatchArguments};
-use crate::cli::headless::{End, Endpoints, Output, OutputArguments, status};
+use crate::cli::headless::{Endpoints, Output, OutputArguments, ShutdownSignal, status};
 use crate::insight::report::VERSION;
 use crate::insight::report::status::StatusDocument;
 use crate::insight::report::table::{COLUMNS, table};
 use crate::model::{
-    ActiveFault, Alarm, ClusterView, Dropped, Hosting, NodeView, Operation, PeerTraffic, Reach, RunState, SessionMode,
-    Target, Traffic,
+    ActiveFault, Alarm, ClusterView, ConnectionInfo, Dropped, Hosting, NodeView, Operation, PeerTraffic, RunState,
+    SessionMode, Target, Traffic,
 };
 use crate::raft::{Index, LogVersion, NodeId, SESSIONS_SINCE, Term};
 use crate::util::text::width;
@@ -21,7 +21,7 @@ use crate::util::text::width;
 use super::streams::SharedOutput;
 use crate::support::headless::started;
 use crate::support::mutants;
-use crate::support::views::{change, deaf, healthy, leader};
+use crate::support::views::{change, healthy, leader, leader_without_contact};
 
 /// Returns a five-node view in which n1 is a stale leader, n2 is unreachable, n4 lags, and n5 has
 /// never responded.
@@ -30,7 +30,7 @@ pub(super) fn troubled() -> ClusterView {
     view.session.hosting = Hosting::Attached;
     view.session.mode = SessionMode::Observe;
     for node in &mut view.nodes {
-        node.reach = Some(Reach {
+        node.connection = Some(ConnectionInfo {
             indirect: crate::model::IndirectEvidence::default(),
             peer_address: String::new(),
             address: format!("10.0.0.{}:7101", node.id.0),
@@ -41,21 +41,21 @@ pub(super) fn troubled() -> ClusterView {
             chaos: Some(node.id.0 != 4),
         });
     }
-    let reach = view.nodes[0].reach.take();
-    view.nodes[0] = NodeView { reach, ..leader(1, 5) };
+    let reach = view.nodes[0].connection.take();
+    view.nodes[0] = NodeView { connection: reach, ..leader(1, 5) };
     change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(6));
-    view.nodes[1].run_state = RunState::Unreachable { since_us: 180_000_000, why: "connection refused".into() };
+    view.nodes[1].run_state = RunState::Unreachable { since_us: 180_000_000, reason: "connection refused".into() };
     change(&mut view.nodes[3], |own| (own.status.last.index, own.status.applied) = (Index(90), Index(90)));
-    let unreachable = RunState::Unreachable { since_us: 0, why: "no route to host".into() };
+    let unreachable = RunState::Unreachable { since_us: 0, reason: "no route to host".into() };
     view.nodes[4] = NodeView {
-        reach: Some(Reach { address: "10.0.0.5:7101".into(), ..Reach::default() }),
+        connection: Some(ConnectionInfo { address: "10.0.0.5:7101".into(), ..ConnectionInfo::default() }),
         ..NodeView::new(NodeId(5), unreachable, None)
     };
     let peer = |id, bytes, dropped| PeerTraffic { id: NodeId(id), bytes: Some(bytes), received: 0, dropped };
     let cut = Dropped { by_rule: 40, by_age: 2, ..Dropped::default() };
     let stranger = Dropped::default();
     let traffic =
-        Traffic { peers: vec![peer(2, (0, 0), stranger), peer(4, (1_200, 96_000), cut)], turned_away: 7, malformed: 3 };
+        Traffic { peers: vec![peer(2, (0, 0), stranger), peer(4, (1_200, 96_000), cut)], rejected: 7, malformed: 3 };
     change(&mut view.nodes[2], |own| {
         own.traffic = Some(traffic);
         for follower in own.status.peers.iter_mut().filter(|follower| follower.id == NodeId(4)) {
@@ -70,9 +70,9 @@ pub(super) fn troubled() -> ClusterView {
         disk_delay_us: None,
         disk_full: false,
         since_us: 1,
-        left_us: Some(9_500_000),
-        by: Some("ann".into()),
-        own: false,
+        remaining_us: Some(9_500_000),
+        injected_by: Some("ann".into()),
+        is_ours: false,
     }];
     view.alarms = vec![Alarm::new(view.nodes[2].id, "n4 came back with another store\u{1b}[31m".into())];
     view
@@ -138,7 +138,7 @@ fn status_table_lists_nodes_with_fault_injection() {
         view.session.chaos_allowed = allowed;
         view.session.chaos = on.contains(&Some(true));
         for (node, chaos) in view.nodes.iter_mut().zip(on) {
-            node.reach = Some(Reach { age_us: Some(1), chaos, ..Reach::default() });
+            node.connection = Some(ConnectionInfo { age_us: Some(1), chaos, ..ConnectionInfo::default() });
         }
         view
     };
@@ -159,16 +159,16 @@ fn status_table_lists_nodes_with_fault_injection() {
     assert_eq!(of_nodes, [no, yes, unknown]);
 }
 
-fn run_check(view: &ClusterView, change: impl FnOnce(&mut CheckArguments)) -> CheckVerdict {
+fn run_check(view: &ClusterView, change: impl FnOnce(&mut CheckArguments)) -> CheckResult {
     let mut arguments = CheckArguments { expect: 5, ..CheckArguments::default() };
     change(&mut arguments);
-    judge(view, &arguments)
+    evaluate(view, &arguments)
 }
 
 #[test]
 fn check_reports_ok_for_healthy_cluster() {
     let verdict = run_check(&healthy(5), |arguments| arguments.lag_critical = Some(100));
-    assert_eq!(verdict.exit, Exit::Fine);
+    assert_eq!(verdict.exit, Exit::Success);
     assert_eq!(
         verdict.line,
         "OK - n3 leads term 7, 5/5 nodes, lag 0, safety ok | lag=0;;100 nodes=5;;;0;5 seen=0.030s;; term=7 sync=0.0046s;0.5"
@@ -241,7 +241,7 @@ fn check_is_critical_when_stalled_and_unknown_when_unreachable() {
         "{}",
         verdict.line
     );
-    let verdict = run_check(&deaf(), |_| {});
+    let verdict = run_check(&leader_without_contact(), |_| {});
     assert_eq!(verdict.exit, Exit::Critical);
     assert!(
         verdict
@@ -252,7 +252,7 @@ fn check_is_critical_when_stalled_and_unknown_when_unreachable() {
     );
     let mut view = healthy(3);
     for node in &mut view.nodes {
-        node.run_state = RunState::Unreachable { since_us: 0, why: "refused".into() };
+        node.run_state = RunState::Unreachable { since_us: 0, reason: "refused".into() };
     }
     let verdict = run_check(&view, |_| {});
     assert_eq!(verdict.exit, Exit::UNKNOWN);
@@ -266,7 +266,7 @@ async fn status_reports_every_in_process_node() {
     let arguments = StatusArguments { output, endpoints: Endpoints::default() };
     let mut out = Vec::new();
     let exit = status::run(session, &arguments, &mut out).await.expect("the command should run");
-    assert_eq!(exit, Exit::Fine);
+    assert_eq!(exit, Exit::Success);
     let status: serde_json::Value = serde_json::from_slice(&out).expect("the JSON should be valid");
     assert_eq!(status["version"], VERSION, "{status}");
     assert_eq!(status["nodes"].as_array().expect("`nodes` should be an array").len(), 3, "{status}");
@@ -274,7 +274,7 @@ async fn status_reports_every_in_process_node() {
     let sent = |node: &serde_json::Value| node["messages"]["by_type"]["RequestVote"]["sent"].as_u64().unwrap_or(0);
     let nodes = status["nodes"].as_array().expect("`nodes` should be an array");
     assert!(nodes.iter().any(|node| sent(node) > 0 && node["elections"].as_u64() > Some(0)), "{status}");
-    guard.ended().await;
+    guard.join().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -282,7 +282,7 @@ async fn watch_prints_leader_change_and_stops_on_shutdown() {
     let (session, guard) = started(3, &["wait leader"]).await;
     let operator = session.clone();
     let mut view = session.view.clone();
-    let (call, end) = End::new();
+    let (call, end) = ShutdownSignal::new();
     let old = view.borrow().leader().map(|leader| leader.id).expect("there should be a leader");
     let mut out = SharedOutput::default();
     let written = out.clone();
@@ -315,7 +315,7 @@ async fn watch_prints_leader_change_and_stops_on_shutdown() {
         call.send_replace(true);
     };
     let (exit, ()) = tokio::join!(watch::run(session, &arguments, &mut out, &end), driven);
-    assert_eq!(exit.expect("writing should succeed"), Exit::Fine);
+    assert_eq!(exit.expect("writing should succeed"), Exit::Success);
     for line in written.lines() {
         let value: serde_json::Value = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{line}: {error}"));
         assert!(
@@ -324,7 +324,7 @@ async fn watch_prints_leader_change_and_stops_on_shutdown() {
         );
     }
     drop(operator);
-    guard.ended().await;
+    guard.join().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -332,12 +332,13 @@ async fn watch_stops_after_given_duration() {
     let (session, guard) = started(1, &["wait leader", "wait converged"]).await;
     let arguments = WatchArguments { span: Some(Duration::from_millis(50)), ..WatchArguments::default() };
     let mut out = Vec::new();
-    let exit = watch::run(session, &arguments, &mut out, &End::never()).await.expect("the command should run");
-    assert_eq!(exit, Exit::Fine);
+    let exit =
+        watch::run(session, &arguments, &mut out, &ShutdownSignal::never()).await.expect("the command should run");
+    assert_eq!(exit, Exit::Success);
     let text = String::from_utf8(out).expect("the output should be UTF-8");
     // The write status varies, because the first entry may not be synced yet.
     assert!(text.starts_with("= n1 leads term 1, 1 of 1 nodes up, writes "), "{text}");
-    guard.ended().await;
+    guard.join().await;
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use crate::cli::telemetry::{DEFAULT_LEVEL, Telemetry, TelemetryError, default_file, parse_level, sweep};
+use crate::cli::telemetry::{DEFAULT_LEVEL, Telemetry, TelemetryError, default_file, parse_level, remove_stale_logs};
 use crate::util::text::is_safe;
 
 #[test]
@@ -71,9 +71,9 @@ fn cleanup_removes_only_old_logs_of_exited_processes() {
     };
     let runs = left(std::process::id(), 30);
     let fresh = left(gone, 20);
-    sweep(dir.path());
+    remove_stale_logs(dir.path());
     assert!(runs.exists() && fresh.exists());
     let old = left(gone, 30);
-    sweep(dir.path());
+    remove_stale_logs(dir.path());
     assert!(runs.exists() && !old.exists());
 }

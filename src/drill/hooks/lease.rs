@@ -38,7 +38,7 @@ pub struct HookLease {
 
 impl HookLease {
     /// Returns the fault that an earlier console failed to undo, if any.
-    pub fn left_over(journal: &Path) -> Result<Option<Self>, String> {
+    pub fn from_journal(journal: &Path) -> Result<Option<Self>, String> {
         let unreadable = |error: &dyn std::error::Error| format!("cannot read {}: {error}", journal.display());
         let file = match File::open(journal) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -62,7 +62,7 @@ impl HookLease {
             File::create(journal.with_extension("log"))
         };
         write().map_err(|error| format!("cannot write {}: {error}", journal.display()))?;
-        Self::left_over(journal)?.ok_or_else(|| format!("{} was removed", journal.display()))
+        Self::from_journal(journal)?.ok_or_else(|| format!("{} was removed", journal.display()))
     }
 
     /// Spawns a command. Its stderr goes to a file, because a pipe would break if the console died.

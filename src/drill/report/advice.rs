@@ -4,8 +4,8 @@
 
 use super::{Advice, AlertReport, DrillReport, ForecastResult, Outage, StepReport};
 use crate::drill::spec::condition::{DrillCondition, TimeQualifier};
-use crate::drill::verify::watch::{ConditionResult, Ruling};
-use crate::insight::{self, Upkeep, UpkeepLimits};
+use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
+use crate::insight::{self, MaintenanceLimits, MaintenanceMetrics};
 use crate::model::{ClusterView, impact};
 use crate::raft::TICK_US;
 use crate::util::units::{counted, duration, or_dash, size};
@@ -67,7 +67,7 @@ fn disk_advice(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
                 format!("give {} a faster disk, or raise --election-timeout", node.id),
             ));
         }
-        let disk = node.surroundings.disk.filter(|disk| disk.free_bytes < disk.total_bytes / 10);
+        let disk = node.environment.disk.filter(|disk| disk.free_bytes < disk.total_bytes / 10);
         if let Some(disk) = disk {
             let share = crate::util::units::percent(disk.free_bytes, disk.total_bytes);
             let evidence = format!("the disk on {} has {} free ({share}%)", node.id, size(disk.free_bytes));
@@ -84,7 +84,7 @@ fn disk_advice(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
 /// Returns advice on network latency, packet loss and the heartbeat interval.
 fn link_advice(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
     let mut all = Vec::new();
-    let links = before.nodes.iter().flat_map(|node| node.surroundings.links.iter().map(move |link| (node.id, link)));
+    let links = before.nodes.iter().flat_map(|node| node.environment.links.iter().map(move |link| (node.id, link)));
     let slowest = links.clone().filter_map(|(node, link)| Some((link.round_trip_us?, node, link.peer))).max();
     if let Some((us, node, peer)) = slowest.filter(|(us, ..)| *us > timeout_us / 5) {
         let took = duration(us);
@@ -104,7 +104,7 @@ fn link_advice(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
     let infrequent = before
         .nodes
         .iter()
-        .filter_map(|node| Some((node.id, node.own.as_ref()?)))
+        .filter_map(|node| Some((node.id, node.native.as_ref()?)))
         .find(|(_, native)| native.heartbeat_ticks * 3 > native.election_timeout_ticks);
     if let Some((node, native)) = infrequent {
         let [heartbeat, timeout] =
@@ -120,9 +120,9 @@ fn link_advice(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
 }
 
 fn maintenance_advice(before: &ClusterView) -> Vec<Advice> {
-    let all = insight::upkeep(before);
-    let limits = UpkeepLimits::default();
-    let without_limits = |status: &Upkeep| Upkeep {
+    let all = insight::maintenance_metrics(before);
+    let limits = MaintenanceLimits::default();
+    let without_limits = |status: &MaintenanceMetrics| MaintenanceMetrics {
         certificate_days: None,
         sync_us: None,
         disk: None,
@@ -132,12 +132,12 @@ fn maintenance_advice(before: &ClusterView) -> Vec<Advice> {
     let mut found = Vec::new();
     for status in &all {
         let node = status.node;
-        let clock = Upkeep { clock_us: status.clock_us, ..without_limits(status) }.beyond(&limits);
+        let clock = MaintenanceMetrics { clock_us: status.clock_us, ..without_limits(status) }.warnings(&limits);
         let clock = clock
             .into_iter()
             .map(|evidence| advice("wrong-clock", evidence, format!("check time synchronization on {node}")));
-        let certificate =
-            Upkeep { certificate_days: status.certificate_days, ..without_limits(status) }.beyond(&limits);
+        let certificate = MaintenanceMetrics { certificate_days: status.certificate_days, ..without_limits(status) }
+            .warnings(&limits);
         let renew = "renew the certificates: nodes cannot connect once they expire";
         found.extend(clock.chain(certificate.into_iter().map(|evidence| advice("old-certificate", evidence, renew))));
     }
@@ -159,8 +159,9 @@ fn voter_advice(before: &ClusterView) -> Vec<Advice> {
         let action = format!("add or remove a voter: {} voters tolerate the same number of failures", voters - 1);
         all.push(advice("even-voters", evidence, action));
     }
-    if voters > 2 && insight::spare(before) == 0 {
-        let evidence = format!("before the first fault {} of {voters} nodes were up", or_dash(insight::up(before)));
+    if voters > 2 && insight::spare_voters(before) == 0 {
+        let evidence =
+            format!("before the first fault {} of {voters} nodes were up", or_dash(insight::count_up(before)));
         all.push(advice("no-spare-node", evidence, "bring the missing nodes back: one more failure stops writes"));
     }
     all
@@ -168,13 +169,13 @@ fn voter_advice(before: &ClusterView) -> Vec<Advice> {
 
 fn step_advice(step: &StepReport, timeout_us: u64) -> Vec<Advice> {
     let mut all: Vec<_> = step.outage.iter().filter_map(|outage| outage_advice(step, outage, timeout_us)).collect();
-    if let Some(proof) = step.proof.as_ref().filter(|proof| !proof.proved) {
+    if let Some(proof) = step.proof.as_ref().filter(|proof| !proof.verified) {
         let action = format!("make sure `{}` works on this cluster, and repeat the drill", step.faults.join("; "));
         all.push(advice("unproved-fault", proof.evidence.clone(), action));
     }
-    let wrong = step.forecasts.iter().filter(|forecast| forecast.judged == ForecastResult::Wrong);
+    let wrong = step.forecasts.iter().filter(|forecast| forecast.result == ForecastResult::Wrong);
     all.extend(wrong.map(|forecast| {
-        let evidence = format!("`{}`: expected: {}; {}", forecast.fault, forecast.expected, forecast.came);
+        let evidence = format!("`{}`: expected: {}; {}", forecast.fault, forecast.expected, forecast.actual);
         advice("wrong-forecast", evidence, "investigate the difference before you rely on the forecast")
     }));
     all
@@ -211,7 +212,7 @@ fn outage_advice(step: &StepReport, outage: &Outage, timeout_us: u64) -> Option<
 
 /// Returns advice on conditions that were met late.
 fn condition_advice(step: &StepReport) -> Vec<Advice> {
-    let held = |result: &&ConditionResult| result.status == Ruling::Held;
+    let held = |result: &&ConditionResult| result.status == ConditionStatus::Held;
     let slow =
         step.after.iter().filter(held).filter_map(|result| Some((result.after_us?, result))).max_by_key(|(us, _)| *us);
     let slow = slow.filter(|(us, _)| *us > SLOW_RECOVERY_US).map(|(us, result)| {
@@ -246,11 +247,11 @@ fn alert_advice(report: &DrillReport) -> Option<Advice> {
         let evidence = format!("`{run}` reported no error within {}", duration(*within_us));
         return Some(advice("no-alert", evidence, "add an alert for this fault (docs/operating/monitoring.md)"));
     };
-    (*after_us > first.lasted_us).then(|| {
+    (*after_us > first.duration_us).then(|| {
         let evidence = format!(
             "`{run}` reported an error after {}, but the fault lasted only {}",
             duration(*after_us),
-            duration(first.lasted_us)
+            duration(first.duration_us)
         );
         advice("late-alert", evidence, "shorten the monitoring interval or the alert delay")
     })
@@ -284,9 +285,9 @@ pub(crate) fn without_earlier_losses(start: &ClusterView, now: &ClusterView) -> 
     let lost = |link: &crate::model::LinkMeasurements| link.counts.sent.saturating_sub(link.counts.arrived);
     let mut now = now.clone();
     for node in &mut now.nodes {
-        for link in &mut node.surroundings.links {
+        for link in &mut node.environment.links {
             let earlier =
-                start.node(node.id).and_then(|old| old.surroundings.links.iter().find(|old| old.peer == link.peer));
+                start.node(node.id).and_then(|old| old.environment.links.iter().find(|old| old.peer == link.peer));
             if earlier.is_some_and(|earlier| lost(link) <= lost(earlier)) {
                 link.lost_from.lost = 0;
             }

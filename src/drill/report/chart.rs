@@ -69,7 +69,7 @@ impl Chart {
         self.title(FAULTS_Y, "Faults", "");
         for (index, step) in report.steps.iter().enumerate() {
             let from = self.x(step.at_us);
-            let to = self.x(step.at_us + step.lasted_us);
+            let to = self.x(step.at_us + step.duration_us);
             let width = to - from;
             let _ = write!(
                 self.svg,
@@ -120,7 +120,7 @@ impl Chart {
     /// Opens a nested SVG that is 100 units high, with one unit of width per time slot. The last
     /// slot may be partial.
     fn plot(&mut self, y: u32, load: &LoadCurve) {
-        let width = self.duration_us as f64 / load.every_us.max(1) as f64;
+        let width = self.duration_us as f64 / load.slot_us.max(1) as f64;
         let _ = write!(
             self.svg,
             "<svg x=\"0\" y=\"{y}\" width=\"100%\" height=\"{PLOT_HEIGHT}\" viewBox=\"0 0 {width:.2} 100\" \
@@ -129,7 +129,7 @@ impl Chart {
     }
 
     fn writes(&mut self, load: &LoadCurve) {
-        let per_second = |count: u64| count * 1_000_000 / load.every_us.max(1);
+        let per_second = |count: u64| count * 1_000_000 / load.slot_us.max(1);
         let max = load.slots.iter().map(|slot| slot.writes.max(slot.failed)).max().unwrap_or(0).max(1);
         self.title(WRITES_Y, "Writes per second (failed: red)", &format!("up to {}", per_second(max)));
         self.plot(WRITES_Y, load);
@@ -214,7 +214,7 @@ pub(super) fn svg(report: &DrillReport) -> String {
         "<svg class=\"chart\" role=\"img\" height=\"{HEIGHT}\" aria-label=\"Faults, leaders, writes and latencies during \
          the drill {name}\">"
     );
-    let mut chart = Chart { duration_us: report.took_us, svg };
+    let mut chart = Chart { duration_us: report.duration_us, svg };
     chart.faults(report);
     chart.leaders(report);
     chart.writes(&report.load);

@@ -6,7 +6,7 @@
 use std::fmt::Display;
 
 use super::verdict::DrillVerdict;
-use crate::drill::verify::watch::Ruling;
+use crate::drill::verify::watch::ConditionStatus;
 use crate::util::text::{escape_markup, safe, sanitize_str};
 
 /// A piece of inline content.
@@ -89,7 +89,7 @@ pub(crate) struct ListItem {
     /// The label that precedes the item in plain text.
     label: Option<&'static str>,
     /// The status that is shown as an icon in HTML.
-    status: Option<Ruling>,
+    status: Option<ConditionStatus>,
     content: Vec<Span>,
 }
 
@@ -98,7 +98,7 @@ impl ListItem {
         Self { label: None, status: None, content }
     }
 
-    pub(super) const fn checked(status: Ruling, content: Vec<Span>) -> Self {
+    pub(super) const fn checked(status: ConditionStatus, content: Vec<Span>) -> Self {
         Self { label: Some(status.label()), status: Some(status), content }
     }
 
@@ -118,9 +118,9 @@ impl ListItem {
         let content = inline_html(&self.content);
         let Some(status) = self.status else { return format!("<li><span class=\"mark\"></span>{content}</li>\n") };
         let (class, icon, label) = match status {
-            Ruling::Held => ("yes", "✓", "held"),
-            Ruling::Failed => ("no", "✗", "failed"),
-            Ruling::Unknown => ("unknown", "?", "unknown"),
+            ConditionStatus::Held => ("yes", "✓", "held"),
+            ConditionStatus::Failed => ("no", "✗", "failed"),
+            ConditionStatus::Unknown => ("unknown", "?", "unknown"),
         };
         format!("<li><span class=\"mark {class}\" role=\"img\" aria-label=\"{label}\">{icon}</span>{content}</li>\n")
     }

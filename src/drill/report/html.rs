@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use super::document::{Document, ListItem, Span, code, escape_html, plain, prose, spans};
 use super::verdict::DrillVerdict;
 use super::{DrillReport, ForecastResult, Outage, StepReport, SuiteReport, chart, text};
-use crate::drill::verify::watch::{ConditionResult, Ruling};
+use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
 use crate::util::units::{counted, duration, grouped, or_dash};
 
 /// The style sheet shared by drill reports and exported recordings.
@@ -15,7 +15,7 @@ pub const STYLE: &str = include_str!("page.css");
 
 fn conditions(results: &[ConditionResult]) -> impl Iterator<Item = ListItem> {
     results.iter().map(|result| {
-        let observed = Span::Muted(spans!["was ", plain(&result.seen)]);
+        let observed = Span::Muted(spans!["was ", plain(&result.observed)]);
         ListItem::checked(result.status, spans![code(&result.condition), " ", observed])
     })
 }
@@ -71,18 +71,21 @@ fn outage_bar(outage: &Outage) -> String {
 fn step(page: &mut Document, step: &StepReport) {
     let mut items = Vec::new();
     if let Some(proof) = &step.proof {
-        let (status, label) =
-            if proof.proved { (Ruling::Held, "Fault verified") } else { (Ruling::Failed, text::NOT_VERIFIED) };
+        let (status, label) = if proof.verified {
+            (ConditionStatus::Held, "Fault verified")
+        } else {
+            (ConditionStatus::Failed, text::NOT_VERIFIED)
+        };
         items.push(ListItem::checked(status, spans![label, ": ", prose(&proof.evidence)]));
     }
     items.extend(conditions(&step.expect).chain(conditions(&step.after)));
     for forecast in &step.forecasts {
-        let status = match forecast.judged {
-            ForecastResult::Right => Ruling::Held,
-            ForecastResult::Wrong => Ruling::Failed,
-            ForecastResult::Undecided => Ruling::Unknown,
+        let status = match forecast.result {
+            ForecastResult::Right => ConditionStatus::Held,
+            ForecastResult::Wrong => ConditionStatus::Failed,
+            ForecastResult::Undecided => ConditionStatus::Unknown,
         };
-        let actual = Span::Muted(spans![prose(&forecast.came)]);
+        let actual = Span::Muted(spans![prose(&forecast.actual)]);
         items.push(ListItem::checked(status, spans!["Forecast: ", prose(&forecast.expected), " ", actual]));
     }
     items.extend(text::observations(step));
@@ -99,10 +102,10 @@ fn step(page: &mut Document, step: &StepReport) {
 /// Adds the collapsed section with the timeline and the environment.
 fn details(page: &mut Document, report: &DrillReport) {
     let environment = [
-        ("safety", or_dash(report.rules.as_ref().map(text::rules))),
+        ("safety", or_dash(report.safety.as_ref().map(text::safety_coverage))),
         ("cluster", text::cluster(report)),
         ("began", or_dash(report.at.as_ref())),
-        ("took", duration(report.took_us)),
+        ("took", duration(report.duration_us)),
         ("seed", report.seed.to_string()),
     ];
     page.html("<details>\n<summary>Timeline and environment</summary>\n");
@@ -123,7 +126,7 @@ fn header(page: &mut Document, report: &DrillReport) {
     if report.reason != report.hypothesis && !report.hypothesis.is_empty() {
         page.styled("quiet", spans!["Expected: ", plain(&report.hypothesis)]);
     }
-    if let Some(purpose) = &report.why {
+    if let Some(purpose) = &report.purpose {
         page.styled("quiet", spans![plain(purpose)]);
     }
     page.html("</div>\n");
@@ -139,7 +142,7 @@ fn drill(report: &DrillReport) -> Document {
     if let Some(guess) = &report.guess {
         let mut body = Document::default();
         body.paragraph(spans![prose(&text::guess(guess))]);
-        body.list(conditions(&guess.judged));
+        body.list(conditions(&guess.results));
         page.section(spans!["Guess"], body);
     }
     for step_report in &report.steps {
@@ -207,7 +210,7 @@ pub fn page(suite: &SuiteReport) -> String {
     for (number, report) in (1..).zip(&suite.drills) {
         let _ = writeln!(page, "<article class=\"card\" id=\"drill-{number}\">\n{}</article>", drill(report).to_html());
     }
-    let version = escape_html(suite.program);
+    let version = escape_html(suite.program_version);
     let command = escape_html(&suite.command);
     let _ = writeln!(
         page,

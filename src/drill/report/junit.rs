@@ -13,7 +13,7 @@ pub fn document(suite: &SuiteReport) -> String {
     let count =
         |verdicts: &[DrillVerdict]| suite.drills.iter().filter(|drill| verdicts.contains(&drill.verdict)).count();
     let seconds = |us: u64| us as f64 / 1e6;
-    let took = seconds(suite.drills.iter().map(|drill| drill.took_us).sum());
+    let took = seconds(suite.drills.iter().map(|drill| drill.duration_us).sum());
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
     // Writing to a string cannot fail.
     let _ = writeln!(
@@ -33,7 +33,7 @@ pub fn document(suite: &SuiteReport) -> String {
     };
     for drill in &suite.drills {
         let name = case(&drill.name);
-        let time = seconds(drill.took_us);
+        let time = seconds(drill.duration_us);
         let _ = write!(xml, "  <testcase classname=\"drill\" name=\"{name}\" time=\"{time:.3}\"");
         let element = match drill.verdict {
             DrillVerdict::Held => {

@@ -9,7 +9,7 @@ use crate::util::units::{duration, or_dash};
 fn conditions(page: &mut Document, title: &'static str, results: &[ConditionResult]) {
     if !results.is_empty() {
         let row =
-            |result: &ConditionResult| spans![code(&result.condition), result.status.label(), plain(&result.seen)];
+            |result: &ConditionResult| spans![code(&result.condition), result.status.label(), plain(&result.observed)];
         page.table(&[title, "", "observed"], results.iter().map(row));
     }
 }
@@ -17,13 +17,13 @@ fn conditions(page: &mut Document, title: &'static str, results: &[ConditionResu
 fn step(page: &mut Document, number: usize, step: &StepReport) {
     let mut items = vec![[spans!["Fault: "], text::faults(step)].concat()];
     for forecast in &step.forecasts {
-        let result = Span::Strong(spans![forecast.judged.name()]);
+        let result = Span::Strong(spans![forecast.result.name()]);
         let expected = plain(&forecast.expected);
-        let actual = plain(&forecast.came);
+        let actual = plain(&forecast.actual);
         items.push(spans!["Forecast for ", code(&forecast.fault), ": ", expected, ". ", result, ": ", actual]);
     }
     if let Some(proof) = &step.proof {
-        let label = if proof.proved { "Proved" } else { text::NOT_VERIFIED };
+        let label = if proof.verified { "Proved" } else { text::NOT_VERIFIED };
         items.push(spans![label, ": ", plain(&proof.evidence)]);
     }
     items.push(match &step.outage {
@@ -56,9 +56,9 @@ fn summary(page: &mut Document, report: &DrillReport) {
 
 fn setup(page: &mut Document, report: &DrillReport) {
     let mut items = vec![spans!["Hypothesis: ", plain(&report.hypothesis)]];
-    items.extend(report.why.iter().map(|purpose| spans!["Why: ", plain(purpose)]));
+    items.extend(report.purpose.iter().map(|purpose| spans!["Why: ", plain(purpose)]));
     items.extend(report.owner.iter().map(|owner| spans!["Owner: ", plain(owner)]));
-    let run = format!("; {}, seed {}", duration(report.took_us), report.seed);
+    let run = format!("; {}, seed {}", duration(report.duration_us), report.seed);
     items.push(spans!["Cluster: ", plain(&text::cluster(report)), literal(run)]);
     if let Some(Baseline { writes_per_second, p50_us, p99_us }) = report.baseline {
         let [p50, p99] = [p50_us, p99_us].map(|us| us.map_or_else(|| "–".to_owned(), duration));
@@ -88,7 +88,7 @@ fn drill(page: &mut Document, report: &DrillReport) {
     summary(page, report);
     setup(page, report);
     if let Some(guess) = &report.guess {
-        conditions(page, "guessed", &guess.judged);
+        conditions(page, "guessed", &guess.results);
     }
     conditions(page, "before", &report.steady_before);
     for (number, step_report) in (1..).zip(&report.steps) {
@@ -102,8 +102,8 @@ fn drill(page: &mut Document, report: &DrillReport) {
         page.paragraph(spans!["Monitoring: ", plain(&text::alert(alert)), "."]);
     }
     clients(page, report);
-    if let Some(checks) = &report.rules {
-        page.paragraph(spans!["Safety: ", literal(text::rules(checks)), "."]);
+    if let Some(checks) = &report.safety {
+        page.paragraph(spans!["Safety: ", literal(text::safety_coverage(checks)), "."]);
     }
     if !report.timeline.is_empty() {
         page.table(&["time", "event"], text::timeline(report));
@@ -127,7 +127,7 @@ fn drill(page: &mut Document, report: &DrillReport) {
 pub fn page(suite: &SuiteReport) -> String {
     let mut page = Document::default();
     page.heading(1, spans!["Drills: ", plain(&suite.name)]);
-    let score = format!(", score {} of {}, raft-tui {}", suite.score, suite.score_max, suite.program);
+    let score = format!(", score {} of {}, raft-tui {}", suite.score, suite.score_max, suite.program_version);
     page.paragraph(spans![Span::Strong(spans![Span::Verdict(suite.verdict)]), literal(score)]);
     if suite.drills.len() > 1 {
         let row = |drill: &DrillReport| spans![plain(&drill.name), Span::Verdict(drill.verdict), plain(&drill.reason)];

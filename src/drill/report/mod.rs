@@ -18,7 +18,7 @@ use super::spec::Drill;
 use super::verify::evaluate::Value;
 use super::verify::ledger::{ClientTotals, LoadCurve};
 use super::verify::proof::FaultProof;
-use super::verify::watch::{ConditionResult, Ruling};
+use super::verify::watch::{ConditionResult, ConditionStatus};
 use crate::insight::report::VERSION;
 use verdict::DrillVerdict;
 
@@ -28,7 +28,8 @@ pub struct SuiteReport {
     /// The version of the JSON format.
     pub version: u32,
     /// The version of raft-tui.
-    pub program: &'static str,
+    #[serde(rename = "program")]
+    pub program_version: &'static str,
     /// The name of the suite, or of the drill if it ran alone.
     pub name: String,
     /// The worst verdict of any drill.
@@ -53,7 +54,8 @@ pub struct DrillReport {
     pub reason: String,
     pub hypothesis: String,
     /// The purpose of the drill, for non-technical readers.
-    pub why: Option<String>,
+    #[serde(rename = "why")]
+    pub purpose: Option<String>,
     /// The person or team responsible for acting on the advice.
     pub owner: Option<String>,
     /// The weight of the drill in the score of a suite.
@@ -67,7 +69,8 @@ pub struct DrillReport {
     pub seed: u64,
     /// The start time in UTC, according to the console's clock.
     pub at: Option<String>,
-    pub took_us: u64,
+    #[serde(rename = "took_us")]
+    pub duration_us: u64,
     pub baseline: Option<Baseline>,
     /// The results of the steady-state conditions before the first step.
     pub steady_before: Vec<ConditionResult>,
@@ -80,7 +83,8 @@ pub struct DrillReport {
     pub linearizable: Option<bool>,
     pub forecasts: ForecastScore,
     /// The coverage of the Raft safety checks, or `None` if the drill never started.
-    pub rules: Option<SafetyCoverage>,
+    #[serde(rename = "rules")]
+    pub safety: Option<SafetyCoverage>,
     pub guess: Option<GuessReport>,
     /// The result of the alert check, if the drill has one.
     pub alert: Option<AlertReport>,
@@ -116,7 +120,8 @@ pub struct StepReport {
     /// The time at which the faults were injected.
     pub at_us: u64,
     /// The duration of the faults.
-    pub lasted_us: u64,
+    #[serde(rename = "lasted_us")]
+    pub duration_us: u64,
     /// The result of verifying the faults, or `None` if the step was aborted.
     pub proof: Option<FaultProof>,
     /// The results of the conditions that had to hold during the faults.
@@ -156,7 +161,8 @@ pub struct GuessReport {
     pub question: String,
     pub answer: String,
     /// The results of those parts of the answer that parse as conditions.
-    pub judged: Vec<ConditionResult>,
+    #[serde(rename = "judged")]
+    pub results: Vec<ConditionResult>,
 }
 
 /// Whether monitoring detected the first fault.
@@ -190,9 +196,11 @@ pub struct StepForecast {
     pub fault: String,
     /// A description of the predicted effect.
     pub expected: String,
-    pub judged: ForecastResult,
+    #[serde(rename = "judged")]
+    pub result: ForecastResult,
     /// A description of the actual effect.
-    pub came: String,
+    #[serde(rename = "came")]
+    pub actual: String,
 }
 
 /// Whether a forecast came true.
@@ -225,9 +233,9 @@ pub struct ForecastScore {
 impl ForecastScore {
     /// Counts the forecasts of `steps` by result.
     #[must_use]
-    pub fn of(steps: &[StepReport]) -> Self {
+    pub fn from_steps(steps: &[StepReport]) -> Self {
         let forecasts = || steps.iter().flat_map(|step| &step.forecasts);
-        let count = |result: ForecastResult| forecasts().filter(|forecast| forecast.judged == result).count();
+        let count = |result: ForecastResult| forecasts().filter(|forecast| forecast.result == result).count();
         Self {
             right: count(ForecastResult::Right),
             wrong: count(ForecastResult::Wrong),
@@ -271,13 +279,13 @@ pub struct TimelineEvent {
 impl DrillReport {
     /// Creates an empty report for a drill that has not started.
     #[must_use]
-    pub fn blank(drill: &Drill, seed: u64) -> Self {
+    pub fn empty(drill: &Drill, seed: u64) -> Self {
         Self {
             name: drill.name.clone(),
             verdict: DrillVerdict::Inconclusive,
             reason: String::new(),
             hypothesis: drill.hypothesis.clone(),
-            why: drill.why.clone(),
+            purpose: drill.purpose.clone(),
             owner: drill.owner.clone(),
             severity: drill.severity,
             cluster: String::new(),
@@ -285,7 +293,7 @@ impl DrillReport {
             nodes: 0,
             seed,
             at: None,
-            took_us: 0,
+            duration_us: 0,
             baseline: None,
             steady_before: Vec::new(),
             steps: Vec::new(),
@@ -293,7 +301,7 @@ impl DrillReport {
             clients: ClientTotals::default(),
             linearizable: None,
             forecasts: ForecastScore::default(),
-            rules: None,
+            safety: None,
             guess: None,
             alert: None,
             timeline: Vec::new(),
@@ -315,7 +323,8 @@ impl DrillReport {
         before: &'static str,
         after: &'static str,
     ) -> Vec<(&'static str, &[ConditionResult])> {
-        let has_unmet = |results: &[ConditionResult]| results.iter().any(|result| result.status != Ruling::Held);
+        let has_unmet =
+            |results: &[ConditionResult]| results.iter().any(|result| result.status != ConditionStatus::Held);
         let mut notable = Vec::new();
         if has_unmet(&self.steady_before) {
             notable.push((before, self.steady_before.as_slice()));
@@ -344,7 +353,7 @@ impl SuiteReport {
         let seed = if let [only] = drills.as_slice() { format!(" --seed {}", only.seed) } else { String::new() };
         Self {
             version: VERSION,
-            program: env!("CARGO_PKG_VERSION"),
+            program_version: env!("CARGO_PKG_VERSION"),
             verdict: drills.iter().map(|drill| drill.verdict).max().unwrap_or(DrillVerdict::Refused),
             score: severities(true),
             score_max: severities(false),
@@ -357,7 +366,7 @@ impl SuiteReport {
 
     /// Records the drills that were skipped. If there are any, the verdict is at best `Aborted`.
     #[must_use]
-    pub fn cut_short(mut self, not_run: Vec<String>) -> Self {
+    pub fn with_skipped(mut self, not_run: Vec<String>) -> Self {
         if !not_run.is_empty() {
             self.verdict = self.verdict.max(DrillVerdict::Aborted);
         }

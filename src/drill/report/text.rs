@@ -6,7 +6,7 @@ use super::document::{Document, ListItem, Span, code, literal, plain, prose, spa
 use super::verdict::DrillVerdict;
 use super::{AlertReport, DrillReport, ForecastScore, GuessReport, Outage, SafetyCoverage, StepReport, SuiteReport};
 use crate::drill::verify::ledger::ClientTotals;
-use crate::drill::verify::watch::{ConditionResult, Ruling};
+use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
 use crate::util::units::{counted, duration, grouped};
 
 pub(super) const NOT_VERIFIED: &str = "Fault not verified";
@@ -21,7 +21,7 @@ pub(super) fn outcomes(totals: &ClientTotals) -> String {
 
 /// Describes a step's faults and their duration.
 pub(super) fn faults(step: &StepReport) -> Vec<Span> {
-    spans![code(&step.faults.join("; ")), ", for ", literal(duration(step.lasted_us))]
+    spans![code(&step.faults.join("; ")), ", for ", literal(duration(step.duration_us))]
 }
 
 /// Lists a step's worst moment and the ranges of its metrics.
@@ -64,7 +64,7 @@ pub fn forecasts(score: ForecastScore) -> Option<String> {
 
 /// Describes the coverage of the Raft safety checks.
 #[must_use]
-pub fn rules(rules: &SafetyCoverage) -> String {
+pub fn safety_coverage(rules: &SafetyCoverage) -> String {
     let SafetyCoverage { checks, covered, members } = rules;
     format!("{} checks covering {covered} of {members} nodes", grouped(*checks))
 }
@@ -72,8 +72,8 @@ pub fn rules(rules: &SafetyCoverage) -> String {
 /// Describes the user's guess and how much of it came true.
 #[must_use]
 pub fn guess(guess: &GuessReport) -> String {
-    let right = guess.judged.iter().filter(|result| result.status == Ruling::Held).count();
-    let score = match guess.judged.len() {
+    let right = guess.results.iter().filter(|result| result.status == ConditionStatus::Held).count();
+    let score = match guess.results.len() {
         0 => "not checked".to_owned(),
         all => format!("{right} of {all} came true"),
     };
@@ -83,17 +83,17 @@ pub fn guess(guess: &GuessReport) -> String {
 fn conditions(results: &[ConditionResult]) -> impl Iterator<Item = ListItem> {
     results
         .iter()
-        .map(|result| ListItem::checked(result.status, spans![code(&result.condition), ": ", plain(&result.seen)]))
+        .map(|result| ListItem::checked(result.status, spans![code(&result.condition), ": ", plain(&result.observed)]))
 }
 
 fn step(page: &mut Document, step: &StepReport) {
     let mut items = Vec::new();
     for forecast in &step.forecasts {
-        items.push(ListItem::labeled("forecast", &format!("{}: {}", forecast.judged.name(), forecast.expected)));
-        items.push(ListItem::labeled("", &forecast.came));
+        items.push(ListItem::labeled("forecast", &format!("{}: {}", forecast.result.name(), forecast.expected)));
+        items.push(ListItem::labeled("", &forecast.actual));
     }
     if let Some(proof) = &step.proof {
-        items.push(ListItem::labeled(if proof.proved { "proved" } else { "UNPROVED" }, &proof.evidence));
+        items.push(ListItem::labeled(if proof.verified { "proved" } else { "UNPROVED" }, &proof.evidence));
     }
     items.extend(conditions(&step.expect).chain(conditions(&step.after)));
     items.extend(step.worst.iter().map(|worst| ListItem::labeled("worst", worst)));
@@ -105,7 +105,7 @@ fn step(page: &mut Document, step: &StepReport) {
     } else if let Some(us @ 1..) = step.longest_outage_us {
         items.push(ListItem::labeled("outage", &format!("longest time without a write: {}", duration(us))));
     }
-    let title = format!("{} ({}, {})", step.note, step.faults.join("; "), duration(step.lasted_us));
+    let title = format!("{} ({}, {})", step.note, step.faults.join("; "), duration(step.duration_us));
     page.section(spans![plain(&title)], Document::from_list(items));
 }
 
@@ -138,7 +138,10 @@ pub fn drill(report: &DrillReport) -> String {
         body.paragraph(spans!["cluster: ", plain(&cluster(report))]);
     }
     if let Some(prediction) = &report.guess {
-        body.section(spans!["guess: ", plain(&guess(prediction))], Document::from_list(conditions(&prediction.judged)));
+        body.section(
+            spans!["guess: ", plain(&guess(prediction))],
+            Document::from_list(conditions(&prediction.results)),
+        );
     }
     for step_report in &report.steps {
         step(&mut body, step_report);
@@ -158,7 +161,7 @@ pub fn drill(report: &DrillReport) -> String {
         };
         lines.push(format!("clients: {}{linearizability}", outcomes(clients)));
     }
-    lines.extend(report.rules.iter().map(|checked| format!("safety: {}", rules(checked))));
+    lines.extend(report.safety.iter().map(|checked| format!("safety: {}", safety_coverage(checked))));
     lines.extend(report.notes.iter().map(|note| format!("note: {note}")));
     lines.extend(report.advice.iter().map(|advice| format!("advice: {} ({})", advice.advice, advice.evidence)));
     body.list(lines.iter().map(|line| ListItem::new(spans![plain(line)])));

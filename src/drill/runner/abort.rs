@@ -111,8 +111,8 @@ impl AbortMonitor {
     /// Returns the reason to abort because of an `abort_if` condition, a timeout or an interrupt.
     pub(super) fn reason(&self, now_us: u64) -> Option<String> {
         if let Some(guard) = self.guards.iter().find(|guard| guard.has_held()) {
-            let result = guard.end();
-            return Some(format!("abort_if `{}`: {}", result.condition, result.seen));
+            let result = guard.result();
+            return Some(format!("abort_if `{}`: {}", result.condition, result.observed));
         }
         if now_us.saturating_sub(self.prompt_us) > self.time_box_us {
             return Some(format!("the time limit of {} (`time_box`) expired", duration(self.time_box_us)));
@@ -136,7 +136,7 @@ impl Bystanders {
     fn expect(&mut self, view: &ClusterView, fault: &Operation, claim: &FaultClaim, is_hooked: bool) {
         // A packet filter may cut its member off from the console too.
         self.running.retain(|node| !(claim.stopped().contains(node) || (is_hooked && self.targets.contains(node))));
-        self.keeps_majority &= impact::of(view, fault).is_none_or(|impact| !impact.quorum);
+        self.keeps_majority &= impact::estimate(view, fault).is_none_or(|impact| !impact.loses_quorum);
         if let Operation::Link { links: Links::One { to, .. } | Links::Between(_, to), .. } = fault {
             self.targets.push(*to);
         }
@@ -155,7 +155,7 @@ impl Bystanders {
         let nodes = || self.running.iter().filter_map(|id| view.node(*id));
         if let Some(node) = nodes().find(|node| !node.is_running()) {
             let state = match &node.run_state {
-                RunState::Unreachable { why: reason, .. } | RunState::Halted { why: reason } => reason,
+                RunState::Unreachable { reason, .. } | RunState::Halted { reason } => reason,
                 other => other.name(),
             };
             return Some((format!("{} failed ({state}), which is not part of the drill", node.id), DOWN_GRACE_US));
@@ -164,7 +164,7 @@ impl Bystanders {
         if view.session.hosting != Hosting::Attached {
             return None;
         }
-        if let Some(fault) = view.faults.iter().find(|fault| !fault.own) {
+        if let Some(fault) = view.faults.iter().find(|fault| !fault.is_ours) {
             return Some((format!("another console injected `{}`", fault.text), 0));
         }
         let leader = majority_leader(view).map(|leader| leader.id);

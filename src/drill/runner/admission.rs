@@ -13,7 +13,7 @@ use crate::drill::spec::{Drill, names};
 use crate::insight;
 use crate::model::grammar::Grammar;
 use crate::model::{
-    Access, Can, Capabilities, ClusterView, Hosting, LinkRule, Operation, Pace, RunState, impact, policy,
+    Access, Capabilities, ClusterView, Hosting, LinkRule, Operation, Pace, RunState, Supported, impact, policy,
 };
 use crate::raft::NodeId;
 use crate::session::NODES_MAX;
@@ -26,7 +26,7 @@ pub(super) fn refused<T>(reason: impl Into<String>) -> Result<T, Finding> {
 /// Refuses a cluster that already has a fault, which would interfere with the drill.
 fn check_no_faults(view: &ClusterView) -> Result<(), Finding> {
     if let Some(fault) = view.faults.first() {
-        let by = fault.by.as_ref().map_or_else(String::new, |by| format!(" (injected by {by})"));
+        let by = fault.injected_by.as_ref().map_or_else(String::new, |by| format!(" (injected by {by})"));
         return refused(format!("a fault is already active{by}: {}; heal it first", fault.text));
     }
     let is_gone = |state: &RunState| {
@@ -44,7 +44,7 @@ fn check_known_nodes(drill: &Drill, view: &ClusterView) -> Result<(), Finding> {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| word.starts_with('n'));
         words.filter_map(|word| word.parse().ok()).collect()
     };
-    let added: Vec<_> = drill.steps.iter().flat_map(|step| step.prepare.iter().chain(&step.meanwhile)).collect();
+    let added: Vec<_> = drill.steps.iter().flat_map(|step| step.prepare.iter().chain(&step.concurrent)).collect();
     let exists = |node: &NodeId| view.node(*node).is_some() || added.iter().any(|text| named(text).contains(node));
     for text in drill.steps.iter().flat_map(|step| &step.faults) {
         if let Some(node) = named(text).iter().find(|node| !exists(node)) {
@@ -58,7 +58,8 @@ fn check_known_nodes(drill: &Drill, view: &ClusterView) -> Result<(), Finding> {
 /// Yields, for each fault of the drill, whether a hook injects it.
 fn hooked<'a>(drill: &'a Drill, hooks: &'a Hooks) -> impl Iterator<Item = bool> + 'a {
     let nodes: Vec<_> = (1..=NODES_MAX).map(NodeId).collect();
-    let parse = move |text| Grammar::default().parse(&names::fill(text, &nodes, names::new_node(&nodes)).ok()?).ok();
+    let parse =
+        move |text| Grammar::default().parse(&names::resolve_roles(text, &nodes, names::new_node(&nodes)).ok()?).ok();
     drill
         .steps
         .iter()
@@ -89,10 +90,10 @@ fn unsupported(operation: &Operation, view: &ClusterView, capabilities: &Capabil
     }
     let undo = if impact::is_fault(operation) { impact::undo_all(operation) } else { Vec::new() };
     let mut needed = [(operation, "done")].into_iter().chain(undo.iter().map(|undo| (undo, "undone")));
-    needed.find_map(|(needed, action)| match policy::can(needed, capabilities) {
-        Can::Yes => None,
-        Can::No(reason) if capabilities.is_own => Some(format!("cannot be {action} here: {reason}")),
-        Can::No(_) => Some(format!("cannot be {action} here without a hook in the context. Hooks can crash, pause or isolate one member, or cut a link both ways (docs/guide/hooks.md)")),
+    needed.find_map(|(needed, action)| match policy::support_for(needed, capabilities) {
+        Supported::Yes => None,
+        Supported::No(reason) if capabilities.owns_cluster => Some(format!("cannot be {action} here: {reason}")),
+        Supported::No(_) => Some(format!("cannot be {action} here without a hook in the context. Hooks can crash, pause or isolate one member, or cut a link both ways (docs/guide/hooks.md)")),
     })
 }
 
@@ -105,12 +106,12 @@ impl Runner<'_> {
     /// Checks that the drill can run on this cluster.
     pub(super) async fn admit(&mut self) -> Result<(), Finding> {
         let view = self.session.latest();
-        let Drill { nodes_min, cluster, .. } = self.drill;
+        let Drill { min_nodes, cluster, .. } = self.drill;
         if !is_reached(&view) {
             return Err(Finding::new(DrillVerdict::Inconclusive, "no node is responding"));
         }
-        if (view.nodes.len() as u64) < *nodes_min {
-            return refused(format!("the drill needs {nodes_min} nodes, but the cluster has {}", view.nodes.len()));
+        if (view.nodes.len() as u64) < *min_nodes {
+            return refused(format!("the drill needs {min_nodes} nodes, but the cluster has {}", view.nodes.len()));
         }
         if let Some(cluster) = cluster.as_ref().filter(|cluster| **cluster != view.name) {
             return refused(format!("the drill is restricted to the cluster `{cluster}`, but this is `{}`", view.name));
@@ -128,15 +129,15 @@ impl Runner<'_> {
         impossible.map_or(Ok(()), |reason| refused(reason.to_string()))?;
         if view.session.hosting == Hosting::Attached
             && !view.is_polled()
-            && let Some(reason) = view.session.unarmable(self.setup.access())
+            && let Some(reason) = view.session.arm_error(self.setup.access())
         {
             return refused(reason);
         }
-        if let Some(step) = self.drill.steps.iter().find(|step| step.manual && self.settings.lines.is_none()) {
+        if let Some(step) = self.drill.steps.iter().find(|step| step.manual && self.settings.input_lines.is_none()) {
             return refused(format!("{}: {NO_TERMINAL}", step.note));
         }
         if view.pace != Pace::REAL
-            && let Can::No(reason) = self.session.capabilities.pace
+            && let Supported::No(reason) = self.session.capabilities.pace
         {
             return refused(format!(
                 "drills measure in real time, but this cluster is running at {}: {reason}",
@@ -164,7 +165,7 @@ impl Runner<'_> {
     async fn confirm_production(&mut self, name: &str) -> Result<(), Finding> {
         let typed = match &self.settings.confirmed_name {
             _ if !self.settings.is_production => return Ok(()),
-            None if self.settings.lines.is_some() => {
+            None if self.settings.input_lines.is_some() => {
                 self.prompt(&format!("this cluster is in production: type its name, {name}, to continue")).await?
             }
             given => given.clone().unwrap_or_default(),
@@ -184,7 +185,7 @@ impl Runner<'_> {
         };
         let mut all = Vec::new();
         for step in &self.drill.steps {
-            for text in step.prepare.iter().chain(&step.faults).chain(&step.meanwhile) {
+            for text in step.prepare.iter().chain(&step.faults).chain(&step.concurrent) {
                 let fault = self.resolve_fault(text, &roles, new_node(view))?;
                 if let StepFault::Operation(operation) = &fault
                     && let Some(call) = self.settings.hooks.call(operation, step.ttl_us).or_else(refused)?
@@ -207,7 +208,7 @@ impl Runner<'_> {
 
     /// Resolves the roles in `text` and parses it as a fault.
     pub(super) fn resolve_fault(&self, text: &str, roles: &[NodeId], new: NodeId) -> Result<StepFault, Finding> {
-        let filled = names::fill(text, roles, new).or_else(|reason| refused(reason.0))?;
+        let filled = names::resolve_roles(text, roles, new).or_else(|reason| refused(reason.0))?;
         StepFault::parse(&filled, Grammar::new(self.session.commands)).or_else(refused)
     }
 
@@ -219,7 +220,7 @@ impl Runner<'_> {
         }
         let StepFault::Operation(operation) = fault else { return Ok(()) };
         if self.settings.hooks.covers(operation) {
-            if insight::spare(view) == 0 {
+            if insight::spare_voters(view) == 0 {
                 return refused(format!("`{text}` needs a spare voter, but the cluster has none"));
             }
         } else if let Some(reason) = unsupported(operation, view, &self.session.capabilities) {
@@ -233,13 +234,13 @@ impl Runner<'_> {
                 if super::recovery::reverse(change).is_some() { "until the drill ends" } else { "permanently" };
             return refused(format!("`{text}` changes the membership {how_long}. Add --yes to proceed"));
         }
-        let Some(impact) = impact::of(view, operation) else { return Ok(()) };
+        let Some(impact) = impact::estimate(view, operation) else { return Ok(()) };
         if view.session.hosting == Hosting::Attached && !impact.is_mild() && !self.settings.confirmed {
-            let object = impact.object;
+            let object = impact.target;
             let count = impact.count;
             return refused(format!(
                 "`{text}` affects {object}; {count}. {}. Add --yes to proceed",
-                insight::expected(view, operation)
+                insight::describe_expected_effect(view, operation)
             ));
         }
         Ok(())

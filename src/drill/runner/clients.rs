@@ -17,7 +17,7 @@ use crate::drill::verify::key_history::check_all;
 use crate::drill::verify::ledger::{ClientRequest, Ledger};
 use crate::drill::workload::{Generator, Pacing, Workload};
 use crate::machine::ReplyValue;
-use crate::model::{Level, Operation};
+use crate::model::{Operation, ReadLevel};
 use crate::raft::NodeId;
 use crate::session::Session;
 use crate::session::outcome::{OperationOutcome, operation};
@@ -94,9 +94,9 @@ impl Clients {
 
     async fn read_final_value(&self, read: ClientRequest) {
         let response = self.session.request(operation(read.key.clone(), read.call, None), Some(REQUEST_TIMEOUT)).await;
-        let outcome = OperationOutcome::of(response, self.session.commands);
+        let outcome = OperationOutcome::from_result(response, self.session.commands);
         self.workload.end(read.op, &outcome);
-        if let HistoryEvent::Ok { result, .. } = outcome.what() {
+        if let HistoryEvent::Ok { result, .. } = outcome.to_history_event() {
             let value = if let CallResult::Value(value) = result { value } else { None };
             self.ledger().check_final_value(&read.key, value.as_ref());
         }
@@ -133,7 +133,7 @@ impl Workload for CheckedWorkload {
     }
 
     fn end(&self, op: u64, outcome: &OperationOutcome) {
-        lock(&self.ledger).end(op, self.now_us(), outcome.what());
+        lock(&self.ledger).end(op, self.now_us(), outcome.to_history_event());
     }
 
     fn is_stopped(&self) -> bool {
@@ -187,8 +187,10 @@ pub(super) async fn remove(session: &Session, keys: Vec<Bytes>) -> usize {
     let mut answers = requests.buffer_unordered(concurrency(remaining));
     let removing = async {
         while let Some(response) = answers.next().await {
-            remaining -=
-                usize::from(matches!(OperationOutcome::of(response, session.commands), OperationOutcome::Ok { .. }));
+            remaining -= usize::from(matches!(
+                OperationOutcome::from_result(response, session.commands),
+                OperationOutcome::Ok { .. }
+            ));
         }
     };
     let _ = timeout(CLEANUP_TIMEOUT, removing).await;
@@ -200,10 +202,11 @@ pub(super) async fn leftovers(session: &Session, prefix: &str) -> Vec<Bytes> {
     let Ok(query) = session.commands.parse_query(&format!("LIST {prefix}- {MAX_LEFTOVER_KEYS}")) else {
         return Vec::new();
     };
-    let read = Operation::Read { query, via: None, level: Level::Linearizable };
-    let entries = match OperationOutcome::of(session.request(read, Some(REQUEST_TIMEOUT)).await, session.commands) {
-        OperationOutcome::Ok { value: ReplyValue::Entries { entries, .. }, .. } => entries,
-        _ => Vec::new(),
-    };
+    let read = Operation::Read { query, via: None, level: ReadLevel::Linearizable };
+    let entries =
+        match OperationOutcome::from_result(session.request(read, Some(REQUEST_TIMEOUT)).await, session.commands) {
+            OperationOutcome::Ok { value: ReplyValue::Entries { entries, .. }, .. } => entries,
+            _ => Vec::new(),
+        };
     entries.into_iter().map(|(key, _)| key).collect()
 }

@@ -78,7 +78,7 @@ impl LockClient {
     }
 
     async fn ask(&self, call: Call) -> OperationOutcome {
-        OperationOutcome::of(
+        OperationOutcome::from_result(
             self.session.request(operation(key(), call, None), Some(REQUEST_TIMEOUT)).await,
             self.session.commands,
         )

@@ -36,7 +36,7 @@ use super::report::{Baseline, DrillReport, ForecastScore};
 use super::spec::Drill;
 use super::verify::evaluate::StepContext;
 use super::verify::ledger::{Ledger, PREFIX, run_prefix};
-use super::verify::watch::{ConditionResult, ConditionWatch, Ruling};
+use super::verify::watch::{ConditionResult, ConditionStatus, ConditionWatch};
 use crate::model::{Answer, ClusterEvent, ClusterView, Condition, Hosting, Operation};
 use crate::recording::SessionRecorder;
 use crate::session::{NoReply, Reply, Session};
@@ -74,15 +74,15 @@ pub struct DrillSettings {
     /// The random seed, used unless the drill file sets one.
     pub seed: u64,
     /// The run id, which makes the clients' keys unique.
-    pub run: u64,
+    pub run_id: u64,
     /// The reason recorded in the audit logs of an attached cluster.
     pub reason: String,
     /// Whether the user allows disruptive faults and membership changes on an attached cluster.
     pub confirmed: bool,
     /// The timeout for each request to the cluster.
-    pub patience: Duration,
+    pub request_timeout: Duration,
     /// The lines that the user types, or `None` if there is no terminal.
-    pub lines: Option<broadcast::Sender<String>>,
+    pub input_lines: Option<broadcast::Sender<String>>,
     /// The user's guess, if it was given in advance.
     pub guess: Option<String>,
     /// Records the cluster during the drill for later replay.
@@ -138,13 +138,13 @@ pub async fn run(
     let events = session.subscribe();
     let started = Instant::now();
     let mut drill = drill.clone();
-    let notes = drill.adapt_to(&*session.settled(settings.patience).await);
+    let notes = drill.adapt_to(&*session.settled(settings.request_timeout).await);
     if !machine::is_default(session.commands) {
         drill.drop_clients();
     }
     let drill = &drill;
     let seed = drill.seed.unwrap_or(settings.seed);
-    let ledger = Ledger::new(drill.clients as usize, &drill.name, settings.run, seed);
+    let ledger = Ledger::new(drill.clients as usize, &drill.name, settings.run_id, seed);
     let mut runner = Runner {
         drill,
         settings,
@@ -164,7 +164,7 @@ pub async fn run(
         stats: StepStats::default(),
         timeline: Timeline::new(log, settings.recorder.as_deref()),
         progress: ProgressTracker::default(),
-        report: DrillReport::blank(drill, seed),
+        report: DrillReport::empty(drill, seed),
         session,
     };
     runner.report.notes.extend(notes);
@@ -203,7 +203,7 @@ impl Runner<'_> {
         self.measure_baseline().await?;
         // Advice is based on the state of the nodes and disks under the baseline load.
         self.before =
-            Arc::new(without_earlier_losses(&self.before, &*self.session.status(self.settings.patience).await));
+            Arc::new(without_earlier_losses(&self.before, &*self.session.status(self.settings.request_timeout).await));
         self.check_no_alert().await?;
         self.prompt_for_guess().await?;
         let steps_started_us = self.now_us();
@@ -232,7 +232,7 @@ impl Runner<'_> {
 
     /// Acquires the drill lock, and deletes any keys that an interrupted drill left behind.
     async fn acquire_lock(&mut self) -> Result<(), Finding> {
-        let taking = DrillLock::take(self.session.clone(), &self.drill.name, self.settings.run);
+        let taking = DrillLock::take(self.session.clone(), &self.drill.name, self.settings.run_id);
         let taken = self.poll_during(timeout(Duration::from_micros(STEADY_STATE_TIMEOUT_US), taking)).await?;
         match taken {
             Ok(Ok(lock)) => self.lock = Some(lock),
@@ -259,8 +259,8 @@ impl Runner<'_> {
 
     /// Describes the conditions that were not met, followed by the state of the cluster.
     fn describe_unmet(&self, results: &[ConditionResult]) -> String {
-        let unmet = results.iter().filter(|result| result.status != Ruling::Held);
-        let details: Vec<_> = unmet.map(|result| format!("`{}` ({})", result.condition, result.seen)).collect();
+        let unmet = results.iter().filter(|result| result.status != ConditionStatus::Held);
+        let details: Vec<_> = unmet.map(|result| format!("`{}` ({})", result.condition, result.observed)).collect();
         let list = if details.is_empty() {
             "the conditions never all held at the same time".to_owned()
         } else {
@@ -282,7 +282,7 @@ impl Runner<'_> {
                 self.sleep().await;
             }
         }
-        Ok((is_steady, watches.iter().map(ConditionWatch::end).collect()))
+        Ok((is_steady, watches.iter().map(ConditionWatch::result).collect()))
     }
 
     async fn measure_baseline(&mut self) -> Result<(), Finding> {
@@ -365,12 +365,12 @@ impl Runner<'_> {
         self.timeline.copy_to(report);
         report.verdict = finding.verdict;
         report.reason = finding.reason;
-        report.forecasts = ForecastScore::of(&report.steps);
-        report.rules = was_admitted.then(|| self.safety.coverage(&view));
+        report.forecasts = ForecastScore::from_steps(&report.steps);
+        report.safety = was_admitted.then(|| self.safety.coverage(&view));
         if report.baseline.is_some() && !self.abort.has_unrelated_failure() {
             report.advice = advise(&self.before, report);
         }
-        report.took_us = self.started.elapsed().as_micros() as u64;
+        report.duration_us = self.started.elapsed().as_micros() as u64;
         self.setup.disarm(&self.session, self.settings).await;
         self.report
     }
@@ -433,7 +433,7 @@ impl Runner<'_> {
 /// Formats the response to a request for display.
 fn describe_response(response: &Reply) -> String {
     match response {
-        Ok(answer) => crate::model::narrate::answer(answer),
+        Ok(answer) => crate::model::narrate::describe_answer(answer),
         Err(NoReply::OutcomeUnknown) => "the request timed out".to_owned(),
         Err(NoReply::NotSent) => "the cluster has stopped".to_owned(),
     }

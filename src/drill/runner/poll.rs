@@ -83,7 +83,7 @@ impl Runner<'_> {
                 verdict: DrillVerdict::Aborted,
                 reason: format!("the drill has not finished; its last event was: {text}"),
                 load: self.clients.ledger().curve(at_us),
-                took_us: at_us,
+                duration_us: at_us,
                 ..self.report.clone()
             };
             self.timeline.copy_to(&mut report);
@@ -95,7 +95,7 @@ impl Runner<'_> {
     /// Returns a view whose reports and counters were all read after this call started.
     pub(super) async fn fresh_view(&mut self) -> Result<Arc<ClusterView>, Finding> {
         let session = self.session.clone();
-        let request_timeout = self.settings.patience;
+        let request_timeout = self.settings.request_timeout;
         if !session.latest().is_polled() {
             return Ok(session.status(request_timeout).await);
         }
@@ -181,7 +181,7 @@ impl Runner<'_> {
     pub(super) fn poll(&mut self, watches: &mut [ConditionWatch]) -> Result<(), Finding> {
         let at_us = self.now_us();
         while let Ok(event) = self.events.try_recv() {
-            self.safety.observe_event(&event.what);
+            self.safety.observe_event(&event.kind);
             self.stats.observe_event(&event);
             self.timeline.record_event(at_us, &event);
         }

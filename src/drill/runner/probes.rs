@@ -42,7 +42,7 @@ impl Runner<'_> {
                     if sender.send((probe.name, began, result)).is_err() {
                         return;
                     }
-                    sleep(Duration::from_micros(probe.every_us)).await;
+                    sleep(Duration::from_micros(probe.interval_us)).await;
                 }
             });
         }

@@ -7,13 +7,13 @@ use crate::drill::verify::watch::{ConditionWatch, LiveCondition};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DrillProgress {
     /// A short description of the current activity.
-    pub doing: String,
+    pub activity: String,
     /// The verdict and reason of each finished step.
     pub steps: Vec<(DrillVerdict, String)>,
     /// The active faults.
     pub faults: Vec<String>,
     /// The time until the active faults are healed.
-    pub left_us: u64,
+    pub remaining_us: u64,
     /// The conditions that are being evaluated.
     pub conditions: Vec<LiveCondition>,
     /// The prompt that is waiting for a line of input from the user.
@@ -31,7 +31,7 @@ pub(super) struct ProgressTracker {
 
 impl ProgressTracker {
     pub(super) fn set_activity(&mut self, activity: &str) {
-        activity.clone_into(&mut self.progress.doing);
+        activity.clone_into(&mut self.progress.activity);
     }
 
     pub(super) fn set_question(&mut self, question: Option<&str>) {
@@ -53,6 +53,11 @@ impl ProgressTracker {
 
     pub(super) fn snapshot(&self, at_us: u64, watches: &[ConditionWatch]) -> DrillProgress {
         let conditions = watches.iter().map(ConditionWatch::live).collect();
-        DrillProgress { left_us: self.faults_end_us.saturating_sub(at_us), conditions, at_us, ..self.progress.clone() }
+        DrillProgress {
+            remaining_us: self.faults_end_us.saturating_sub(at_us),
+            conditions,
+            at_us,
+            ..self.progress.clone()
+        }
     }
 }

@@ -30,7 +30,7 @@ fn conditions(guess: &str) -> impl Iterator<Item = DrillCondition> {
 impl Runner<'_> {
     /// Shows `question` and waits for a line of input.
     pub(super) async fn prompt(&mut self, question: &str) -> Result<String, Finding> {
-        let Some(lines) = &self.settings.lines else { return refused(NO_TERMINAL) };
+        let Some(lines) = &self.settings.input_lines else { return refused(NO_TERMINAL) };
         let mut input = lines.subscribe();
         self.log(question);
         self.progress.set_question(Some(question));
@@ -59,10 +59,10 @@ impl Runner<'_> {
 
     /// Asks the user to predict the result, if the drill defines a question.
     pub(super) async fn prompt_for_guess(&mut self) -> Result<(), Finding> {
-        let Some(question) = self.drill.ask.clone() else { return Ok(()) };
+        let Some(question) = self.drill.question.clone() else { return Ok(()) };
         let guess = match self.settings.guess.clone() {
             Some(guess) => guess,
-            None if self.settings.lines.is_none() => {
+            None if self.settings.input_lines.is_none() => {
                 self.report.notes.push("skipped the guess: there is no terminal and no --guess".to_owned());
                 return Ok(());
             }
@@ -70,7 +70,7 @@ impl Runner<'_> {
         };
         let answer: String = sanitize_str(guess.trim()).chars().take(MAX_GUESS_CHARS).collect();
         if !answer.is_empty() {
-            self.report.guess = Some(GuessReport { question, answer, judged: Vec::new() });
+            self.report.guess = Some(GuessReport { question, answer, results: Vec::new() });
         }
         Ok(())
     }
@@ -86,7 +86,7 @@ impl Runner<'_> {
     pub(super) fn score_guess(&mut self) {
         let watches = std::mem::take(&mut self.guesses);
         if let Some(guess) = self.report.guess.as_mut().filter(|_| !watches.is_empty()) {
-            guess.judged = watches.iter().map(ConditionWatch::end).collect();
+            guess.results = watches.iter().map(ConditionWatch::result).collect();
         }
     }
 }

@@ -116,8 +116,8 @@ impl Runner<'_> {
         };
         undo.retain(|operation| !is_gone(operation));
         for operation in undo {
-            let response = self.session.request(operation.clone(), Some(self.settings.patience)).await;
-            let succeeded = matches!(&response, Ok(answer) if answer.is_good());
+            let response = self.session.request(operation.clone(), Some(self.settings.request_timeout)).await;
+            let succeeded = matches!(&response, Ok(answer) if answer.is_ok());
             let text = grammar::print(&operation);
             if succeeded {
                 self.timeline.record_operation(self.now_us(), &text, &view);
@@ -155,15 +155,15 @@ impl Runner<'_> {
                 slowdown_us: self.slowdown_us(),
                 early: take_readings(&early),
                 late: take_readings(&late),
-                lasted_us: self.now_us().saturating_sub(early_us),
+                duration_us: self.now_us().saturating_sub(early_us),
                 cluster_us: late.now_us.saturating_sub(early.now_us),
                 write_waits_us: self.stats.take_write_waits(),
                 ..Measurements::default()
             };
-            let Some(reason) = to_verify.iter().find_map(|claim| claim.remains(&after)) else { break };
+            let Some(reason) = to_verify.iter().find_map(|claim| claim.remaining_effect(&after)) else { break };
             if self.now_us() >= until_us {
                 let evidence = format!("the fault persisted after it was undone: {reason}");
-                return Ok(Some(FaultProof { proved: false, evidence }));
+                return Ok(Some(FaultProof { verified: false, evidence }));
             }
         }
         Ok(None)
@@ -265,13 +265,14 @@ impl Runner<'_> {
                     .notes
                     .push(format!("`member {change}` cannot be undone, so the membership change remains"));
             };
-            if !restores(&undo, &self.before.members, &self.session.status(self.settings.patience).await.members) {
+            if !restores(&undo, &self.before.members, &self.session.status(self.settings.request_timeout).await.members)
+            {
                 continue;
             }
             let undo = Operation::Members(undo);
             let text = grammar::print(&undo);
             let response = self.session.request(undo, None).await;
-            if matches!(&response, Ok(answer) if answer.is_good()) {
+            if matches!(&response, Ok(answer) if answer.is_ok()) {
                 self.log(&format!("{text}: {}", describe_response(&response)));
             } else {
                 self.report.notes.push(format!(

@@ -26,8 +26,8 @@ impl SessionSetup {
 
     pub(super) async fn apply(&mut self, session: &Session, settings: &DrillSettings) -> Result<(), Finding> {
         self.was_armed = session.latest().session.mode.allows(self.access);
-        let arming = session.arm(self.access, &settings.reason, settings.patience).await;
-        arming.map_err(|refused| Finding::new(DrillVerdict::Refused, refused.why))?;
+        let arming = session.arm(self.access, &settings.reason, settings.request_timeout).await;
+        arming.map_err(|refused| Finding::new(DrillVerdict::Refused, refused.message))?;
         self.original_pace = session.latest().pace;
         set_pace(session, settings, Pace::REAL).await;
         Ok(())
@@ -37,13 +37,13 @@ impl SessionSetup {
         if self.manages_arming(session) {
             let reason = settings.reason.clone();
             let arm = Operation::Arm { access: self.access, duration_us: REARM_DURATION_US, reason };
-            let _ = session.request(arm, Some(settings.patience)).await;
+            let _ = session.request(arm, Some(settings.request_timeout)).await;
         }
     }
 
     pub(super) async fn disarm(&self, session: &Session, settings: &DrillSettings) {
         if self.manages_arming(session) {
-            let _ = session.request(Operation::Disarm, Some(settings.patience)).await;
+            let _ = session.request(Operation::Disarm, Some(settings.request_timeout)).await;
         }
     }
 
@@ -61,6 +61,6 @@ impl SessionSetup {
 /// Sets the speed of cluster time. A cluster that does not support this already runs in real time.
 async fn set_pace(session: &Session, settings: &DrillSettings, pace: Pace) {
     if session.latest().pace != pace && session.capabilities.pace.is_yes() {
-        let _ = session.request(Operation::Pace(pace), Some(settings.patience)).await;
+        let _ = session.request(Operation::Pace(pace), Some(settings.request_timeout)).await;
     }
 }

@@ -51,7 +51,7 @@ impl StepStats {
 
     pub(super) fn observe_event(&mut self, event: &ClusterEvent) {
         let at_us = event.at_us;
-        let ClusterEventKind::Node { event, .. } = &event.what else { return };
+        let ClusterEventKind::Node { event, .. } = &event.kind else { return };
         let Some((began_us, term)) = self.fault else { return };
         if at_us < began_us {
             return;
@@ -72,7 +72,7 @@ impl StepStats {
         let verdict = insight::verdict(view);
         let waited_us = verdict.for_us().unwrap_or(0);
         let is_worse = self.worst.as_ref().is_none_or(|(worst_us, _)| waited_us >= *worst_us);
-        if !verdict.is_good() && is_worse {
+        if !verdict.is_healthy() && is_worse {
             self.worst = Some((waited_us, insight::summary(view)));
         }
     }
@@ -80,10 +80,10 @@ impl StepStats {
     pub(super) fn observe(&mut self, sample: &Sample<'_>) {
         let view = sample.view;
         for node in &view.nodes {
-            let waits_us = node.own.as_ref().map(|native| native.metrics.unsynced_us.unwrap_or(0));
+            let waits_us = node.native.as_ref().map(|native| native.metrics.unsynced_us.unwrap_or(0));
             self.write_waits_us.entry(node.id).or_default().extend(waits_us);
         }
-        if let Some((queue, is_busy)) = proof::queue(view) {
+        if let Some((queue, is_busy)) = proof::leader_queue(view) {
             self.queue_lengths.push(queue);
             self.was_busy |= is_busy;
         }
@@ -112,7 +112,7 @@ impl StepStats {
     }
 
     pub(super) fn set_aborted_results(&mut self, watches: &[ConditionWatch]) {
-        self.aborted_results = watches.iter().map(ConditionWatch::end).collect();
+        self.aborted_results = watches.iter().map(ConditionWatch::result).collect();
     }
 
     pub(super) fn take_aborted_results(&mut self) -> Vec<ConditionResult> {
@@ -150,14 +150,14 @@ impl StepStats {
                 Metric::P99 => before.and_then(|before| before.p99_us),
                 _ => None,
             };
-            us.map_or_else(String::new, |us| format!("; {} before", Value::Number(us).shown(metric.unit())))
+            us.map_or_else(String::new, |us| format!("; {} before", Value::Number(us).display(metric.unit())))
         };
         let range = |(tracked, range): (MetricRef, Option<[Value; 3]>)| {
             let unit = tracked.metric.unit();
             let text = range.map_or_else(
                 || "unknown".to_owned(),
                 |[lowest, highest, last]| {
-                    let [lowest, highest, last] = [lowest, highest, last].map(|value| value.shown(unit));
+                    let [lowest, highest, last] = [lowest, highest, last].map(|value| value.display(unit));
                     if lowest == highest { last } else { format!("{lowest} to {highest}, {last} at the end") }
                 },
             );

@@ -18,10 +18,10 @@ use crate::drill::spec::fault::StepFault;
 use crate::drill::spec::{Start, Step, names};
 use crate::drill::verify::evaluate::highest_term;
 use crate::drill::verify::proof::{FaultClaim, FaultProof, Measurements, take_readings};
-use crate::drill::verify::watch::{ConditionResult, ConditionWatch, Ruling};
+use crate::drill::verify::watch::{ConditionResult, ConditionStatus, ConditionWatch};
 use crate::insight;
 use crate::model::grammar::{self, Grammar};
-use crate::model::{Answer, ClusterView, Judgement, Operation, PastForecast, RefusalCode};
+use crate::model::{Answer, ClusterView, ForecastEvaluation, Operation, PastForecast, RefusalCode};
 use crate::raft::NodeId;
 use crate::session::Reply;
 
@@ -59,10 +59,11 @@ impl BackgroundOperations {
         let mut all = Vec::new();
         for text in &self.texts {
             let answer = self.answers.recv().await;
-            let is_done = matches!(&answer, Some(Ok(answer)) if answer.is_good());
-            let status = if is_done { Ruling::Held } else { Ruling::Failed };
-            let seen = answer.map_or_else(|| "not finished in time".to_owned(), |answer| describe_response(&answer));
-            all.push(ConditionResult { condition: text.clone(), status, seen, after_us: None });
+            let is_done = matches!(&answer, Some(Ok(answer)) if answer.is_ok());
+            let status = if is_done { ConditionStatus::Held } else { ConditionStatus::Failed };
+            let observed =
+                answer.map_or_else(|| "not finished in time".to_owned(), |answer| describe_response(&answer));
+            all.push(ConditionResult { condition: text.clone(), status, observed, after_us: None });
         }
         all
     }
@@ -87,9 +88,9 @@ impl Runner<'_> {
             view = self.fresh_view().await?;
         }
         let (queue_before, _) = self.stats.take_queue_samples();
-        let before_lasted_us = self.now_us().saturating_sub(long_before_us);
+        let baseline_duration_us = self.now_us().saturating_sub(long_before_us);
         let mut measured =
-            Measurements { long_before, before: take_readings(&view), before_lasted_us, ..Measurements::default() };
+            Measurements { long_before, before: take_readings(&view), baseline_duration_us, ..Measurements::default() };
         let earlier = view.forecast_log.forecasts.last().map_or(0, |last| last.number);
         let members: Vec<_> = view.nodes.iter().map(|node| node.id).collect();
         let faults = self.inject(step, &roles, &view, &members).await?;
@@ -117,7 +118,7 @@ impl Runner<'_> {
         measured.slowdown_us = self.slowdown_us();
         let metrics = self.stats.take_ranges(self.report.baseline.as_ref());
         let forecasts = if self.drill.forecast { forecasts(&self.session.latest(), earlier) } else { Vec::new() };
-        measured.lasted_us = ended_us.saturating_sub(early_us);
+        measured.duration_us = ended_us.saturating_sub(early_us);
         measured.write_waits_us = self.stats.take_write_waits();
         self.clients.write_to_targets(&[]);
         let done = background.end().await;
@@ -129,7 +130,7 @@ impl Runner<'_> {
         measured.after = take_readings(&*self.fresh_view().await?);
         let mut proofs: Vec<_> = faults.claims.iter().map(|claim| claim.verify(&measured)).collect();
         proofs.extend(self.verify_healed(&faults.claims, &measured).await?);
-        let mut expect: Vec<_> = expect.iter().map(ConditionWatch::end).collect();
+        let mut expect: Vec<_> = expect.iter().map(ConditionWatch::result).collect();
         expect.extend(done);
         let lasted_us = ended_us.saturating_sub(faults.at_us);
         self.undo.finish_step();
@@ -164,7 +165,7 @@ impl Runner<'_> {
             let (operation, text) = self.resolve_operation(text, roles, &self.session.latest())?;
             let session = self.session.clone();
             let response = self.poll_during(session.request(operation, None)).await?;
-            let succeeded = matches!(&response, Ok(answer) if answer.is_good());
+            let succeeded = matches!(&response, Ok(answer) if answer.is_ok());
             if !succeeded {
                 let reason = format!("`{text}` failed: {}", describe_response(&response));
                 return Err(Finding::new(DrillVerdict::Inconclusive, reason));
@@ -202,7 +203,7 @@ impl Runner<'_> {
         roles: &[NodeId],
         view: &ClusterView,
     ) -> Result<BackgroundOperations, Finding> {
-        let operations = step.meanwhile.iter().map(|text| self.resolve_operation(text, roles, view));
+        let operations = step.concurrent.iter().map(|text| self.resolve_operation(text, roles, view));
         let operations: Vec<_> = operations.collect::<Result<_, _>>()?;
         for (_, text) in &operations {
             self.timeline.record_operation(self.now_us(), text, &self.session.latest());
@@ -254,9 +255,10 @@ impl Runner<'_> {
         let texts: Vec<_> = faults.iter().map(|fault| fault.print(grammar)).collect();
         let mut claims = Vec::new();
         for (index, (fault, text)) in faults.iter().zip(&texts).enumerate() {
-            let now = if index == 0 { Arc::clone(view) } else { self.session.status(self.settings.patience).await };
+            let now =
+                if index == 0 { Arc::clone(view) } else { self.session.status(self.settings.request_timeout).await };
             self.check_allowed(&now, fault)?;
-            let claim = FaultClaim::of_step(fault, members).map_err(refused)?;
+            let claim = FaultClaim::from_fault(fault, members).map_err(refused)?;
             if let StepFault::Operation(operation) = fault {
                 self.abort.expect_fault(&now, operation, &claim, self.settings.hooks.covers(operation));
             }
@@ -292,9 +294,9 @@ impl Runner<'_> {
         }
         // Register the undo first, because the fault may take effect even if the request times out.
         self.undo.add_fault(operation);
-        match self.session.request(operation.clone(), Some(self.settings.patience)).await {
-            Ok(answer) if answer.is_good() => Ok(()),
-            Ok(Answer::Refused { code, why: reason }) if code != RefusalCode::Unreachable => {
+        match self.session.request(operation.clone(), Some(self.settings.request_timeout)).await {
+            Ok(answer) if answer.is_ok() => Ok(()),
+            Ok(Answer::Refused { code, message: reason }) if code != RefusalCode::Unreachable => {
                 Err(refused(format!("`{text}`: {reason}")))
             }
             response => {
@@ -314,7 +316,7 @@ impl Runner<'_> {
             .collect();
         self.watch(now_us + 2 * RECOVERY_TIMEOUT_US, &mut after, true).await?;
         self.wait_for_nodes(&faults.claims).await?;
-        Ok(after.iter().map(ConditionWatch::end).collect())
+        Ok(after.iter().map(ConditionWatch::result).collect())
     }
 
     fn completed_step_report(
@@ -326,12 +328,12 @@ impl Runner<'_> {
         expect: Vec<ConditionResult>,
         after: Vec<ConditionResult>,
     ) -> StepReport {
-        let first = |status: Ruling| expect.iter().chain(&after).find(|result| result.status == status);
-        let (verdict, reason) = if !proof.proved {
+        let first = |status: ConditionStatus| expect.iter().chain(&after).find(|result| result.status == status);
+        let (verdict, reason) = if !proof.verified {
             (DrillVerdict::Inconclusive, format!("the fault could not be verified: {}", proof.evidence))
-        } else if let Some(result) = first(Ruling::Failed) {
-            (DrillVerdict::Broke, format!("expected `{}`, but got {}", result.condition, result.seen))
-        } else if let Some(result) = first(Ruling::Unknown) {
+        } else if let Some(result) = first(ConditionStatus::Failed) {
+            (DrillVerdict::Broke, format!("expected `{}`, but got {}", result.condition, result.observed))
+        } else if let Some(result) = first(ConditionStatus::Unknown) {
             (DrillVerdict::Inconclusive, format!("`{}` could not be evaluated", result.condition))
         } else {
             (DrillVerdict::Held, "as expected".to_owned())
@@ -346,7 +348,7 @@ impl Runner<'_> {
         step: &Step,
         faults: Vec<String>,
         at_us: u64,
-        lasted_us: u64,
+        duration_us: u64,
     ) -> StepReport {
         let view = self.session.latest();
         let metrics = self.clients.ledger().metrics(self.stats.started_us(), self.now_us());
@@ -359,7 +361,7 @@ impl Runner<'_> {
             reason: String::new(),
             faults,
             at_us,
-            lasted_us,
+            duration_us,
             proof: None,
             expect: Vec::new(),
             after: Vec::new(),
@@ -378,21 +380,21 @@ fn forecasts(view: &ClusterView, since: u64) -> Vec<StepForecast> {
     let new = view.forecast_log.forecasts.iter().filter(|past| past.number > since);
     let convert = |past: &PastForecast| StepForecast {
         fault: grammar::print(&past.forecast.operation),
-        expected: insight::forecast_sentence(view, &past.forecast),
-        judged: match &past.judged {
-            Some(Judgement::Right { .. }) => ForecastResult::Right,
-            Some(Judgement::Wrong { .. }) => ForecastResult::Wrong,
-            Some(Judgement::Undecided(_)) | None => ForecastResult::Undecided,
+        expected: insight::describe_forecast(view, &past.forecast),
+        result: match &past.result {
+            Some(ForecastResult::Correct { .. }) => ForecastResult::Right,
+            Some(ForecastEvaluation::Wrong { .. }) => ForecastResult::Wrong,
+            Some(ForecastResult::Inconclusive(_)) | None => ForecastResult::Undecided,
         },
-        came: insight::outcome_in_words(past),
+        actual: insight::describe_forecast_result(past),
     };
     new.map(convert).collect()
 }
 
 /// Combines several proofs into one, which succeeds only if all of them do.
 fn combine_proofs(proofs: &[FaultProof]) -> FaultProof {
-    let unproved: Vec<_> = proofs.iter().filter(|proof| !proof.proved).collect();
+    let unproved: Vec<_> = proofs.iter().filter(|proof| !proof.verified).collect();
     let shown = if unproved.is_empty() { proofs.iter().collect() } else { unproved };
     let evidence: Vec<_> = shown.iter().map(|proof| proof.evidence.clone()).collect();
-    FaultProof { proved: proofs.iter().all(|proof| proof.proved), evidence: evidence.join("; ") }
+    FaultProof { verified: proofs.iter().all(|proof| proof.verified), evidence: evidence.join("; ") }
 }

@@ -95,7 +95,7 @@ impl<'a> Timeline<'a> {
     /// Adds an operation to the recording, so that `export --script` can reproduce it.
     pub(super) fn record_operation(&self, at_us: u64, text: &str, before: &ClusterView) {
         let line = format!("$ {text}: run by the drill");
-        self.record(at_us, || Record::Answer { at_us: before.now_us + 1, line, is_good: true, is_milestone: false });
+        self.record(at_us, || Record::Answer { at_us: before.now_us + 1, line, is_ok: true, is_milestone: false });
     }
 
     fn record(&self, at_us: u64, record: impl FnOnce() -> Record) {

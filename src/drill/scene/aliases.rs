@@ -14,7 +14,7 @@ pub(super) struct Aliases(pub(super) Vec<NodeId>);
 
 impl Aliases {
     /// Assigns aliases to the running voters. The result is empty if there is no leader.
-    pub(super) fn of(view: &ClusterView) -> Self {
+    pub(super) fn from_view(view: &ClusterView) -> Self {
         Self(names::roles(view))
     }
 

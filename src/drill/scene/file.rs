@@ -29,7 +29,7 @@ pub struct Scene {
     /// Whether the logs take priority over the diagram on a small screen.
     pub shows_logs: bool,
     /// The minimum cluster size.
-    pub nodes_min: usize,
+    pub min_nodes: usize,
     pub steps: Vec<SceneStep>,
 }
 
@@ -37,9 +37,9 @@ pub struct Scene {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SceneStep {
     /// The caption shown while the step runs.
-    pub say: String,
+    pub caption: String,
     /// The caption shown when the step is complete.
-    pub then: Option<String>,
+    pub result_caption: Option<String>,
     /// The speaker's notes.
     pub notes: Option<String>,
     pub question: Option<AudienceQuestion>,
@@ -103,7 +103,8 @@ struct StepTable {
     notes: Option<String>,
     ask: Option<Text>,
     holds: Option<Text>,
-    said: Option<Spanned<Vec<String>>>,
+    #[serde(rename = "said")]
+    choices: Option<Spanned<Vec<String>>>,
     #[serde(default)]
     run: Vec<Text>,
     #[serde(default)]
@@ -131,14 +132,15 @@ fn parse_caption(text: &Text) -> ParseResult<String> {
 fn operation(text: &Text) -> ParseResult<String> {
     let at = text.span().start;
     let nodes = (1..=25).map(NodeId).collect::<Vec<_>>();
-    let filled = Aliases::sample().fill(text.get_ref()).and_then(|text| names::fill(&text, &nodes, NodeId(26)));
+    let filled =
+        Aliases::sample().fill(text.get_ref()).and_then(|text| names::resolve_roles(&text, &nodes, NodeId(26)));
     let filled = filled.or_else(|message| error_at(at, message.0))?;
     match Grammar::default().parse(&filled) {
         Ok(Operation::Quit | Operation::Arm { .. } | Operation::Disarm) => {
             error_at(at, format!("`{}` is not allowed in a scene", sanitize_str(text.get_ref())))
         }
         Ok(_) => Ok(text.get_ref().clone()),
-        Err(error) => error_at(at, error.sentence),
+        Err(error) => error_at(at, error.message),
     }
 }
 
@@ -161,10 +163,10 @@ fn condition(text: &Text) -> ParseResult<String> {
 
 fn question(table: &StepTable) -> ParseResult<Option<AudienceQuestion>> {
     let Some(ask) = &table.ask else {
-        let stray = table.holds.as_ref().map(Spanned::span).or_else(|| Some(table.said.as_ref()?.span()));
+        let stray = table.holds.as_ref().map(Spanned::span).or_else(|| Some(table.choices.as_ref()?.span()));
         return stray.map_or(Ok(None), |span| error_at(span.start, "an answer needs a question: write ask = \"…?\""));
     };
-    let answer = match (&table.holds, &table.said) {
+    let answer = match (&table.holds, &table.choices) {
         (None, None) => AnswerSource::Leader,
         (Some(holds), None) => AnswerSource::Holds(condition(holds)?),
         (None, Some(said)) if (2..=9).contains(&said.get_ref().len()) => AnswerSource::Response(said.get_ref().clone()),
@@ -212,8 +214,8 @@ fn step(table: &Spanned<StepTable>) -> ParseResult<SceneStep> {
             .map(|(phrase, conditions)| fact(&texts, phrase, conditions))
             .collect::<ParseResult<_>>()?,
         pauses: table.pause,
-        say,
-        then,
+        caption: say,
+        result_caption: then,
         notes: table.notes.as_ref().map(|notes| notes.trim().to_owned()),
         question: question(table)?,
         run: table.run.iter().map(operation).collect::<ParseResult<_>>()?,
@@ -229,7 +231,7 @@ pub fn parse(text: &str) -> Result<Scene, DrillFileError> {
     if steps.is_empty() {
         return error_at(scene.title.span().start, "a scene needs at least one [[step]]: add one with `say`");
     }
-    let nodes_min = scene.nodes.map_or(Ok(3), |nodes| match *nodes.get_ref() {
+    let min_nodes = scene.nodes.map_or(Ok(3), |nodes| match *nodes.get_ref() {
         count @ 1..=9 => Ok(count),
         _ => error_at(nodes.span().start, "`nodes` must be from 1 to 9"),
     })?;
@@ -238,7 +240,7 @@ pub fn parse(text: &str) -> Result<Scene, DrillFileError> {
         paper: scene.paper.as_ref().map(parse_caption).transpose()?,
         continues: scene.continues,
         shows_logs: scene.logs,
-        nodes_min,
+        min_nodes,
         steps: steps.iter().map(step).collect::<ParseResult<_>>()?,
     })
 }

@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A step of a rehearsal failed or timed out.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{scene}, step {step}: {reason}")]
-pub struct Stuck {
+pub struct RehearsalError {
     /// Title of the scene.
     pub scene: String,
     /// The step number, starting at 1.
@@ -31,11 +31,11 @@ pub struct Stuck {
 }
 
 /// Plays all scenes to the end, without answering the audience questions.
-pub async fn rehearse(session: Session, scenes: Arc<Vec<Scene>>) -> Result<Show, Stuck> {
+pub async fn rehearse(session: Session, scenes: Arc<Vec<Scene>>) -> Result<Show, RehearsalError> {
     let grammar = Grammar::new(session.commands);
     let mut views = session.view.clone();
     let mut channels = session.into_channels();
-    let mut show = Show::begin(scenes);
+    let mut show = Show::new(scenes);
     let mut next_id = 1;
     let mut began = Instant::now();
     let mut done_at = None;
@@ -46,23 +46,23 @@ pub async fn rehearse(session: Session, scenes: Arc<Vec<Scene>>) -> Result<Show,
             let sent = channels.requests.send(Request::new(next_id, operation)).await;
             next_id += 1;
             if sent.is_err() {
-                show.trouble = Some(String::from("the cluster has stopped"));
+                show.error = Some(String::from("the cluster has stopped"));
             }
         }
-        let is_done = show.is_ready() && !show.asks();
-        if let Some(fact) = show.false_fact(&view).filter(|_| is_done && show.trouble.is_none()) {
-            show.trouble = Some(format!("{fact} does not stay true; add pause = true if it describes one moment"));
+        let is_done = show.is_ready() && !show.is_asking();
+        if let Some(fact) = show.false_fact(&view).filter(|_| is_done && show.error.is_none()) {
+            show.error = Some(format!("{fact} does not stay true; add pause = true if it describes one moment"));
         }
         let has_stayed = is_done && done_at.get_or_insert_with(Instant::now).elapsed() >= HOLD_TIME;
         let is_late = began.elapsed() > STEP_TIMEOUT;
-        if let Some(reason) = show.trouble.clone().or_else(|| is_late.then(|| show.waiting(&view))) {
+        if let Some(reason) = show.error.clone().or_else(|| is_late.then(|| show.wait_reason(&view))) {
             let scene = show.scenes.get(show.scene).map(|scene| scene.title.clone()).unwrap_or_default();
-            return Err(Stuck { scene, step: show.step + 1, reason });
+            return Err(RehearsalError { scene, step: show.step + 1, reason });
         }
         if has_stayed && show.is_over() {
             return Ok(show);
         }
-        if (has_stayed || show.asks()) && show.next(&view).is_ok() {
+        if (has_stayed || show.is_asking()) && show.next(&view).is_ok() {
             began = Instant::now();
             done_at = None;
             continue;

@@ -45,9 +45,9 @@ enum Phase {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Guess {
     /// The number of the choice that the audience picked.
-    pub said: Option<usize>,
+    pub chosen: Option<usize>,
     /// The number of the correct choice, once the step is complete.
-    pub right: Option<usize>,
+    pub correct: Option<usize>,
 }
 
 /// The playback state of a list of scenes.
@@ -80,13 +80,13 @@ pub struct Show {
     /// The number of correct guesses and the total number of guesses.
     pub score: (u32, u32),
     /// The error to show to the speaker, if any.
-    pub trouble: Option<String>,
+    pub error: Option<String>,
 }
 
 impl Show {
     /// Starts at the first scene. `scenes` must not be empty.
     #[must_use]
-    pub fn begin(scenes: Arc<Vec<Scene>>) -> Self {
+    pub fn new(scenes: Arc<Vec<Scene>>) -> Self {
         Self {
             scenes,
             scene: 0,
@@ -104,7 +104,7 @@ impl Show {
             answer: String::new(),
             guess: Guess::default(),
             score: (0, 0),
-            trouble: None,
+            error: None,
         }
     }
 
@@ -225,13 +225,13 @@ impl Show {
             return Some(operation);
         }
         if HEALTHY.iter().all(|text| self.holds(text, view) == Some(true)) {
-            self.aliases = Aliases::of(view);
+            self.aliases = Aliases::from_view(view);
             self.start_index = view.leader().and_then(|leader| leader.last).map_or(Index::ZERO, |last| last.index);
             self.last_reset_us = None;
             self.has_paused = false;
-            let needed = self.scene().map_or(0, |scene| scene.nodes_min);
+            let needed = self.scene().map_or(0, |scene| scene.min_nodes);
             if self.aliases.0.len() < needed {
-                self.trouble = Some(format!("this scene needs {needed} nodes: start with --nodes {needed}"));
+                self.error = Some(format!("this scene needs {needed} nodes: start with --nodes {needed}"));
                 self.phase = Phase::Done;
                 self.step = self.scene().map_or(0, |scene| scene.steps.len() - 1);
                 return None;
@@ -265,8 +265,9 @@ impl Show {
         self.is_awaited = done < step.run.len();
         let members: Vec<NodeId> = view.nodes.iter().map(|node| node.id).collect();
         let filled = self.aliases.fill(text);
-        let filled = filled.and_then(|text| names::fill(&text, &names::roles(view), names::new_node(&members)));
-        match filled.map_err(|reason| reason.0).and_then(|line| grammar.parse(&line).map_err(|error| error.sentence)) {
+        let filled =
+            filled.and_then(|text| names::resolve_roles(&text, &names::roles(view), names::new_node(&members)));
+        match filled.map_err(|reason| reason.0).and_then(|line| grammar.parse(&line).map_err(|error| error.message)) {
             Ok(operation) => {
                 // Inject faults before resuming the clock, so that they take effect together. This
                 // works only in-process, because stopped processes cannot accept faults.
@@ -279,7 +280,7 @@ impl Show {
                 Some(operation)
             }
             Err(reason) => {
-                self.trouble = Some(reason);
+                self.error = Some(reason);
                 None
             }
         }
@@ -288,8 +289,8 @@ impl Show {
     fn end_step(&mut self, view: &ClusterView) {
         self.phase = Phase::Done;
         let Some(question) = self.current_step().and_then(|step| step.question.clone()) else { return };
-        self.guess.right = self.correct_choice(&question, view);
-        if let (Some(chosen), Some(right)) = (self.guess.said, self.guess.right) {
+        self.guess.correct = self.correct_choice(&question, view);
+        if let (Some(chosen), Some(right)) = (self.guess.chosen, self.guess.correct) {
             self.score = (self.score.0 + u32::from(chosen == right), self.score.1 + 1);
         }
     }
@@ -324,13 +325,13 @@ impl Show {
 
     /// Whether the audience is being asked.
     #[must_use]
-    pub const fn asks(&self) -> bool {
+    pub const fn is_asking(&self) -> bool {
         matches!(self.phase, Phase::Asking)
     }
 
     /// Records the audience's choice.
     pub const fn guess(&mut self, choice: usize) {
-        self.guess.said = Some(choice);
+        self.guess.chosen = Some(choice);
     }
 
     /// Records the id with which the caller sent the operation from [`Self::observe`].
@@ -344,9 +345,9 @@ impl Show {
     /// Processes a response. Returns whether it belongs to one of the show's operations.
     pub fn answered(&mut self, id: OperationId, answer: &Answer, grammar: Grammar) -> bool {
         if self.awaited_id.take_if(|awaited| *awaited == id).is_some() {
-            let text = narrate::answer_with(answer, grammar.commands());
-            if !answer.is_good() {
-                self.trouble = Some(text.clone());
+            let text = narrate::describe_answer_with(answer, grammar.commands());
+            if !answer.is_ok() {
+                self.error = Some(text.clone());
             }
             if !narrate::is_clock_setting(&text) {
                 self.answer = text;
@@ -362,10 +363,10 @@ impl Show {
             Phase::Done => self.advance(view)?,
             Phase::Preparing | Phase::Running(_) | Phase::Waiting(..) | Phase::Pausing if !self.skip_requested => {
                 self.skip_requested = true;
-                return Err(format!("not yet: {}; press again to continue", self.waiting(view)));
+                return Err(format!("not yet: {}; press again to continue", self.wait_reason(view)));
             }
             Phase::Preparing => {
-                self.aliases = Aliases::of(view);
+                self.aliases = Aliases::from_view(view);
                 self.begin_step(view);
             }
             Phase::Running(_) | Phase::Waiting(..) | Phase::Pausing => {
@@ -373,7 +374,7 @@ impl Show {
                 self.advance(view)?;
             }
         }
-        self.trouble = None;
+        self.error = None;
         Ok(())
     }
 
@@ -407,13 +408,13 @@ impl Show {
         self.phase = Phase::Preparing;
         self.awaited_id = None;
         self.last_reset_us = None;
-        self.trouble = None;
+        self.error = None;
         self.skip_requested = false;
     }
 
     /// Describes what the show is waiting for.
     #[must_use]
-    pub fn waiting(&self, view: &ClusterView) -> String {
+    pub fn wait_reason(&self, view: &ClusterView) -> String {
         match &self.phase {
             Phase::Preparing => String::from("waiting for all nodes"),
             Phase::Asking => String::from("waiting for the audience"),
@@ -432,13 +433,16 @@ impl Show {
 
     /// Returns the step's caption, plus its result caption once the step is complete.
     #[must_use]
-    pub fn sentences(&self, view: &ClusterView) -> (String, Option<String>) {
+    pub fn captions(&self, view: &ClusterView) -> (String, Option<String>) {
         let Some(step) = self.current_step() else { return Default::default() };
         if matches!(self.phase, Phase::Preparing) {
             return (String::from("Waiting until all nodes are up and have a leader."), None);
         }
-        let then = step.then.as_ref().filter(|_| matches!(self.phase, Phase::Done) && self.false_fact(view).is_none());
-        (self.aliases.expand(&step.say, view), then.map(|then| self.aliases.expand(then, view)))
+        let then = step
+            .result_caption
+            .as_ref()
+            .filter(|_| matches!(self.phase, Phase::Done) && self.false_fact(view).is_none());
+        (self.aliases.expand(&step.caption, view), then.map(|then| self.aliases.expand(then, view)))
     }
 
     /// Returns the current step's question, if any.
@@ -454,7 +458,7 @@ impl Show {
         let title = |scene: usize| self.scenes.get(scene).map_or("", |scene| scene.title.as_str());
         let steps = self.scene().map_or(0, |scene| scene.steps.len());
         let next = match self.scene().and_then(|scene| scene.steps.get(self.step + 1)) {
-            Some(next) => format!("Next: {}", self.aliases.expand(&next.say, view)),
+            Some(next) => format!("Next: {}", self.aliases.expand(&next.caption, view)),
             None if self.scene + 1 < self.scenes.len() => format!("Next scene: {}", title(self.scene + 1)),
             None => String::from("This is the last step."),
         };
@@ -462,7 +466,7 @@ impl Show {
         let parts = [
             Some(format!("Scene {} of {}: {}", self.scene + 1, self.scenes.len(), title(self.scene))),
             Some(format!("Step {} of {steps}", self.step + 1)),
-            Some(self.sentences(view).0),
+            Some(self.captions(view).0),
             notes.map(|notes| self.aliases.expand(notes, view)),
             Some(next),
         ];

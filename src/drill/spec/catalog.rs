@@ -29,7 +29,7 @@ pub const DRILLS: &[(&str, &str)] = &[
 pub struct Suite {
     pub name: &'static str,
     /// The description shown in the list of suites.
-    pub about: &'static str,
+    pub description: &'static str,
     /// The names of the drills, in the order in which they run.
     pub drills: &'static [&'static str],
     /// Whether each step waits for Enter, so that the user can predict the result.
@@ -40,13 +40,13 @@ pub struct Suite {
 pub const SUITES: &[Suite] = &[
     Suite {
         name: "quick",
-        about: "five drills that every cluster should pass, in a minute",
+        description: "five drills that every cluster should pass, in a minute",
         drills: &["kill-leader", "kill-follower", "isolate-leader", "isolate-follower", "one-way-link"],
         pauses: false,
     },
     Suite {
         name: "resilience",
-        about: "all drills; needs --simulated or --processes",
+        description: "all drills; needs --simulated or --processes",
         drills: &[
             "kill-leader",
             "kill-follower",
@@ -73,7 +73,7 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "teach",
-        about: "six drills that show how Raft works; each step waits for Enter so you can predict the result",
+        description: "six drills that show how Raft works; each step waits for Enter so you can predict the result",
         drills: &[
             "kill-leader",
             "isolate-leader",

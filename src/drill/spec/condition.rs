@@ -69,7 +69,7 @@ pub struct MetricInfo {
     /// Whether the metric's name is followed by a node or a probe, as in `lag n2`.
     pub has_subject: bool,
     /// The description of the metric in `docs/reference/drill-files.md`.
-    pub meaning: &'static str,
+    pub description: &'static str,
 }
 
 const ROLES: &[&str] = &["leader", "follower", "candidate", "pre-candidate", "learner"];
@@ -97,12 +97,17 @@ const BLOCK_REASONS: &[&str] = &[
     "applying",
 ];
 
-const fn row(name: &'static str, metric: Metric, unit: MetricUnit, meaning: &'static str) -> MetricInfo {
-    MetricInfo { name, metric, unit, has_subject: false, meaning }
+const fn row(name: &'static str, metric: Metric, unit: MetricUnit, description: &'static str) -> MetricInfo {
+    MetricInfo { name, metric, unit, has_subject: false, description }
 }
 
-const fn row_with_subject(name: &'static str, metric: Metric, unit: MetricUnit, meaning: &'static str) -> MetricInfo {
-    MetricInfo { name, metric, unit, has_subject: true, meaning }
+const fn row_with_subject(
+    name: &'static str,
+    metric: Metric,
+    unit: MetricUnit,
+    description: &'static str,
+) -> MetricInfo {
+    MetricInfo { name, metric, unit, has_subject: true, description }
 }
 
 /// All metrics, in the same order as in the documentation.

@@ -24,7 +24,7 @@ impl StepFault {
     pub fn parse(text: &str, grammar: Grammar) -> Result<Self, String> {
         let lower = text.to_ascii_lowercase();
         let Some(factor) = lower.trim().strip_prefix(OVERLOAD) else {
-            return grammar.parse(text).map(Self::Operation).map_err(|error| error.sentence);
+            return grammar.parse(text).map(Self::Operation).map_err(|error| error.message);
         };
         let factor = factor
             .trim()

@@ -62,11 +62,11 @@ pub enum DrillFileError {
     #[error(transparent)]
     Toml(#[from] toml::de::Error),
     /// A value is invalid.
-    #[error("{why}")]
+    #[error("{message}")]
     Value {
         /// The byte offset of the value in the file.
         at: usize,
-        why: String,
+        message: String,
     },
 }
 
@@ -200,7 +200,7 @@ struct ProbeTable {
 pub(crate) type ParseResult<T> = Result<T, DrillFileError>;
 
 pub(crate) fn error_at<T>(at: usize, message: impl Into<String>) -> ParseResult<T> {
-    Err(DrillFileError::Value { at, why: message.into() })
+    Err(DrillFileError::Value { at, message: message.into() })
 }
 
 fn parse_duration(text: Option<&Text>, default_us: u64, min_us: u64, max_us: u64) -> ParseResult<u64> {
@@ -315,11 +315,11 @@ fn misspelled_role(text: &str) -> Option<String> {
 /// Validates a fault, with sample nodes in place of its roles.
 fn validate_fault(text: &str, ttl_us: u64) -> Result<(), String> {
     let nodes: Vec<_> = (1..=25).map(NodeId).collect();
-    let text = names::fill(text, &nodes, names::new_node(&nodes)).map_err(|error| error.0)?;
+    let text = names::resolve_roles(text, &nodes, names::new_node(&nodes)).map_err(|error| error.0)?;
     let fault =
         StepFault::parse(&text, Grammar::default()).map_err(|message| misspelled_role(&text).unwrap_or(message))?;
     let claim =
-        FaultClaim::of_step(&fault, &nodes).map_err(|message| format!("`{}`: {message}", sanitize_str(&text)))?;
+        FaultClaim::from_fault(&fault, &nodes).map_err(|message| format!("`{}`: {message}", sanitize_str(&text)))?;
     if ttl_us < claim.min_duration_us() {
         let min = exact_duration(claim.min_duration_us());
         return Err(format!("`{}` must last for at least {min} to be verified: raise ttl", sanitize_str(&text)));
@@ -330,8 +330,8 @@ fn validate_fault(text: &str, ttl_us: u64) -> Result<(), String> {
 /// Validates a `prepare` or `meanwhile` operation, with sample nodes in place of its roles.
 fn validate_operation(text: &str) -> Result<(), String> {
     let nodes: Vec<_> = (1..=25).map(NodeId).collect();
-    let text = names::fill(text, &nodes, names::new_node(&nodes)).map_err(|error| error.0)?;
-    match grammar::parse(&text).map_err(|error| error.sentence)? {
+    let text = names::resolve_roles(text, &nodes, names::new_node(&nodes)).map_err(|error| error.0)?;
+    match grammar::parse(&text).map_err(|error| error.message)? {
         Operation::Transfer(_) | Operation::Members(_) => Ok(()),
         _ => Err(format!("`{}`: only transfer, step-down and member are allowed here", sanitize_str(&text))),
     }
@@ -389,7 +389,7 @@ fn parse_step(number: usize, table: &Spanned<StepTable>, max_faults: u64) -> Par
         note: note.as_deref().map_or_else(|| format!("step {number}"), one_line),
         start,
         prepare,
-        meanwhile,
+        concurrent: meanwhile,
         faults: faults.clone(),
         ttl_us,
         expect: expect.iter().map(during).collect::<ParseResult<_>>()?,
@@ -437,7 +437,7 @@ fn parse_probe(name: &Text, table: &ProbeTable) -> ParseResult<ApplicationProbe>
     Ok(ApplicationProbe {
         name: name.get_ref().parse().or_else(|message: String| error_at(at, message))?,
         command,
-        every_us: parse_duration(table.every.as_ref(), DEFAULT_PROBE_INTERVAL_US, PROBE_US_MIN, TTL_US_MAX)?,
+        interval_us: parse_duration(table.every.as_ref(), DEFAULT_PROBE_INTERVAL_US, PROBE_US_MIN, TTL_US_MAX)?,
         timeout_us: parse_duration(table.timeout.as_ref(), DEFAULT_PROBE_TIMEOUT_US, PROBE_US_MIN, TTL_US_MAX)?,
     })
 }
@@ -501,14 +501,14 @@ pub fn parse(text: &str) -> Result<Drill, DrillFileError> {
     Ok(Drill {
         name: one_line(&name),
         hypothesis: one_line(&table.hypothesis),
-        why: table.why.as_deref().map(one_line),
+        purpose: table.why.as_deref().map(one_line),
         probes,
         timed_for_us: table
             .timed_for
             .as_ref()
             .map(|text| parse_duration(Some(text), 0, 1_000, TTL_US_MAX))
             .transpose()?,
-        nodes_min: parse_min_nodes(table.nodes.as_ref())?,
+        min_nodes: parse_min_nodes(table.nodes.as_ref())?,
         cluster: table.cluster.as_deref().map(sanitize_str),
         owner: table.owner.as_deref().map(one_line),
         seed: table.seed,
@@ -522,7 +522,7 @@ pub fn parse(text: &str) -> Result<Drill, DrillFileError> {
         rate: parse_number(file.load.rate.as_ref(), DEFAULT_RATE, RATE_MAX)?,
         baseline_us: parse_duration(file.baseline.duration.as_ref(), DEFAULT_BASELINE_US, TTL_US_MIN, TTL_US_MAX)?,
         forecast: file.forecast.computed.unwrap_or(true),
-        ask: file.forecast.ask.as_ref().map(question).transpose()?,
+        question: file.forecast.ask.as_ref().map(question).transpose()?,
         alert: file.alert.as_ref().map(alert).transpose()?,
         steps,
     })

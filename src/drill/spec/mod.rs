@@ -24,9 +24,9 @@ pub struct Drill {
     /// The expected behavior, in one sentence.
     pub hypothesis: String,
     /// The purpose of the drill, for non-technical readers.
-    pub why: Option<String>,
+    pub purpose: Option<String>,
     /// The minimum cluster size.
-    pub nodes_min: u64,
+    pub min_nodes: u64,
     /// If set, the drill runs only on the cluster with this name.
     pub cluster: Option<String>,
     /// The person or team responsible for acting on the advice.
@@ -52,7 +52,7 @@ pub struct Drill {
     /// Whether the report compares each fault's forecast with its actual effect.
     pub forecast: bool,
     /// The question that the user is asked before the first step.
-    pub ask: Option<String>,
+    pub question: Option<String>,
     pub alert: Option<ExpectedAlert>,
     pub steps: Vec<Step>,
     pub probes: Vec<ApplicationProbe>,
@@ -92,7 +92,7 @@ pub struct Step {
     /// The faults to inject. Roles such as `leader` and `follower2` may stand for nodes.
     pub faults: Vec<String>,
     /// The leadership transfers and membership changes to run while the faults are active.
-    pub meanwhile: Vec<String>,
+    pub concurrent: Vec<String>,
     /// The duration of the faults.
     pub ttl_us: u64,
     /// The conditions that must hold while the faults are active.
@@ -165,12 +165,12 @@ impl Drill {
     pub(crate) fn forbidden_by(&self, view: &ClusterView, fault: &StepFault) -> Option<&str> {
         let text = fault.print(Grammar::default());
         let impact = || match fault {
-            StepFault::Operation(operation) => impact::of(view, operation),
+            StepFault::Operation(operation) => impact::estimate(view, operation),
             StepFault::Overload(_) => None,
         };
         self.never.iter().map(String::as_str).find(|word| match *word {
-            LOSE_QUORUM => impact().is_some_and(|impact| impact.quorum),
-            LOSE_LEADER => impact().is_some_and(|impact| impact.leader),
+            LOSE_QUORUM => impact().is_some_and(|impact| impact.loses_quorum),
+            LOSE_LEADER => impact().is_some_and(|impact| impact.loses_leader),
             verb => text.split(' ').next() == Some(verb),
         })
     }
@@ -182,10 +182,10 @@ impl Drill {
         let mut word = None;
         for _ in 0..NODES_MAX {
             nodes.rotate_left(1);
-            let filled = names::fill(text, &nodes, names::new_node(&nodes)).ok()?;
+            let filled = names::resolve_roles(text, &nodes, names::new_node(&nodes)).ok()?;
             let fault = StepFault::parse(&filled, Grammar::default()).ok()?;
-            for size in self.nodes_min as usize..=nodes.len() {
-                if names::fill(text, &nodes[..size], names::new_node(&nodes)).is_ok() {
+            for size in self.min_nodes as usize..=nodes.len() {
+                if names::resolve_roles(text, &nodes[..size], names::new_node(&nodes)).is_ok() {
                     word = Some(self.forbidden_by(&healthy_cluster(&nodes[..size]), &fault)?);
                 }
             }
@@ -196,7 +196,7 @@ impl Drill {
     /// Checks whether the drill contradicts itself, and so cannot pass on any cluster. Returns the
     /// error message and the offending text from the drill file.
     #[must_use]
-    pub fn impossibility(&self) -> Option<(String, String)> {
+    pub fn find_contradiction(&self) -> Option<(String, String)> {
         if self.steps.iter().map(|step| step.ttl_us).sum::<u64>() > self.time_box_us {
             let reason = "the steps' `ttl` values add up to more than `time_box`: raise it, or shorten them";
             return Some((reason.into(), "time_box".into()));
@@ -244,7 +244,7 @@ mod tests {
                 "[drill]\nname = 'x'\nhypothesis = 'y'\nnever = ['{never}']\n\
                  [[step]]\nfault = '{fault}'\nttl = '20s'\nexpect = ['leaders == 1']"
             );
-            let found = super::file::parse(&text).unwrap().impossibility();
+            let found = super::file::parse(&text).unwrap().find_contradiction();
             assert_eq!(found.is_some(), is_impossible, "{never}, {fault}: {found:?}");
         }
     }

@@ -31,7 +31,7 @@ pub fn new_node(members: &[NodeId]) -> NodeId {
 }
 
 /// Replaces the role names in `text` with node ids. `roles` lists the leader first.
-pub fn fill(text: &str, roles: &[NodeId], new: NodeId) -> Result<String, UnresolvedRole> {
+pub fn resolve_roles(text: &str, roles: &[NodeId], new: NodeId) -> Result<String, UnresolvedRole> {
     // In `wait leader`, the word `leader` is a keyword and not a role.
     let lower = text.to_ascii_lowercase();
     let mut words = lower.split_whitespace();

@@ -32,7 +32,7 @@ pub struct ApplicationProbe {
     /// The program and its arguments. The probe is ok if it exits with 0 in time.
     pub command: Vec<String>,
     /// The pause between two runs.
-    pub every_us: u64,
+    pub interval_us: u64,
     pub timeout_us: u64,
 }
 

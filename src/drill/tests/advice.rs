@@ -4,8 +4,8 @@ use super::fixtures::{condition_result, report};
 use crate::drill::report::advice::advise;
 use crate::drill::report::verdict::DrillVerdict;
 use crate::drill::report::{Advice, DrillReport, ForecastResult, Outage, StepForecast};
-use crate::drill::verify::watch::Ruling;
-use crate::model::{ClockOffset, ClusterView, DiskSpace, ProbeLoss, Reach, RunState};
+use crate::drill::verify::watch::ConditionStatus;
+use crate::model::{ClockOffset, ClusterView, ConnectionInfo, DiskSpace, ProbeLoss, RunState};
 use crate::support::{golden, probes, views};
 
 type Case = (&'static str, fn(&mut ClusterView, &mut DrillReport));
@@ -30,21 +30,22 @@ fn outage(report: &mut DrillReport, [detect, elect, first_commit]: [u64; 3], ter
 const CASES: &[Case] = &[
     ("slow-disk", |view, _| views::change(&mut view.nodes[1], |native| native.metrics.sync.p50_us = Some(60_000))),
     ("full-disk", |view, _| {
-        view.nodes[1].surroundings.disk = Some(DiskSpace { free_bytes: 3 << 30, total_bytes: 100 << 30 });
+        view.nodes[1].environment.disk = Some(DiskSpace { free_bytes: 3 << 30, total_bytes: 100 << 30 });
     }),
-    ("far-apart", |view, _| view.nodes[1].surroundings.links[0].round_trip_us = Some(80_000)),
-    ("lossy-link", |view, _| view.nodes[1].surroundings.links[0].lost_from = ProbeLoss { lost: 4, total: 32 }),
+    ("far-apart", |view, _| view.nodes[1].environment.links[0].round_trip_us = Some(80_000)),
+    ("lossy-link", |view, _| view.nodes[1].environment.links[0].lost_from = ProbeLoss { lost: 4, total: 32 }),
     ("few-heartbeats", |view, _| views::change(&mut view.nodes[1], |native| native.heartbeat_ticks = 10)),
     ("wrong-clock", |view, _| {
         for node in view.nodes.iter_mut().skip(1) {
-            node.surroundings.links[0].clock = Some(ClockOffset { ahead_us: 3_000_000, error_us: 1_000 });
+            node.environment.links[0].clock = Some(ClockOffset { ahead_us: 3_000_000, error_us: 1_000 });
         }
     }),
-    ("old-certificate", |view, _| view.nodes[1].surroundings.certificate_days = Some(-1)),
+    ("old-certificate", |view, _| view.nodes[1].environment.certificate_days = Some(-1)),
     ("mixed-versions", |view, _| {
         for (number, node) in (0..).zip(&mut view.nodes) {
             let version = if number == 0 { "0.1.0" } else { "0.2.0" };
-            node.reach = Some(Reach { age_us: Some(0), version: version.into(), ..Reach::default() });
+            node.connection =
+                Some(ConnectionInfo { age_us: Some(0), version: version.into(), ..ConnectionInfo::default() });
         }
     }),
     ("even-voters", |view, _| {
@@ -58,7 +59,7 @@ const CASES: &[Case] = &[
     }),
     ("unproved-fault", |_, report| {
         let proof = report.steps[0].proof.as_mut().expect("the sample report should set this field");
-        proof.proved = false;
+        proof.verified = false;
         proof.evidence = "n1 was not reported down".into();
     }),
     ("slow-detection", |view, report| {
@@ -71,12 +72,12 @@ const CASES: &[Case] = &[
     ("slow-first-write", |_, report| outage(report, [300, 50, 900], 1)),
     ("needless-election", |_, report| report.steps[0].targets = vec!["n4".into()]),
     ("slow-recovery", |_, report| {
-        let mut slow = condition_result("in_sync == all within 30s", Ruling::Held, "5 after 14s");
+        let mut slow = condition_result("in_sync == all within 30s", ConditionStatus::Held, "5 after 14s");
         slow.after_us = Some(14_000_000);
         report.steps[0].after = vec![slow];
     }),
     ("close-call", |_, report| {
-        let mut close = condition_result("leader != target within 5s", Ruling::Held, "n2 after 4.6s");
+        let mut close = condition_result("leader != target within 5s", ConditionStatus::Held, "n2 after 4.6s");
         close.after_us = Some(4_600_000);
         report.steps[0].expect = vec![close];
     }),
@@ -84,7 +85,7 @@ const CASES: &[Case] = &[
         let fault = "crash n1".into();
         let expected = "n2 takes over within 300ms".into();
         report.steps[0].forecasts =
-            vec![StepForecast { fault, expected, judged: ForecastResult::Wrong, came: "n3 took over".into() }];
+            vec![StepForecast { fault, expected, result: ForecastResult::Wrong, actual: "n3 took over".into() }];
     }),
     ("no-alert", |_, report| report.alert.as_mut().expect("the sample report should set this field").after_us = None),
     ("late-alert", |_, report| {
@@ -109,7 +110,7 @@ fn each_advice_rule_fires_only_on_its_trigger() {
         assert_eq!(triggered, rule);
         output.push(format!("{rule}\n  {evidence}\n  {advice}\n"));
     }
-    golden::same("drill/advice.txt", &output.concat());
+    golden::assert_golden("drill/advice.txt", &output.concat());
 }
 
 #[test]
@@ -117,6 +118,6 @@ fn slow_motion_cluster_gets_no_timing_advice() {
     let (mut view, mut report) = healthy();
     let (_, change) = CASES.iter().find(|(rule, _)| *rule == "slow-disk").expect("the rule has a case");
     change(&mut view, &mut report);
-    view.pace = crate::model::Pace::PEOPLE;
+    view.pace = crate::model::Pace::INTERACTIVE;
     assert_eq!(advise(&view, &report), []);
 }

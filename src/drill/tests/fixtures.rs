@@ -8,7 +8,7 @@ use crate::drill::report::{
 use crate::drill::verify::evaluate::Value;
 use crate::drill::verify::ledger::{ClientTotals, LoadCurve, LoadSlot};
 use crate::drill::verify::proof::FaultProof;
-use crate::drill::verify::watch::{ConditionResult, Ruling};
+use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
 
 /// Returns a load curve with a brief outage.
 fn slots() -> Vec<LoadSlot> {
@@ -20,18 +20,18 @@ fn slots() -> Vec<LoadSlot> {
     (0..12).map(slot).collect()
 }
 
-pub(super) fn condition_result(condition: &str, status: Ruling, seen: &str) -> ConditionResult {
-    ConditionResult { condition: condition.into(), status, seen: seen.into(), after_us: None }
+pub(super) fn condition_result(condition: &str, status: ConditionStatus, seen: &str) -> ConditionResult {
+    ConditionResult { condition: condition.into(), status, observed: seen.into(), after_us: None }
 }
 
-fn forecast(judged: ForecastResult) -> StepForecast {
+fn forecast(result: ForecastResult) -> StepForecast {
     let fault = "crash n1".into();
     let expected = "another node takes over".into();
-    StepForecast { fault, expected, judged, came: "n2 took over".into() }
+    StepForecast { fault, expected, result, actual: "n2 took over".into() }
 }
 
 pub(super) fn step(verdict: DrillVerdict) -> StepReport {
-    let status = if verdict == DrillVerdict::Held { Ruling::Held } else { Ruling::Failed };
+    let status = if verdict == DrillVerdict::Held { ConditionStatus::Held } else { ConditionStatus::Failed };
     StepReport {
         note: "kill <whoever> leads".into(),
         targets: vec!["n1".into()],
@@ -39,10 +39,10 @@ pub(super) fn step(verdict: DrillVerdict) -> StepReport {
         reason: "as expected".into(),
         faults: vec!["crash n1".into()],
         at_us: 3_000_000,
-        lasted_us: 5_000_000,
-        proof: Some(FaultProof { proved: true, evidence: "n1 was down".into() }),
+        duration_us: 5_000_000,
+        proof: Some(FaultProof { verified: true, evidence: "n1 was down".into() }),
         expect: vec![condition_result("leaders == 1 within 2s", status, "0 after 2.1s")],
-        after: vec![condition_result("in_sync == all", Ruling::Held, "3 after 800ms")],
+        after: vec![condition_result("in_sync == all", ConditionStatus::Held, "3 after 800ms")],
         longest_outage_us: Some(700_000),
         outage: Some(Outage { detect_us: 400_000, elect_us: 50_000, first_commit_us: 20_000, terms: 1 }),
         forecasts: vec![forecast(ForecastResult::Right)],
@@ -64,7 +64,7 @@ pub(super) fn report(verdict: DrillVerdict) -> DrillReport {
         verdict,
         reason: "a reason with *stars* & <signs>".into(),
         hypothesis: "another node leads".into(),
-        why: Some("Does the service survive?".into()),
+        purpose: Some("Does the service survive?".into()),
         owner: Some("storage team".into()),
         severity: 3,
         cluster: "demo".into(),
@@ -72,25 +72,25 @@ pub(super) fn report(verdict: DrillVerdict) -> DrillReport {
         nodes: 3,
         seed: 7,
         at: Some("2026-01-01T12:00:00.000Z".into()),
-        took_us: 12_345_678,
+        duration_us: 12_345_678,
         baseline: Some(Baseline { writes_per_second: 50, p50_us: Some(2_000), p99_us: Some(9_000) }),
-        steady_before: vec![condition_result("leaders == 1", Ruling::Held, "1")],
+        steady_before: vec![condition_result("leaders == 1", ConditionStatus::Held, "1")],
         steps: vec![step(verdict)],
         steady_after: vec![condition_result(
             "leaders == 1",
-            if verdict == DrillVerdict::Broke { Ruling::Failed } else { Ruling::Held },
+            if verdict == DrillVerdict::Broke { ConditionStatus::Failed } else { ConditionStatus::Held },
             "1",
         )],
         clients: ClientTotals { ok: 500, failed: 1, unknown: 2, stale_reads: 0, lost_writes: 0 },
         linearizable: Some(verdict != DrillVerdict::Violated),
         forecasts: ForecastScore { right: 1, wrong: 0, undecided: 0 },
-        rules: Some(SafetyCoverage { checks: 12_345, covered: 3, members: 3 }),
+        safety: Some(SafetyCoverage { checks: 12_345, covered: 3, members: 3 }),
         guess: (verdict == DrillVerdict::Held).then(|| GuessReport {
             question: "Who leads in 2 s?".into(),
             answer: "n2; elections == 1; outage < 100ms".into(),
-            judged: vec![
-                condition_result("elections == 1", Ruling::Held, "1"),
-                condition_result("outage < 100ms", Ruling::Failed, "700ms"),
+            results: vec![
+                condition_result("elections == 1", ConditionStatus::Held, "1"),
+                condition_result("outage < 100ms", ConditionStatus::Failed, "700ms"),
             ],
         }),
         alert: Some(AlertReport {
@@ -104,7 +104,7 @@ pub(super) fn report(verdict: DrillVerdict) -> DrillReport {
             LeaderChange { at_us: 3_000_000, leader: None, term: Some(1) },
             LeaderChange { at_us: 3_700_000, leader: Some("n2".into()), term: Some(2) },
         ],
-        load: LoadCurve { every_us: 1_000_000, slots: slots() },
+        load: LoadCurve { slot_us: 1_000_000, slots: slots() },
         timeline: vec![TimelineEvent { at_us: 3_000_000, text: "crash n1".into() }],
         advice: vec![Advice { rule: "even-voters", evidence: "4 voters need 3".into(), advice: "add one".into() }],
         recording: None,

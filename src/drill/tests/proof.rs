@@ -1,7 +1,7 @@
 //! Tests the verification of faults.
 
 use crate::drill::verify::proof::{FaultClaim, FaultProof, Measurements, take_readings};
-use crate::model::{ClusterView, Dropped, PeerTraffic, ProbeCounts, Reach, RunState, Traffic, grammar};
+use crate::model::{ClusterView, ConnectionInfo, Dropped, PeerTraffic, ProbeCounts, RunState, Traffic, grammar};
 use crate::raft::{Epoch, NodeId};
 use crate::support::{probes, views};
 
@@ -18,13 +18,13 @@ fn received(count: u64) -> ClusterView {
 
 fn proof(fault: &str, change: impl FnOnce(&mut Measurements)) -> FaultProof {
     let members = [1, 2, 3].map(NodeId);
-    let claim = FaultClaim::of(&grammar::parse(fault).expect(fault), &members).expect(fault);
+    let claim = FaultClaim::from_operation(&grammar::parse(fault).expect(fault), &members).expect(fault);
     let mut measured = Measurements {
         long_before: take_readings(&received(10)),
         before: take_readings(&received(50)),
         early: take_readings(&received(60)),
         late: take_readings(&received(60)),
-        lasted_us: 4_000_000,
+        duration_us: 4_000_000,
         after: take_readings(&received(90)),
         ..Measurements::default()
     };
@@ -35,19 +35,19 @@ fn proof(fault: &str, change: impl FnOnce(&mut Measurements)) -> FaultProof {
 #[test]
 fn cut_is_verified_by_receiver_counts() {
     let silent = proof("cut n3>n1", |_| ());
-    assert!(silent.proved && silent.evidence.contains("had carried 40 messages"), "{silent:?}");
+    assert!(silent.verified && silent.evidence.contains("had carried 40 messages"), "{silent:?}");
     let leaks = proof("cut n3>n1", |measured| measured.late = take_readings(&received(61)));
-    assert!(!leaks.proved && leaks.evidence.contains("1 messages from n3 reached n1"), "{leaks:?}");
+    assert!(!leaks.verified && leaks.evidence.contains("1 messages from n3 reached n1"), "{leaks:?}");
     // No message ever went from n1 to n2.
     let idle = proof("cut n1>n2", |_| ());
-    assert!(!idle.proved && idle.evidence.contains("already idle"), "{idle:?}");
+    assert!(!idle.verified && idle.evidence.contains("already idle"), "{idle:?}");
 }
 
 /// Returns a two-node view with the given probe counts and round-trip time on both links.
 fn probed(counts: ProbeCounts, round_trip_us: u64) -> ClusterView {
     let mut view = views::healthy(2);
     probes::probe(&mut view);
-    for link in view.nodes.iter_mut().flat_map(|node| &mut node.surroundings.links) {
+    for link in view.nodes.iter_mut().flat_map(|node| &mut node.environment.links) {
         link.counts = counts;
         link.round_trip_us = Some(round_trip_us);
     }
@@ -61,7 +61,7 @@ fn verify_link_fault(fault: &str, counts: ProbeCounts) -> FaultProof {
         let before = ProbeCounts { message_bytes: 20_000, ..ProbeCounts::default() };
         measured.long_before = take_readings(&probed(ProbeCounts::default(), 1_000));
         measured.before = take_readings(&probed(before, 1_000));
-        measured.before_lasted_us = 1_000_000;
+        measured.baseline_duration_us = 1_000_000;
         measured.early = measured.long_before.clone();
         measured.late = take_readings(&probed(counts, 1_000));
     });
@@ -72,7 +72,7 @@ fn verify_link_fault(fault: &str, counts: ProbeCounts) -> FaultProof {
 #[test]
 fn delay_is_verified_by_round_trip_times() {
     let taking = |each_us: u64| ProbeCounts { round_trips: 50, round_trips_us: 50 * each_us, ..ProbeCounts::default() };
-    let proved = |each_us| verify_link_fault("delay n1<>n2 100ms jitter 20ms", taking(each_us)).proved;
+    let proved = |each_us| verify_link_fault("delay n1<>n2 100ms jitter 20ms", taking(each_us)).verified;
     // The delay applies in both directions, so a round trip grows by twice the delay.
     for (each_us, expected) in
         [(1_000, false), (101_000, false), (150_000, false), (201_000, true), (241_000, true), (320_000, false)]
@@ -80,16 +80,16 @@ fn delay_is_verified_by_round_trip_times() {
         assert_eq!(proved(each_us), expected, "{each_us}");
     }
     let one_way = verify_link_fault("delay n1>n2 100ms", taking(101_000));
-    assert!(one_way.proved && one_way.evidence.contains("100ms"), "{one_way:?}");
+    assert!(one_way.verified && one_way.evidence.contains("100ms"), "{one_way:?}");
 }
 
 #[test]
 fn link_faults_are_verified_by_probe_counts() {
-    let of = |lost: u64, twice, overtaken| ProbeCounts {
+    let of = |lost: u64, twice, reordered| ProbeCounts {
         sent: 1_000,
         arrived: 1_000 - lost,
         duplicated: twice,
-        reordered: overtaken,
+        reordered,
         ..ProbeCounts::default()
     };
     for (fault, counts, expected) in [
@@ -112,7 +112,7 @@ fn link_faults_are_verified_by_probe_counts() {
         ("loss n1<>n2 0.1%", of(1, 0, 0), false),
     ] {
         let proof = verify_link_fault(fault, counts);
-        assert_eq!(proof.proved, expected, "{fault}: {proof:?}");
+        assert_eq!(proof.verified, expected, "{fault}: {proof:?}");
     }
 }
 
@@ -123,11 +123,11 @@ fn bandwidth_limit_is_unverified_under_low_load() {
     let idle = proof("bandwidth n1<>n2 10kB/s", |measured| {
         measured.long_before = counted(0);
         measured.before = counted(9_000);
-        measured.before_lasted_us = 1_000_000;
+        measured.baseline_duration_us = 1_000_000;
         measured.early = counted(9_000);
         measured.late = counted(47_000);
     });
-    assert!(!idle.proved && idle.evidence.contains("the load is too low"), "{idle:?}");
+    assert!(!idle.verified && idle.evidence.contains("the load is too low"), "{idle:?}");
 }
 
 #[test]
@@ -147,9 +147,9 @@ fn crash_is_verified_by_downtime_and_restart() {
             measured.after = state(false, epoch);
         })
     };
-    assert!(crash(true, 2).proved);
-    assert!(!crash(false, 1).proved, "it never went down");
-    assert!(!crash(true, 1).proved, "the node never restarted");
+    assert!(crash(true, 2).verified);
+    assert!(!crash(false, 1).verified, "it never went down");
+    assert!(!crash(true, 1).verified, "the node never restarted");
 }
 
 #[test]
@@ -157,12 +157,12 @@ fn pause_is_verified_by_missing_reports() {
     let pause = |age_us| {
         proof("pause n1", |measured| {
             let mut view = received(0);
-            view.nodes[0].reach = Some(Reach { age_us: Some(age_us), ..Reach::default() });
+            view.nodes[0].connection = Some(ConnectionInfo { age_us: Some(age_us), ..ConnectionInfo::default() });
             measured.late = take_readings(&view);
         })
     };
-    assert!(pause(3_900_000).proved);
-    assert!(!pause(40_000).proved, "it still reports");
+    assert!(pause(3_900_000).verified);
+    assert!(!pause(40_000).verified, "it still reports");
 }
 
 #[test]
@@ -172,25 +172,25 @@ fn slow_disk_is_verified_by_median_write_wait() {
             measured.write_waits_us.insert(NodeId(1), waits.to_vec());
         })
     };
-    assert!(slow(&[0, 40_000, 70_000, 30_000, 90_000]).proved);
+    assert!(slow(&[0, 40_000, 70_000, 30_000, 90_000]).verified);
     // A single stall does not prove that the disk is slow.
-    assert!(!slow(&[0, 0, 900_000, 0, 1_000]).proved && !slow(&[]).proved);
+    assert!(!slow(&[0, 0, 900_000, 0, 1_000]).verified && !slow(&[]).verified);
 }
 
 #[test]
 fn link_fault_counts_as_healed_when_probes_recover() {
     let remains = |fault: &str, since: ProbeCounts, round_trip_us: u64| {
-        let claim = FaultClaim::of(&grammar::parse(fault).expect(fault), &[1, 2].map(NodeId)).expect(fault);
+        let claim = FaultClaim::from_operation(&grammar::parse(fault).expect(fault), &[1, 2].map(NodeId)).expect(fault);
         let mut before = probed(ProbeCounts::default(), 1_000);
         for node in &mut before.nodes {
-            node.surroundings.links.iter_mut().for_each(|link| link.heard_at_us = Some(node.reported_us));
+            node.environment.links.iter_mut().for_each(|link| link.last_received_us = Some(node.reported_us));
         }
         let early = probed(ProbeCounts::default(), 1_000);
         let late = probed(since, round_trip_us);
         let before = take_readings(&before);
         let early = take_readings(&early);
         let late = take_readings(&late);
-        claim.remains(&Measurements { before, early, late, lasted_us: 1_500_000, ..Measurements::default() })
+        claim.remaining_effect(&Measurements { before, early, late, duration_us: 1_500_000, ..Measurements::default() })
     };
     let probes = |sent, arrived| ProbeCounts { sent, arrived, ..ProbeCounts::default() };
     for (fault, since, round_trip_us, expected) in [
@@ -233,7 +233,7 @@ fn clock_skew_is_verified_by_reported_time() {
             measured.late = take_readings(&with_clock(1_000 + shown_us));
             measured.cluster_us = 4_000_000;
         });
-        assert_eq!(proof.proved, expected, "{fault} {shown_us}: {proof:?}");
+        assert_eq!(proof.verified, expected, "{fault} {shown_us}: {proof:?}");
     }
 }
 
@@ -254,16 +254,16 @@ fn flipped_byte_is_verified_by_startup_note() {
             measured.after = started(epoch, notes);
         })
     };
-    assert!(verify(2, &[unclean, "the log is damaged: the chain breaks"]).proved);
-    assert!(!verify(2, &[unclean]).proved, "a crash alone is not damage");
-    assert!(!verify(1, &["the log is damaged: the chain breaks"]).proved, "that was known before");
+    assert!(verify(2, &[unclean, "the log is damaged: the chain breaks"]).verified);
+    assert!(!verify(2, &[unclean]).verified, "a crash alone is not damage");
+    assert!(!verify(1, &["the log is damaged: the chain breaks"]).verified, "that was known before");
 }
 
 #[test]
 fn overload_is_verified_by_queued_or_refused_requests() {
     let overloaded = |before: &[u64], during: &[u64], was_busy| {
         let measured = Measurements { queues: [before.to_vec(), during.to_vec()], was_busy, ..Measurements::default() };
-        FaultClaim::Overload.verify(&measured).proved
+        FaultClaim::Overload.verify(&measured).verified
     };
     assert!(overloaded(&[0, 0, 1], &[0, 20, 30], false));
     assert!(!overloaded(&[0, 0, 1], &[0, 0, 30], false), "a brief spike is not an overload");
@@ -288,6 +288,6 @@ fn crash_of_removed_node_is_verified_without_restart() {
             measured.after.remove(&NodeId(1));
         })
     };
-    assert!(removed(true).proved && removed(true).evidence.contains("until it was removed"));
-    assert!(!removed(false).proved, "it was removed while it ran");
+    assert!(removed(true).verified && removed(true).evidence.contains("until it was removed"));
+    assert!(!removed(false).verified, "it was removed while it ran");
 }

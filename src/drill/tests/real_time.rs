@@ -29,7 +29,7 @@ fn drill(extra: &str, step: &str) -> Drill {
 
 fn settings() -> DrillSettings {
     let request_timeout = Duration::from_secs(30);
-    DrillSettings { seed: 7, run: 7, reason: "a test".into(), patience: request_timeout, ..DrillSettings::default() }
+    DrillSettings { seed: 7, run_id: 7, reason: "a test".into(), request_timeout, ..DrillSettings::default() }
 }
 
 /// Returns a three-node cluster whose election timeout tolerates a slow test machine.
@@ -45,7 +45,7 @@ async fn run_over(session: Session, drill: &Drill, interrupt: Interrupt) -> Dril
 async fn run_on(spec: Spec, drill: &Drill) -> DrillReport {
     let (session, guard) = native::start(spec).expect("the cluster starts");
     let report = run_over(session, drill, Box::pin(std::future::pending())).await;
-    guard.ended().await;
+    guard.join().await;
     report
 }
 
@@ -57,9 +57,9 @@ async fn leader_crash_drill_passes() {
     let step = &report.steps[0];
     let [forecast] = step.forecasts.as_slice() else { panic!("{step:?}") };
     // On a busy machine, a different node may win, so accept a wrong forecast too.
-    assert!(forecast.judged != ForecastResult::Undecided && forecast.fault == step.faults[0], "{forecast:?}");
-    assert!(forecast.expected.contains("takes over") && forecast.came.contains("took over"), "{forecast:?}");
-    assert!(step.proof.as_ref().is_some_and(|proof| proof.proved), "{step:?}");
+    assert!(forecast.result != ForecastResult::Undecided && forecast.fault == step.faults[0], "{forecast:?}");
+    assert!(forecast.expected.contains("takes over") && forecast.actual.contains("took over"), "{forecast:?}");
+    assert!(step.proof.as_ref().is_some_and(|proof| proof.verified), "{step:?}");
     let outage = step.outage.expect("another node became leader");
     assert!(outage.detect_us > 0 && outage.terms > 0, "{outage:?}");
     assert_eq!(report.linearizable, Some(true));
@@ -90,7 +90,7 @@ async fn manual_step_waits_for_enter_and_records_metrics() {
 
     let (session, guard) = native::start(three_nodes()).expect("the cluster starts");
     let lines = broadcast::Sender::new(4);
-    let settings = DrillSettings { lines: Some(lines.clone()), ..settings() };
+    let settings = DrillSettings { input_lines: Some(lines.clone()), ..settings() };
     let mut prompted = false;
     let mut log = |line: &str| {
         assert!(prompted || !line.contains("isolate"), "nothing moves before: {line}");
@@ -100,7 +100,7 @@ async fn manual_step_waits_for_enter_and_records_metrics() {
         }
     };
     let report = run(session, &drill, &settings, &mut log, Box::pin(std::future::pending())).await;
-    guard.ended().await;
+    guard.join().await;
     assert!(prompted && report.verdict == DrillVerdict::Held, "{report:#?}");
     let [writes, role] = report.steps[0].metrics.as_slice() else { panic!("{report:#?}") };
     assert!(writes.metric == "writes" && writes.highest > Some(Value::Number(0)), "{writes:?}");
@@ -217,5 +217,5 @@ async fn guard_or_interrupt_aborts_drill_and_heals_faults() {
     assert!(report.reason.ends_with("the drill was interrupted"), "{report:#?}");
     observed.wait_for(|view| view.faults.is_empty()).await.expect("the cluster is still there");
     drop(keep_open);
-    guard.ended().await;
+    guard.join().await;
 }

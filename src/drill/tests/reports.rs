@@ -15,32 +15,35 @@ fn reports_match_golden_files() {
         DrillVerdict::Broke,
         DrillVerdict::Violated,
     ];
-    let suite = SuiteReport { program: "0.0.0", ..SuiteReport::new("all".into(), all.map(report).to_vec()) };
+    let suite = SuiteReport { program_version: "0.0.0", ..SuiteReport::new("all".into(), all.map(report).to_vec()) };
     assert_eq!((suite.verdict, suite.score, suite.score_max), (DrillVerdict::Violated, 3, 12), "two had no result");
     let lines: Vec<_> = suite.drills.iter().map(text::drill).chain([text::score(&suite)]).collect();
     let only = |verdict| {
         let suite = SuiteReport::new("one".into(), vec![report(verdict)]);
-        SuiteReport { program: "0.0.0", ..suite }
+        SuiteReport { program_version: "0.0.0", ..suite }
     };
     let json = serde_json::to_string_pretty(&only(DrillVerdict::Held)).expect("the report should serialize");
-    golden::same("drill/report.txt", &(lines.join("\n") + "\n"));
-    golden::same("drill/report.md", &markdown::page(&suite));
-    golden::same("drill/report.json", &(json + "\n"));
-    golden::same("drill/junit.xml", &junit::document(&suite));
-    let cut_short = junit::document(&suite.clone().cut_short(vec!["late".into()]));
+    golden::assert_golden("drill/report.txt", &(lines.join("\n") + "\n"));
+    golden::assert_golden("drill/report.md", &markdown::page(&suite));
+    golden::assert_golden("drill/report.json", &(json + "\n"));
+    golden::assert_golden("drill/junit.xml", &junit::document(&suite));
+    let cut_short = junit::document(&suite.clone().with_skipped(vec!["late".into()]));
     assert!(cut_short.contains("name=\"late\"") && cut_short.contains("NOT RUN"), "{cut_short}");
-    golden::same("drill/suite.html", &html::page(&suite));
+    golden::assert_golden("drill/suite.html", &html::page(&suite));
     for verdict in all {
         // Omit the style sheet, which `suite.html` already covers.
-        golden::same(&format!("drill/{}.html", verdict.name()), &html::page(&only(verdict)).replace(html::STYLE, ""));
+        golden::assert_golden(
+            &format!("drill/{}.html", verdict.name()),
+            &html::page(&only(verdict)).replace(html::STYLE, ""),
+        );
     }
 }
 
 #[test]
 fn incomplete_suite_is_aborted_and_lists_skipped_drills() {
     let held = || SuiteReport::new("quick".into(), vec![report(DrillVerdict::Held)]);
-    assert_eq!(held().cut_short(Vec::new()).verdict, DrillVerdict::Held);
-    let suite = held().cut_short(vec!["kill a follower".into(), "isolate the leader".into()]);
+    assert_eq!(held().with_skipped(Vec::new()).verdict, DrillVerdict::Held);
+    let suite = held().with_skipped(vec!["kill a follower".into(), "isolate the leader".into()]);
     assert_eq!(suite.verdict, DrillVerdict::Aborted);
     for form in [text::score(&suite), markdown::page(&suite), html::page(&suite)] {
         assert!(form.contains("not run: kill a follower, isolate the leader"), "{form}");
@@ -55,7 +58,7 @@ fn html_report_is_self_contained_and_escapes_text() {
         hostile.clone_into(text);
     }
     drill.steps[0].faults = vec![hostile.into()];
-    drill.steps[0].expect[0].seen = hostile.into();
+    drill.steps[0].expect[0].observed = hostile.into();
     drill.timeline[0].text = hostile.into();
     drill.leaders[0].leader = Some(hostile.into());
     drill.advice[0].evidence = hostile.into();

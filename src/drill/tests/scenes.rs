@@ -22,7 +22,7 @@ then = "{leader} leads term {term}."
 fn parse_error(old: &str, new: &str) -> String {
     assert!(SCENE.contains(old), "{old}");
     match file::parse(&SCENE.replacen(old, new, 1)) {
-        Err(DrillFileError::Value { why: reason, .. }) => reason,
+        Err(DrillFileError::Value { message: reason, .. }) => reason,
         Err(DrillFileError::Toml(error)) => error.to_string(),
         Ok(scene) => panic!("{new}: {scene:?}"),
     }

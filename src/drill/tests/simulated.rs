@@ -14,11 +14,11 @@ use crate::drill::run;
 use crate::drill::runner::DrillSettings;
 use crate::drill::runner::progress::DrillProgress;
 use crate::drill::spec::{Drill, Step, catalog};
-use crate::drill::verify::watch::Ruling;
+use crate::drill::verify::watch::ConditionStatus;
 use crate::engine::native::{self, Spec};
 use crate::model::{ClockRate, Observation, Operation};
 use crate::session::{Channels, Session};
-use crate::support::session::{without, without_injectors};
+use crate::support::session::{skipping, without_injectors};
 
 /// The default number of seeds per drill.
 const SEEDS: u64 = 3;
@@ -40,7 +40,7 @@ fn read(name: &str, text: &str) -> Drill {
 fn settings(seed: u64) -> DrillSettings {
     let reason = "a test".into();
     let request_timeout = Duration::from_secs(5);
-    DrillSettings { seed, run: seed, reason, patience: request_timeout, ..DrillSettings::default() }
+    DrillSettings { seed, run_id: seed, reason, request_timeout, ..DrillSettings::default() }
 }
 
 /// Builds a one-step drill that only expects a leader at the end.
@@ -84,7 +84,7 @@ fn built_in_drills_pass_for_all_seeds() {
         let report = in_virtual_time(async {
             let (session, guard) = native::start_simulated(&spec(*seed)).expect("the simulation should start");
             let report = run_over(session, &read(name, text), *seed).await;
-            assert_eq!(guard.ended().await, None, "{name}, seed {seed}");
+            assert_eq!(guard.join().await, None, "{name}, seed {seed}");
             report
         });
         assert_eq!(report.verdict, DrillVerdict::Held, "{name}, seed {seed}: {report:#?}");
@@ -139,7 +139,7 @@ fn unhealed_fault_makes_step_inconclusive() {
         let report = in_virtual_time(async {
             let (session, _guard) =
                 native::start_simulated(&Spec { nodes: 3, ..spec(1) }).expect("the simulation should start");
-            run_over(without(session, heals, Some("done")), &one_step("", fault), 1).await
+            run_over(skipping(session, heals, Some("done")), &one_step("", fault), 1).await
         });
         assert_ne!(report.verdict, DrillVerdict::Held, "{fault}: {report:#?}");
         let [step] = report.steps.as_slice() else { panic!("{fault}: {report:#?}") };
@@ -156,7 +156,7 @@ fn aborted_drill_still_verifies_healing() {
         in_virtual_time(async {
             let (session, _guard) =
                 native::start_simulated(&Spec { nodes: 3, ..spec(1) }).expect("the simulation should start");
-            let session = if is_healed { session } else { without(session, heals, Some("done")) };
+            let session = if is_healed { session } else { skipping(session, heals, Some("done")) };
             run_over(session, &one_step("abort_if = [\"up < 3 for 1s\"]", "isolate follower"), 1).await
         })
     };
@@ -182,7 +182,7 @@ fn time_limit_aborts_hanging_preparation() {
     let report = in_virtual_time(async {
         let (session, _guard) =
             native::start_simulated(&Spec { nodes: 3, ..spec(1) }).expect("the simulation should start");
-        run_over(without(session, transfers, None), &drill, 1).await
+        run_over(skipping(session, transfers, None), &drill, 1).await
     });
     assert!(report.verdict == DrillVerdict::Aborted && report.reason.contains("time limit"), "{report:#?}");
 }
@@ -195,7 +195,8 @@ fn prompt_pauses_virtual_time_and_time_limit() {
         let (session, _guard) =
             native::start_simulated(&Spec { nodes: 3, ..spec(1) }).expect("the simulation should start");
         let (lines, (sink, mut progress)) = (broadcast::Sender::new(4), watch::channel(DrillProgress::default()));
-        let settings = DrillSettings { lines: Some(lines.clone()), progress: Some(Arc::new(sink)), ..settings(1) };
+        let settings =
+            DrillSettings { input_lines: Some(lines.clone()), progress: Some(Arc::new(sink)), ..settings(1) };
         tokio::spawn(async move {
             let prompted_us =
                 progress.wait_for(|progress| progress.question.is_some()).await.expect("the drill should prompt").at_us;
@@ -265,6 +266,10 @@ fn guess_is_scored_without_affecting_verdict() {
     });
     assert_eq!(report.verdict, DrillVerdict::Held, "{report:#?}");
     let guess = report.guess.expect("the report should contain the guess");
-    let judged: Vec<_> = guess.judged.iter().map(|result| (result.condition.as_str(), result.status)).collect();
-    assert_eq!(judged, [("elections >= 1", Ruling::Held), ("outage > 30s", Ruling::Failed)], "{guess:?}");
+    let judged: Vec<_> = guess.results.iter().map(|result| (result.condition.as_str(), result.status)).collect();
+    assert_eq!(
+        judged,
+        [("elections >= 1", ConditionStatus::Held), ("outage > 30s", ConditionStatus::Failed)],
+        "{guess:?}"
+    );
 }

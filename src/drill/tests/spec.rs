@@ -73,7 +73,7 @@ fn parse_errors_include_line_and_hint() {
 fn built_in_drills_and_suites_are_valid() {
     for (name, text) in catalog::DRILLS {
         let drill = parse(Path::new(name), text).unwrap_or_else(|error| panic!("{error}"));
-        assert!(drill.why.is_some() && drill.steps.iter().all(|step| !step.expect.is_empty()), "{name}");
+        assert!(drill.purpose.is_some() && drill.steps.iter().all(|step| !step.expect.is_empty()), "{name}");
     }
     for suite in catalog::SUITES {
         assert!(suite.drills.iter().all(|name| catalog::text(name).is_some()), "{}", suite.name);
@@ -120,7 +120,7 @@ fn roles_resolve_to_node_ids() {
     // n3 leads.
     let roles = names::roles(&views::healthy(5));
     assert_eq!(roles, [3, 4, 5, 1, 2].map(NodeId));
-    let fill = |text| names::fill(text, &roles, names::new_node(&roles));
+    let fill = |text| names::resolve_roles(text, &roles, names::new_node(&roles));
     assert_eq!(fill("cut follower>leader").as_deref(), Ok("cut n4>n3"));
     assert_eq!(fill("partition leader,follower/follower2,follower3").as_deref(), Ok("partition n3,n4/n5,n1"));
     assert_eq!(fill("slow-disk leader 80ms").as_deref(), Ok("slow-disk n3 80ms"));
@@ -138,7 +138,7 @@ fn documentation_lists_all_metrics() {
         } else {
             row.name.to_owned()
         };
-        let line = format!("| `{name}` | {} |", row.meaning);
+        let line = format!("| `{name}` | {} |", row.description);
         assert!(text.contains(&line), "docs/reference/drill-files.md lacks\n{line}");
     }
 }

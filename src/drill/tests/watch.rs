@@ -2,12 +2,12 @@
 
 use crate::drill::verify::evaluate::{Sample, StepContext};
 use crate::drill::verify::ledger::ClientMetrics;
-use crate::drill::verify::watch::{ConditionWatch, Ruling};
+use crate::drill::verify::watch::{ConditionStatus, ConditionWatch};
 use crate::model::RunState;
 use crate::support::views;
 
 /// Evaluates a condition on one sample per second. `up` gives the number of live nodes in each.
-fn status(text: &str, up: &[u64]) -> Ruling {
+fn status(text: &str, up: &[u64]) -> ConditionStatus {
     let mut watch = ConditionWatch::new(text.parse().expect(text), 0);
     for (second, up) in up.iter().enumerate() {
         let mut view = views::healthy(3);
@@ -18,23 +18,23 @@ fn status(text: &str, up: &[u64]) -> Ruling {
         let step = StepContext::default();
         watch.observe(&Sample { at_us: second as u64 * 1_000_000, view: &view, clients: Some(&clients), step: &step });
     }
-    watch.end().status
+    watch.result().status
 }
 
 #[test]
 fn time_qualifier_determines_condition_status() {
     for (condition, up, expected) in [
-        ("up == 3", vec![1, 3], Ruling::Held),
-        ("up == 3", vec![3, 1], Ruling::Failed),
-        ("up == 3 within 2s", vec![1, 1, 3, 1], Ruling::Held),
-        ("up == 3 within 2s", vec![1, 1, 1, 3], Ruling::Failed),
-        ("up == 3 for 2s", vec![3, 1, 3, 3, 3], Ruling::Held),
-        ("up == 3 for 2s", vec![3, 3, 1, 3, 3], Ruling::Failed),
-        ("up == 3 always", vec![3, 3, 3], Ruling::Held),
-        ("up == 3 always", vec![3, 1, 3], Ruling::Failed),
+        ("up == 3", vec![1, 3], ConditionStatus::Held),
+        ("up == 3", vec![3, 1], ConditionStatus::Failed),
+        ("up == 3 within 2s", vec![1, 1, 3, 1], ConditionStatus::Held),
+        ("up == 3 within 2s", vec![1, 1, 1, 3], ConditionStatus::Failed),
+        ("up == 3 for 2s", vec![3, 1, 3, 3, 3], ConditionStatus::Held),
+        ("up == 3 for 2s", vec![3, 3, 1, 3, 3], ConditionStatus::Failed),
+        ("up == 3 always", vec![3, 3, 3], ConditionStatus::Held),
+        ("up == 3 always", vec![3, 1, 3], ConditionStatus::Failed),
         // These metrics have no value in any sample.
-        ("p99 < 1s always", vec![3, 3], Ruling::Unknown),
-        ("elections == 0 within 1s", vec![3, 3, 3], Ruling::Unknown),
+        ("p99 < 1s always", vec![3, 3], ConditionStatus::Unknown),
+        ("elections == 0 within 1s", vec![3, 3, 3], ConditionStatus::Unknown),
     ] {
         assert_eq!(status(condition, &up), expected, "{condition} {up:?}");
     }

@@ -11,7 +11,7 @@ use super::ledger::ClientMetrics;
 use crate::drill::spec::condition::{DrillCondition, Metric, MetricUnit, Operand, Subject};
 use crate::drill::spec::probe::ProbeName;
 use crate::insight::logs::{Cell, cell};
-use crate::insight::{self, Hold, Presence};
+use crate::insight::{self, NodeProblem, Presence};
 use crate::model::Target;
 use crate::model::{ClusterView, NodeView, Topic};
 use crate::raft::event::ProgressMode;
@@ -34,7 +34,7 @@ pub enum Value {
 impl Value {
     /// Formats a measured value for display, with rounding.
     #[must_use]
-    pub fn shown(self, unit: MetricUnit) -> String {
+    pub fn display(self, unit: MetricUnit) -> String {
         match (self, unit) {
             (Self::Number(us), MetricUnit::Time) => units::duration(us),
             (Self::Number(bytes), MetricUnit::Bytes) => units::size(bytes),
@@ -51,7 +51,7 @@ impl Value {
             (Self::Number(us), MetricUnit::Time) => units::exact_duration(us),
             (Self::Number(bytes), MetricUnit::Bytes) => crate::model::values::print_size(bytes),
             (Self::Number(per_million), MetricUnit::Percent) => {
-                crate::model::values::print_chance(u32::try_from(per_million).unwrap_or(u32::MAX))
+                crate::model::values::print_percent(u32::try_from(per_million).unwrap_or(u32::MAX))
             }
             (Self::Number(node), MetricUnit::Node) => NodeId(node).to_string(),
             (Self::Number(number), MetricUnit::Count | MetricUnit::Nodes | MetricUnit::Word(_)) => number.to_string(),
@@ -91,7 +91,7 @@ pub fn highest_term(view: &ClusterView) -> Option<Term> {
 #[must_use]
 pub fn majority_leader(view: &ClusterView) -> Option<&NodeView> {
     let leaders = view.self_declared_leaders();
-    leaders.into_iter().find(|leader| view.believers(leader) >= view.quorum())
+    leaders.into_iter().find(|leader| view.supporter_count(leader) >= view.quorum())
 }
 
 fn in_sync(view: &ClusterView) -> usize {
@@ -112,12 +112,12 @@ fn in_sync(view: &ClusterView) -> usize {
 
 /// Returns the keyword for the reason that `node` is blocked.
 fn block_reason(view: &ClusterView, node: NodeId) -> &'static str {
-    let explanation = insight::answer(view, Topic::Node(Target::Node(node)));
-    let mut missing = explanation.reason.missing().iter();
+    let explanation = insight::diagnose_topic(view, Topic::Node(Target::Node(node)));
+    let mut missing = explanation.reason.problems().iter();
     match missing.find(|(held, _)| *held == node).map(|(_, hold)| hold) {
         None => "nothing",
-        Some(Hold::Cut { from, .. }) if *from == node => "cut-from-it",
-        Some(Hold::Cut { .. }) => "cut-to-it",
+        Some(NodeProblem::Cut { from, .. }) if *from == node => "cut-from-it",
+        Some(NodeProblem::Cut { .. }) => "cut-to-it",
         Some(hold) => hold.name(),
     }
 }
@@ -220,7 +220,7 @@ impl Sample<'_> {
         }
         // If no node is reachable, all metrics are unknown, unless every node is known to be down.
         let has_crashed = |node: &NodeView| matches!(node.run_state, crate::model::RunState::Crashed { .. });
-        let up = insight::up(view)
+        let up = insight::count_up(view)
             .or_else(|| (!view.nodes.is_empty() && view.nodes.iter().all(has_crashed)).then_some(0))?;
         let node = || view.node(self.node(subject?)?);
         let number = match metric {
@@ -245,7 +245,7 @@ impl Sample<'_> {
             Metric::FailedWrites => clients?.failed_writes,
             Metric::TargetWrites => clients?.target_writes?,
             Metric::StaleReads => clients?.stale_reads,
-            Metric::DiskFree => view.nodes.iter().filter_map(|node| Some(node.surroundings.disk?.free_bytes)).min()?,
+            Metric::DiskFree => view.nodes.iter().filter_map(|node| Some(node.environment.disk?.free_bytes)).min()?,
             Metric::Uncommitted => {
                 let commit = view.nodes.iter().filter_map(|node| node.commit).max()?;
                 node()?.last?.index.0.saturating_sub(commit.0)

@@ -353,11 +353,11 @@ impl Ledger {
     /// Returns the throughput and latency up to `to_us`, in time slots of equal length.
     #[must_use]
     pub fn curve(&self, to_us: u64) -> LoadCurve {
-        let every_us = SLOT_LENGTHS_US.into_iter().find(|every_us| to_us / every_us < MAX_SLOTS).unwrap_or(SLOT_US_MAX);
+        let slot_us = SLOT_LENGTHS_US.into_iter().find(|slot_us| to_us / slot_us < MAX_SLOTS).unwrap_or(SLOT_US_MAX);
         let mut slots = Vec::new();
-        for from_us in (0..to_us).step_by(every_us as usize) {
+        for from_us in (0..to_us).step_by(slot_us as usize) {
             let completed = self.since(from_us);
-            let completed = &completed[..completed.partition_point(|completed| completed.at_us < from_us + every_us)];
+            let completed = &completed[..completed.partition_point(|completed| completed.at_us < from_us + slot_us)];
             let mut latencies: Vec<_> = completed.iter().map(|completed| u64::from(completed.latency_us)).collect();
             latencies.sort_unstable();
             let ok = |completed: &&CompletedOp| completed.is_write && completed.outcome == Outcome::Ok;
@@ -367,7 +367,7 @@ impl Ledger {
                 p99_us: latencies.get(latencies.len().saturating_sub(1) * 99 / 100).copied(),
             });
         }
-        LoadCurve { every_us, slots }
+        LoadCurve { slot_us, slots }
     }
 
     /// Returns the current metrics for a step that started at `since_us`. Rates and latencies are
@@ -440,7 +440,8 @@ pub fn decode_name(encoded: &str) -> String {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct LoadCurve {
     /// The length of a slot.
-    pub every_us: u64,
+    #[serde(rename = "every_us")]
+    pub slot_us: u64,
     pub slots: Vec<LoadSlot>,
 }
 

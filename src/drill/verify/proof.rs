@@ -73,7 +73,8 @@ const OVERLOAD_COMMIT_MARGIN: u64 = 50;
 /// The result of verifying a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct FaultProof {
-    pub proved: bool,
+    #[serde(rename = "proved")]
+    pub verified: bool,
     /// A description of the measurements.
     pub evidence: String,
 }
@@ -86,13 +87,13 @@ pub struct Measurements {
     /// The readings just before the fault was injected.
     pub before: BTreeMap<NodeId, Reading>,
     /// The time between the `long_before` and `before` readings.
-    pub before_lasted_us: u64,
+    pub baseline_duration_us: u64,
     /// The readings just after the fault was injected.
     pub early: BTreeMap<NodeId, Reading>,
     /// The readings just before the fault was undone.
     pub late: BTreeMap<NodeId, Reading>,
     /// The real time between the `early` and `late` readings.
-    pub lasted_us: u64,
+    pub duration_us: u64,
     /// The cluster time between the `early` and `late` readings.
     pub cluster_us: u64,
     /// The readings after the cluster recovered.
@@ -161,7 +162,7 @@ struct ProbedLink {
 }
 
 fn probed(link: &LinkMeasurements, now_us: u64) -> ProbedLink {
-    let is_alive = link.heard_at_us.is_some_and(|at_us| now_us.saturating_sub(at_us) < PROBE_DUE_US);
+    let is_alive = link.last_received_us.is_some_and(|at_us| now_us.saturating_sub(at_us) < PROBE_DUE_US);
     ProbedLink { counts: link.counts, round_trip_us: link.round_trip_us, is_alive }
 }
 
@@ -169,7 +170,7 @@ fn probed(link: &LinkMeasurements, now_us: u64) -> ProbedLink {
 #[must_use]
 pub fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
     let reading = |node: &NodeView| {
-        let traffic = node.own.as_ref().and_then(|native| native.traffic.as_ref());
+        let traffic = node.native.as_ref().and_then(|native| native.traffic.as_ref());
         let polling = node.vitals.polling.as_ref();
         let uptime = polling.and_then(|polling| polling.uptime_us.zip(polling.counters_age_us));
         let messages = traffic.iter().flat_map(|traffic| &traffic.peers).map(|peer| (peer.id, peer.received));
@@ -186,14 +187,14 @@ pub fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
                 node.run_state,
                 RunState::Crashed { .. } | RunState::Halted { .. } | RunState::Unreachable { .. }
             ),
-            halted: if let RunState::Halted { why: reason } = &node.run_state { Some(reason.clone()) } else { None },
-            notes: node.own.as_ref().map(|native| native.notes.clone()).unwrap_or_default(),
+            halted: if let RunState::Halted { reason } = &node.run_state { Some(reason.clone()) } else { None },
+            notes: node.native.as_ref().map(|native| native.notes.clone()).unwrap_or_default(),
             clock_us: node.reported_us,
             commit: node.commit.map_or(0, |index| index.0),
-            age_us: node.reach.as_ref().and_then(|reach| reach.age_us),
+            age_us: node.connection.as_ref().and_then(|reach| reach.age_us),
             received: messages.chain(bytes).collect(),
             malformed: traffic.map_or(0, |traffic| traffic.malformed),
-            probed: node.surroundings.links.iter().map(|link| (link.peer, probed(link, node.reported_us))).collect(),
+            probed: node.environment.links.iter().map(|link| (link.peer, probed(link, node.reported_us))).collect(),
         };
         (node.id, reading)
     };
@@ -202,24 +203,24 @@ pub fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
 
 /// Returns the leader's queue length, and whether it recently refused a request as busy.
 #[must_use]
-pub fn queue(view: &ClusterView) -> Option<(u64, bool)> {
-    let native = view.leader()?.own.as_ref()?;
+pub fn leader_queue(view: &ClusterView) -> Option<(u64, bool)> {
+    let native = view.leader()?.native.as_ref()?;
     let entries = native.status.last.index.0.saturating_sub(native.status.commit.0);
     Some((entries + native.status.pending_reads as u64, native.metrics.recent.is_busy))
 }
 
 impl FaultClaim {
     /// Returns the expected effect of a step's fault, or an error if it cannot be verified.
-    pub fn of_step(fault: &StepFault, members: &[NodeId]) -> Result<Self, String> {
+    pub fn from_fault(fault: &StepFault, members: &[NodeId]) -> Result<Self, String> {
         match fault {
-            StepFault::Operation(operation) => Self::of(operation, members),
+            StepFault::Operation(operation) => Self::from_operation(operation, members),
             StepFault::Overload(_) => Ok(Self::Overload),
         }
     }
 
     /// Returns the expected effect of an operation, or an error if it cannot be verified. Roles
     /// must already be resolved to node ids.
-    pub fn of(operation: &Operation, members: &[NodeId]) -> Result<Self, String> {
+    pub fn from_operation(operation: &Operation, members: &[NodeId]) -> Result<Self, String> {
         let nodes = |target: &Target| match target {
             Target::Node(node) => Ok(vec![*node]),
             Target::All => Ok(members.to_vec()),
@@ -328,7 +329,7 @@ impl FaultClaim {
     /// Checks whether the measurements show the expected effect.
     #[must_use]
     pub fn verify(&self, measured: &Measurements) -> FaultProof {
-        let (proved, evidence) = match self {
+        let (verified, evidence) = match self {
             Self::Cut(links) => verify_cut(links, measured),
             Self::Down(nodes) => verify_down(nodes, measured),
             Self::Halted(nodes, reason) => match nodes.iter().find(|node| !halted_with(**node, reason, measured)) {
@@ -352,7 +353,7 @@ impl FaultClaim {
             Self::Degraded(links, LinkRule::Corrupt { .. }) => verify_message_corruption(links, measured),
             Self::Degraded(links, rule) => verify_probe_share(links, *rule, measured),
         };
-        FaultProof { proved, evidence }
+        FaultProof { verified, evidence }
     }
 }
 
@@ -400,7 +401,7 @@ fn verify_cut(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, Str
             .get(&to)
             .and_then(|reading| reading.probed.get(&from))
             .is_some_and(|reading| reading.is_alive);
-        used += usize::from(carried > 0 || (is_alive && measured.lasted_us >= 2 * PROBE_DUE_US));
+        used += usize::from(carried > 0 || (is_alive && measured.duration_us >= 2 * PROBE_DUE_US));
         before += carried;
     }
     if used == 0 {
@@ -408,7 +409,7 @@ fn verify_cut(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, Str
     }
     let links = counted(used, "link", "links");
     let before = if before > 0 { counted(before as usize, unit, units) } else { "probes".to_owned() };
-    (true, format!("no message arrived for {} on {links} that had carried {before}", duration(measured.lasted_us)))
+    (true, format!("no message arrived for {} on {links} that had carried {before}", duration(measured.duration_us)))
 }
 
 /// Verifies that each node was down, and was later restarted or removed.
@@ -450,7 +451,7 @@ fn verify_paused(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
     let mut evidence = Vec::new();
     for node in nodes {
         match measured.late.get(node).and_then(|reading| reading.age_us) {
-            Some(age_us) if age_us >= measured.lasted_us / 2 => {
+            Some(age_us) if age_us >= measured.duration_us / 2 => {
                 evidence.push(format!("{node} reported nothing for {}", duration(age_us)));
             }
             Some(age_us) => {
@@ -466,7 +467,7 @@ fn verify_paused(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
 fn verify_slow_disk(nodes: &[NodeId], delay_us: u64, measured: &Measurements) -> (bool, String) {
     let mut evidence = Vec::new();
     // The observed wait cannot exceed the duration of the fault, even if the delay does.
-    let wanted_us = delay_us.min(measured.lasted_us) / 4;
+    let wanted_us = delay_us.min(measured.duration_us) / 4;
     for node in nodes {
         let mut waits_us = measured.write_waits_us.get(node).cloned().unwrap_or_default();
         waits_us.sort_unstable();
@@ -482,7 +483,7 @@ fn verify_slow_disk(nodes: &[NodeId], delay_us: u64, measured: &Measurements) ->
 
 /// Verifies that each clock ran within 15% of the requested rate, and closer to it than to normal.
 fn verify_clock_skew(nodes: &[NodeId], rate: ClockRate, measured: &Measurements) -> (bool, String) {
-    let requested = f64::from(rate.own) / f64::from(rate.cluster);
+    let requested = f64::from(rate.node) / f64::from(rate.cluster);
     let mut evidence = Vec::new();
     for node in nodes {
         let clock = |readings: &BTreeMap<NodeId, Reading>| readings.get(node).map(|reading| reading.clock_us);
@@ -519,8 +520,8 @@ fn verify_overload(measured: &Measurements) -> (bool, String) {
     let highest =
         |readings: &BTreeMap<NodeId, Reading>| readings.values().map(|reading| reading.commit).max().unwrap_or(0);
     let per_second = |from, to, took_us: u64| highest(to).saturating_sub(highest(from)) * 1_000_000 / took_us.max(1);
-    let baseline = per_second(&measured.long_before, &measured.before, measured.before_lasted_us);
-    let committed = per_second(&measured.early, &measured.late, measured.lasted_us);
+    let baseline = per_second(&measured.long_before, &measured.before, measured.baseline_duration_us);
+    let committed = per_second(&measured.early, &measured.late, measured.duration_us);
     let [before, during] = measured.queues.each_ref().map(|all| {
         let mut all = all.clone();
         all.sort_unstable();
@@ -622,7 +623,7 @@ fn verify_bandwidth(links: &[(NodeId, NodeId)], per_second: u64, measured: &Meas
     let speeds = |link: &(NodeId, NodeId)| {
         let before = bytes(&measured.before, *link)?.saturating_sub(bytes(&measured.long_before, *link)?);
         let during = probes_during_fault(*link, measured)?.message_bytes;
-        Some((speed(during, measured.lasted_us), speed(before, measured.before_lasted_us), *link))
+        Some((speed(during, measured.duration_us), speed(before, measured.baseline_duration_us), *link))
     };
     let Some((max, before, (from, to))) = links.iter().filter_map(speeds).max() else {
         return (false, "no node reported its incoming traffic".to_owned());
@@ -636,7 +637,7 @@ fn verify_bandwidth(links: &[(NodeId, NodeId)], per_second: u64, measured: &Meas
     // probes queue behind other messages.
     let sent =
         [(from, to), (to, from)].into_iter().filter_map(|link| Some(probes_during_fault(link, measured)?.sent)).max();
-    if !is_probed_often(sent.unwrap_or(0), measured.lasted_us) {
+    if !is_probed_often(sent.unwrap_or(0), measured.duration_us) {
         return (false, format!("{message}, but {from} and {to} probed the link as if it had no fault"));
     }
     (max <= per_second / 5 * 6, message)
@@ -714,15 +715,15 @@ impl FaultClaim {
     /// Returns evidence that the fault is still active, or `None` if it has ended. The `early` and
     /// `late` readings must be from after the fault was undone.
     #[must_use]
-    pub fn remains(&self, measured: &Measurements) -> Option<String> {
+    pub fn remaining_effect(&self, measured: &Measurements) -> Option<String> {
         match self {
             Self::Cut(links) => links.iter().find_map(|link| still_cut(*link, measured)),
             Self::Degraded(..) if measured.is_polled() => {
-                Some(self.verify(measured)).filter(|item| item.proved).map(|item| item.evidence)
+                Some(self.verify(measured)).filter(|item| item.verified).map(|item| item.evidence)
             }
             Self::Degraded(links, rule) => links.iter().find_map(|link| still_degraded(*link, *rule, measured)),
             Self::SlowDisk(..) | Self::Clock(..) => {
-                Some(self.verify(measured)).filter(|item| item.proved).map(|item| item.evidence)
+                Some(self.verify(measured)).filter(|item| item.verified).map(|item| item.evidence)
             }
             Self::Down(_) | Self::Halted(..) | Self::Paused(_) | Self::Damaged(_) | Self::Overload => None,
         }
@@ -747,11 +748,11 @@ fn still_cut(link: (NodeId, NodeId), measured: &Measurements) -> Option<String> 
         // Only links to and from the leader carry traffic.
         let is_silent = ends.iter().any(|end| end.is_leader) && arrived(link, &measured.early, &measured.late)? == 0;
         return is_silent
-            .then(|| format!("no message from {from} reached {to} for {} afterward", duration(measured.lasted_us)));
+            .then(|| format!("no message from {from} reached {to} for {} afterward", duration(measured.duration_us)));
     }
     let was_alive = measured.before.get(&to).and_then(|item| item.probed.get(&from)).is_some_and(|item| item.is_alive);
     let is_silent = was_alive && probes_since_undo(link, measured)?.0 == 0;
-    is_silent.then(|| format!("no probe from {from} reached {to} for {} afterward", duration(measured.lasted_us)))
+    is_silent.then(|| format!("no probe from {from} reached {to} for {} afterward", duration(measured.duration_us)))
 }
 
 fn still_degraded(link: (NodeId, NodeId), rule: LinkRule, measured: &Measurements) -> Option<String> {
@@ -760,8 +761,8 @@ fn still_degraded(link: (NodeId, NodeId), rule: LinkRule, measured: &Measurement
         return Some(reason);
     }
     let (_, sent) = probes_since_undo(link, measured)?;
-    if is_probed_often(sent, measured.lasted_us) {
-        let lasted = duration(measured.lasted_us);
+    if is_probed_often(sent, measured.duration_us) {
+        let lasted = duration(measured.duration_us);
         return Some(format!("{from} and {to} still probed at the rate used during faults: {sent} times in {lasted}"));
     }
     let LinkRule::Delay { delay_us, .. } = rule else { return None };

@@ -11,14 +11,14 @@ use crate::util::units::duration;
 /// Whether a condition was met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Ruling {
+pub enum ConditionStatus {
     Held,
     Failed,
     /// The condition could not be evaluated in any sample.
     Unknown,
 }
 
-impl Ruling {
+impl ConditionStatus {
     /// Returns the label shown next to a condition in reports.
     pub(crate) const fn label(self) -> &'static str {
         match self {
@@ -34,9 +34,10 @@ impl Ruling {
 pub struct ConditionResult {
     pub condition: String,
     #[serde(rename = "ruling")]
-    pub status: Ruling,
+    pub status: ConditionStatus,
     /// A short description of the observed value.
-    pub seen: String,
+    #[serde(rename = "seen")]
+    pub observed: String,
     /// The time until the condition was decided, or `None` if it stayed open until the end.
     pub after_us: Option<u64>,
 }
@@ -46,11 +47,11 @@ pub struct ConditionResult {
 pub struct LiveCondition {
     pub condition: String,
     /// The final status, or `None` while later samples can still change it.
-    pub ruling: Option<Ruling>,
+    pub status: Option<ConditionStatus>,
     /// Whether the condition was true in the latest sample.
     pub is_true: bool,
     /// A short description of the latest observed value.
-    pub seen: String,
+    pub observed: String,
 }
 
 /// A condition that is being watched.
@@ -60,7 +61,7 @@ pub struct ConditionWatch {
     started_us: u64,
     /// The time since which the condition has been continuously true.
     true_since_us: Option<u64>,
-    decided: Option<(Ruling, u64)>,
+    decided: Option<(ConditionStatus, u64)>,
     /// The last known value, formatted, and whether the condition was true for it.
     last: Option<(String, bool)>,
 }
@@ -93,7 +94,7 @@ impl ConditionWatch {
         let elapsed_us = sample.at_us.saturating_sub(self.started_us);
         let evaluated = sample.evaluate(&self.condition);
         if let Some((holds, value)) = evaluated {
-            self.last = Some((value.shown(self.condition.metric.unit()), holds));
+            self.last = Some((value.display(self.condition.metric.unit()), holds));
         }
         let holds = evaluated.is_some_and(|(holds, _)| holds);
         let since_us = *self.true_since_us.get_or_insert(sample.at_us);
@@ -102,16 +103,18 @@ impl ConditionWatch {
         }
         let lasted_us = sample.at_us.saturating_sub(since_us);
         self.decided = match self.condition.timing {
-            TimeQualifier::Within(within_us) if holds && elapsed_us <= within_us => Some((Ruling::Held, elapsed_us)),
+            TimeQualifier::Within(within_us) if holds && elapsed_us <= within_us => {
+                Some((ConditionStatus::Held, elapsed_us))
+            }
             TimeQualifier::Within(within_us) if elapsed_us > within_us => Some((self.timeout_status(), elapsed_us)),
-            TimeQualifier::For(for_us) if holds && lasted_us >= for_us => Some((Ruling::Held, elapsed_us)),
-            TimeQualifier::Always if evaluated.is_some() && !holds => Some((Ruling::Failed, elapsed_us)),
+            TimeQualifier::For(for_us) if holds && lasted_us >= for_us => Some((ConditionStatus::Held, elapsed_us)),
+            TimeQualifier::Always if evaluated.is_some() && !holds => Some((ConditionStatus::Failed, elapsed_us)),
             TimeQualifier::AtEnd | TimeQualifier::Within(_) | TimeQualifier::For(_) | TimeQualifier::Always => None,
         };
     }
 
-    const fn timeout_status(&self) -> Ruling {
-        if self.last.is_some() { Ruling::Failed } else { Ruling::Unknown }
+    const fn timeout_status(&self) -> ConditionStatus {
+        if self.last.is_some() { ConditionStatus::Failed } else { ConditionStatus::Unknown }
     }
 
     /// Returns whether the status is final.
@@ -123,7 +126,7 @@ impl ConditionWatch {
     /// Returns whether the final status is `Held`.
     #[must_use]
     pub const fn has_held(&self) -> bool {
-        matches!(self.decided, Some((Ruling::Held, _)))
+        matches!(self.decided, Some((ConditionStatus::Held, _)))
     }
 
     /// Returns whether the condition has held, or has no time qualifier and is currently true.
@@ -136,24 +139,24 @@ impl ConditionWatch {
     /// Returns the current state for display.
     #[must_use]
     pub fn live(&self) -> LiveCondition {
-        let ConditionResult { condition, seen, .. } = self.end();
+        let ConditionResult { condition, observed, .. } = self.result();
         let status = self.decided.map(|(status, _)| status);
         let is_true = self.last.as_ref().is_some_and(|(_, holds)| *holds);
-        LiveCondition { condition, ruling: status, is_true, seen }
+        LiveCondition { condition, status, is_true, observed }
     }
 
     /// Returns the result, assuming that no more samples follow.
     #[must_use]
-    pub fn end(&self) -> ConditionResult {
+    pub fn result(&self) -> ConditionResult {
         let at_end = match (self.condition.timing, &self.last) {
-            (_, None) => Ruling::Unknown,
-            (TimeQualifier::AtEnd | TimeQualifier::Always, Some((_, true))) => Ruling::Held,
-            (_, Some(_)) => Ruling::Failed,
+            (_, None) => ConditionStatus::Unknown,
+            (TimeQualifier::AtEnd | TimeQualifier::Always, Some((_, true))) => ConditionStatus::Held,
+            (_, Some(_)) => ConditionStatus::Failed,
         };
         let (status, after_us) = self.decided.map_or((at_end, None), |(status, at_us)| (status, Some(at_us)));
         let value = self.last.as_ref().map_or("unknown", |(value, _)| value);
-        let seen = match (status, after_us) {
-            (Ruling::Unknown, _) => "unknown".to_owned(),
+        let observed = match (status, after_us) {
+            (ConditionStatus::Unknown, _) => "unknown".to_owned(),
             (_, Some(..1_000)) => format!("{value} immediately"),
             (_, Some(us)) => format!("{value} after {}", duration(us)),
             (_, None) => value.to_owned(),
@@ -162,6 +165,6 @@ impl ConditionWatch {
         if condition.timing == TimeQualifier::Within(u64::MAX) {
             condition.timing = TimeQualifier::AtEnd;
         }
-        ConditionResult { condition: condition.to_string(), status, seen, after_us }
+        ConditionResult { condition: condition.to_string(), status, observed, after_us }
     }
 }

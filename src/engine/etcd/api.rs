@@ -33,7 +33,7 @@ impl From<SourceError> for RequestError {
     fn from(error: SourceError) -> Self {
         let is_unsent =
             matches!(error.failure, ConnectFailure::Refused | ConnectFailure::Timeout | ConnectFailure::Denied);
-        Self { maybe_acted: !is_unsent, why: safe(&error.why) }
+        Self { was_sent: !is_unsent, message: safe(&error.message) }
     }
 }
 
@@ -43,7 +43,7 @@ impl From<GrpcStatus> for RequestError {
         // an applied write.
         let is_refused = matches!(status.code, INVALID_ARGUMENT | PERMISSION_DENIED | UNAUTHENTICATED)
             || status.message == "raft proposal dropped";
-        Self { maybe_acted: !is_refused, why: safe(&status.message) }
+        Self { was_sent: !is_refused, message: safe(&status.message) }
     }
 }
 
@@ -63,7 +63,7 @@ impl Api {
         channel.is_pinned = false;
         if self.expected.is_some() && method != STATUS {
             let verified = self.call_on::<()>(&mut channel, STATUS, &(), VERIFY_TIMEOUT).await;
-            verified.map_err(|error| RequestError { maybe_acted: false, ..error })?;
+            verified.map_err(|error| RequestError { was_sent: false, ..error })?;
             channel.is_pinned = true;
         }
         Ok(channel)

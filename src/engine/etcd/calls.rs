@@ -202,7 +202,7 @@ pub(super) fn sources(cluster: &Arc<Cluster>, address: &str) -> Vec<Box<dyn Sour
         }) as Box<dyn Source>
     };
     let mut sources = Vec::from([Kind::Vars, Kind::Status, Kind::MemberList, Kind::Metrics, Kind::Health].map(source));
-    if !options.no_discover && options.own_members.is_empty() {
+    if !options.no_discover && options.launched_members.is_empty() {
         sources.push(Box::new(PeerPort::new(member)));
     }
     sources
@@ -337,7 +337,7 @@ impl Member {
             || message.contains("user name")
             || message.contains("auth");
         if is_denied {
-            SourceError::new(ConnectFailure::Denied, format!("{message}; {advice}")).lasting()
+            SourceError::new(ConnectFailure::Denied, format!("{message}; {advice}")).persistent()
         } else {
             SourceError::new(ConnectFailure::Other, format!("{message} (gRPC status {})", status.code))
         }
@@ -373,7 +373,7 @@ impl Call {
             Some(reply) = with_separate_login => reply,
         };
         match reply.message()? {
-            Ok(message) => Ok(reply.complete(parse(message)?)),
+            Ok(message) => Ok(reply.annotate(parse(message)?)),
             // Learners always refuse `MemberList`. The voters supply the list instead.
             Err(status) if self.kind == Kind::MemberList && status.message.contains("learner") => {
                 Ok(SourceReading::default())
@@ -422,7 +422,7 @@ impl Call {
         reading.problems = self
             .symptoms
             .add(&String::from_utf8_lossy(&reply.body), cluster.options.election_timeout.unwrap_or(reported));
-        reading.if_silent = reading
+        reading.timeout_cause = reading
             .problems
             .iter()
             .find(|(cause, _)| matches!(cause, Cause::Defragmenting | Cause::FileDescriptors))
@@ -431,7 +431,7 @@ impl Call {
         for peer in cluster.members.borrow().iter() {
             reading.peers.entry(peer.id.clone()).or_insert(PeerContact::Lost);
         }
-        Ok(reply.complete(reading))
+        Ok(reply.annotate(reading))
     }
 
     /// Fails if `/health` would write to the log, as it does before 3.5 and with the v2 API turned
@@ -443,7 +443,8 @@ impl Call {
         let version = version
             .ok_or_else(|| SourceError::new(ConnectFailure::Other, "not called, because the version is unknown"))?;
         let writes = |when: &str| {
-            SourceError::new(ConnectFailure::Other, format!("not called, because it adds a log entry {when}")).lasting()
+            SourceError::new(ConnectFailure::Other, format!("not called, because it adds a log entry {when}"))
+                .persistent()
         };
         if is_older(&version, "3.5") {
             return Err(writes("before etcd 3.5"));
@@ -466,11 +467,11 @@ impl Call {
         self.is_health_read_only = reply.as_ref().is_ok_and(|reply| !reply.is_new_connection);
         match reply {
             Ok(reply) if reply.status == StatusCode::SERVICE_UNAVAILABLE => {
-                Ok(reply.complete(read::health(&reply.body)?))
+                Ok(reply.annotate(read::health(&reply.body)?))
             }
-            Ok(reply) => Ok(reply.complete(read::health(reply.content()?)?)),
+            Ok(reply) => Ok(reply.annotate(read::health(reply.content()?)?)),
             Err(error) if error.failure == ConnectFailure::NoAnswer => {
-                Ok(SourceReading { probe: Some(Err(error.why)), ..SourceReading::default() })
+                Ok(SourceReading { probe: Some(Err(error.message)), ..SourceReading::default() })
             }
             Err(error) => Err(error),
         }
@@ -480,7 +481,7 @@ impl Call {
         match self.kind {
             Kind::Vars => {
                 let reply = self.channel.get("/debug/vars", CALL_TIMEOUT).await?;
-                Ok(reply.complete(read::vars(reply.content()?)?))
+                Ok(reply.annotate(read::vars(reply.content()?)?))
             }
             Kind::Status => self.status().await,
             Kind::MemberList => {
@@ -548,7 +549,9 @@ impl Call {
         }
         // If members share a host, the separate HTTP or metrics port belongs to only one of them.
         if member.id.borrow().as_ref().zip(reading.member.as_ref()).is_some_and(|(known, id)| known != id) {
-            return Err(SourceError::new(ConnectFailure::Other, "a different member responded on that port").lasting());
+            return Err(
+                SourceError::new(ConnectFailure::Other, "a different member responded on that port").persistent()
+            );
         }
         if reading.version.is_some() {
             member.version.send_replace(reading.version.clone());
@@ -576,7 +579,7 @@ impl Source for Call {
         SourceSpec { name, provides, role }
     }
 
-    fn every(&self) -> Duration {
+    fn interval(&self) -> Duration {
         match self.kind {
             Kind::Vars | Kind::Status => position_interval(&self.member.cluster.options),
             Kind::Metrics if self.member.cluster.options.access == Some(Access::Chaos) => FAST_METRICS_INTERVAL,

@@ -14,7 +14,7 @@ use super::messages::{
 };
 use crate::engine::polled::operable::EngineApi;
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
-use crate::model::Level;
+use crate::model::ReadLevel;
 use crate::model::exchange::RequestError;
 use crate::model::request::ControlRequest;
 use crate::node::ClientOutcome;
@@ -82,8 +82,8 @@ impl Api {
         })
     }
 
-    async fn query(self, query: KvQuery, level: Level) -> Result<ClientOutcome, RequestError> {
-        let range = KeyRange { serializable: level == Level::Local, ..KeyRange::default() };
+    async fn query(self, query: KvQuery, level: ReadLevel) -> Result<ClientOutcome, RequestError> {
+        let range = KeyRange { serializable: level == ReadLevel::Local, ..KeyRange::default() };
         let range = match &query {
             KvQuery::Get { key } => KeyRange { key: self.key(key), ..range },
             KvQuery::List { prefix, limit } => {
@@ -115,7 +115,7 @@ impl Api {
         reply_with(async { Ok(written.await?.into()) })
     }
 
-    fn read(&self, query: &[u8], level: Level) -> Box<dyn ReplyFuture> {
+    fn read(&self, query: &[u8], level: ReadLevel) -> Box<dyn ReplyFuture> {
         let Ok(query) = KvQuery::decode(query) else { return unsupported(COMMANDS) };
         let read = self.clone().query(query, level);
         reply_with(async { Ok(read.await?.into()) })

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
 use crate::engine::EngineOptions;
-use crate::engine::ForeignEngine;
+use crate::engine::ExternalEngine;
 use crate::engine::local::{LocalMember, LocalServer, LocalSpec};
 use crate::raft::NodeId;
 
@@ -41,7 +41,7 @@ impl LocalServer for EtcdServer {
         format!("{:x}", hash.as_ref()[..8].iter().fold(0, |id, byte| id << 8 | u64::from(*byte)))
     }
 
-    fn engine(&self, options: EngineOptions) -> ForeignEngine {
+    fn engine(&self, options: EngineOptions) -> ExternalEngine {
         super::ENGINE.configure(options)
     }
 

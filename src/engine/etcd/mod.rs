@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use super::polled::directory::Directory;
 use super::polled::operable::operable;
-use super::polled::track::TrackSpec;
+use super::polled::track::TrackerConfig;
 use super::{ClientVariables, EngineDescriptor, EngineOptions, LocalLauncher, polled};
 use crate::session::member::Dial;
 use api::Api;
@@ -54,9 +54,9 @@ const ELECTION_TIMEOUT_US: u64 = 1_000_000;
 const OLDEST_VERSION: &str = "3.4";
 
 fn connect(options: &EngineOptions) -> Dial {
-    let spec = TrackSpec {
-        every_us: calls::position_interval(options).as_micros() as u64,
-        ..TrackSpec::new(ENGINE.name, options, ELECTION_TIMEOUT_US, OLDEST_VERSION)
+    let spec = TrackerConfig {
+        interval_us: calls::position_interval(options).as_micros() as u64,
+        ..TrackerConfig::new(ENGINE.name, options, ELECTION_TIMEOUT_US, OLDEST_VERSION)
     };
     let cluster = Arc::new(calls::Cluster::new(options.clone()));
     let polled_cluster = Arc::clone(&cluster);

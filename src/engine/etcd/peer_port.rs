@@ -103,12 +103,12 @@ impl PeerPort {
         let not_ready = (Cause::NotReady, NOT_READY.to_owned());
         let certificate = match self.contact(url).await.map(|reply| reply.certificate) {
             Ok(Some(certificate)) => certificate,
-            Ok(None) => return Ok(SourceReading { if_silent: is_silent.then_some(not_ready), ..reading }),
+            Ok(None) => return Ok(SourceReading { timeout_cause: is_silent.then_some(not_ready), ..reading }),
             Err(error) => {
                 let real =
                     if error.failure == ConnectFailure::NoAnswer { None } else { self.find_actual_url(url).await };
                 let problem = real.map(|real| {
-                    (Cause::PeerAddress, format!("it listens at {real}, but its peer URL is {url} ({})", error.why))
+                    (Cause::PeerAddress, format!("it listens at {real}, but its peer URL is {url} ({})", error.message))
                 });
                 reading.problems.extend(problem);
                 return if reading.problems.is_empty() && url.starts_with("https:") { Err(error) } else { Ok(reading) };
@@ -131,7 +131,7 @@ impl PeerPort {
             } else {
                 None
             };
-            reading.if_silent = Some(flaw.map_or(not_ready, |evidence| (Cause::PeerCertificate, evidence)));
+            reading.timeout_cause = Some(flaw.map_or(not_ready, |evidence| (Cause::PeerCertificate, evidence)));
         }
         Ok(reading)
     }
@@ -189,7 +189,7 @@ impl Source for PeerPort {
         SourceSpec { name: "the peer port", provides: "the peer certificate", role: SourceRole::Details }
     }
 
-    fn every(&self) -> Duration {
+    fn interval(&self) -> Duration {
         Duration::from_secs(1)
     }
 

@@ -20,9 +20,7 @@ const WRONG_MEMBERS: &str =
 pub(super) fn operation(request: PlanRequest) -> Result<Option<Box<dyn PlannedOperation>>, GrammarError> {
     let operation = match request {
         PlanRequest::Ctl(line) => parse(&line)?,
-        PlanRequest::SaveSnapshot { file, overwrite } => {
-            Some(EtcdOperation::SaveSnapshot { file, replaces: overwrite })
-        }
+        PlanRequest::SaveSnapshot { file, overwrite } => Some(EtcdOperation::SaveSnapshot { file, overwrite }),
         PlanRequest::UpgradeCheck => Some(EtcdOperation::UpgradeCheck),
     };
     Ok(operation.map(|operation| Box::new(operation) as Box<dyn PlannedOperation>))
@@ -30,7 +28,7 @@ pub(super) fn operation(request: PlanRequest) -> Result<Option<Box<dyn PlannedOp
 
 /// Parses a `ctl` operation. Returns `None` if it needs no plan, such as `status`.
 fn parse(line: &str) -> Result<Option<EtcdOperation>, GrammarError> {
-    let invalid = |message: &str| GrammarError { sentence: message.to_owned(), at: 0 };
+    let invalid = |message: &str| GrammarError { message: message.to_owned(), offset: 0 };
     let new_member = |name: &str, url: &str| {
         let url = url.trim_end_matches('/');
         let address = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));

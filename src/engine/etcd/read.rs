@@ -97,7 +97,7 @@ pub fn vars(body: &[u8]) -> Result<SourceReading, SourceError> {
         // serde's own message would quote the value, which may be part of the command line.
         SourceError::malformed(format!("invalid JSON at line {}, column {}", error.line(), error.column()))
     })?;
-    let status = status.ok_or_else(|| SourceError::malformed("it has no `raft.status`").lasting())?;
+    let status = status.ok_or_else(|| SourceError::malformed("it has no `raft.status`").persistent())?;
     check_member_count(status.progress.len())?;
     let role = match status.state.as_str() {
         "StateFollower" => Role::Follower,
@@ -135,7 +135,7 @@ pub fn vars(body: &[u8]) -> Result<SourceReading, SourceError> {
         // A leader's last entry is always of its own term.
         last: sent.filter(|_| leads).map(|index| (index.max(status.commit), status.term)),
         followers: leads.then(|| status.progress.iter().filter_map(follower).collect()),
-        ..RaftPosition::of(role)
+        ..RaftPosition::with_role(role)
     };
     let timeout_ms = flag(&cmdline, "election-timeout").and_then(|ms| ms.parse().ok());
     Ok(SourceReading {
@@ -186,7 +186,7 @@ pub fn status(message: &[u8]) -> Result<SourceReading, SourceError> {
             reports_leader: true,
             commit: Some(status.raft_index),
             has_lease: role == Role::Leader,
-            ..RaftPosition::of(role)
+            ..RaftPosition::with_role(role)
         }),
         // Before 3.4 the field does not exist.
         applied: Some(status.raft_applied_index).filter(|index| *index > 0),
@@ -214,7 +214,7 @@ pub fn member_list(
             Cause::Proxy,
             "this is a gRPC proxy, which hides the members: pass their own addresses",
         )
-        .lasting());
+        .persistent());
     }
     let advertised: Vec<_> =
         list.members.iter().flat_map(|member| BTreeSet::from_iter(member.client_urls.clone())).collect();
@@ -247,7 +247,7 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
     let mut has_leader = None;
     for sample in prometheus::samples(page) {
         // Keepalives arrive from member 0, which `hex_id` drops.
-        let peer = |label| hex_id(sample.label(label)?).zip(sample.whole());
+        let peer = |label| hex_id(sample.label(label)?).zip(sample.as_u64());
         match sample.name {
             "etcd_network_peer_received_bytes_total" if let Some((from, bytes)) = peer("From") => {
                 traffic.entry(from).or_default().0 = bytes;
@@ -262,17 +262,17 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
                 );
             }
             "etcd_disk_wal_fsync_duration_seconds_bucket" if syncs.buckets.len() < BUCKETS_MAX => {
-                syncs.buckets.extend(sample.label("le").and_then(|bound| bound.parse().ok()).zip(sample.whole()));
+                syncs.buckets.extend(sample.label("le").and_then(|bound| bound.parse().ok()).zip(sample.as_u64()));
             }
             "etcd_disk_wal_fsync_duration_seconds_sum" => syncs.sum_seconds = sample.value,
             "etcd_server_id" => reading.member = sample.label("server_id").and_then(hex_id),
             "etcd_server_version" => reading.version = sample.label("server_version").map(str::to_owned),
-            "etcd_server_has_leader" => has_leader = sample.whole(),
-            "etcd_server_leader_changes_seen_total" => counters.leaders_seen = sample.whole(),
-            "etcd_server_proposals_applied_total" => counters.applied = sample.whole(),
-            "etcd_server_quota_backend_bytes" => reading.quota_bytes = sample.whole().filter(|bytes| *bytes > 0),
-            "etcd_mvcc_db_total_size_in_bytes" => size = sample.whole(),
-            "etcd_mvcc_db_total_size_in_use_in_bytes" => in_use = sample.whole(),
+            "etcd_server_has_leader" => has_leader = sample.as_u64(),
+            "etcd_server_leader_changes_seen_total" => counters.leaders_seen = sample.as_u64(),
+            "etcd_server_proposals_applied_total" => counters.applied = sample.as_u64(),
+            "etcd_server_quota_backend_bytes" => reading.quota_bytes = sample.as_u64().filter(|bytes| *bytes > 0),
+            "etcd_mvcc_db_total_size_in_bytes" => size = sample.as_u64(),
+            "etcd_mvcc_db_total_size_in_use_in_bytes" => in_use = sample.as_u64(),
             "process_start_time_seconds" => counters.started_unix_ms = Some((sample.value * 1e3) as u64),
             _ => {}
         }
@@ -289,8 +289,8 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
     counters.traffic = Some(traffic);
     // A restarted member that is waiting for a majority serves only its metrics, so derive its role
     // from them.
-    reading.position =
-        (has_leader == Some(0)).then(|| RaftPosition { reports_leader: true, ..RaftPosition::of(Role::Follower) });
+    reading.position = (has_leader == Some(0))
+        .then(|| RaftPosition { reports_leader: true, ..RaftPosition::with_role(Role::Follower) });
     Ok(SourceReading { counters: Some(counters), database: size.map(|bytes| (bytes, in_use)), ..reading })
 }
 

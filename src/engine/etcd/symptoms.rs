@@ -57,7 +57,7 @@ impl Page {
             match sample.name {
                 "process_open_fds" => page.open_descriptors = value,
                 "process_max_fds" => page.descriptor_limit = Some(value),
-                "process_resident_memory_bytes" => page.resident_bytes = sample.whole(),
+                "process_resident_memory_bytes" => page.resident_bytes = sample.as_u64(),
                 "etcd_disk_defrag_inflight" => page.is_defragmenting = value > 0.0,
                 "etcd_server_proposals_failed_total" => page.failed_proposals = value,
                 "etcd_network_client_grpc_sent_bytes_total" => page.client_bytes = value,

@@ -125,7 +125,7 @@ impl DataDir {
     pub fn open(disks: &Disks, nodes: u64) -> Result<Option<Self>, ClusterError> {
         match disks {
             Disks::Memory => Ok(None),
-            Disks::Folder(path) => Self::open_at(path.clone(), nodes, None).map(Some),
+            Disks::Directory(path) => Self::open_at(path.clone(), nodes, None).map(Some),
             Disks::Temporary => {
                 // Stale temporary directories are removed in the background, ignoring errors.
                 let temporary = durable::temp_dir();
@@ -235,11 +235,11 @@ impl DataDir {
             Err(source) => return Err(ClusterError::Io { doing: "reading", path: file, source }),
         };
         if toml.nodes != nodes {
-            return Err(ClusterError::OtherMembers { path, found: toml.nodes, wanted: nodes });
+            return Err(ClusterError::NodeCountMismatch { path, found: toml.nodes, wanted: nodes });
         }
         let cluster_id = u128::from_str_radix(&toml.cluster_id, 16).map_err(|_| ClusterError::Unreadable {
             path: file.clone(),
-            why: format!(
+            reason: format!(
                 "cluster_id `{}` is not a valid hexadecimal number; {RESTORE}",
                 sanitize_str(&toml.cluster_id)
             ),
@@ -263,10 +263,10 @@ fn check_existing(path: &Path, file: &Path) -> Result<(), ClusterError> {
         name != "lock" && !durable::is_system_entry(&name)
     });
     if foreign && !file.exists() {
-        return Err(ClusterError::NotOurs { path: path.to_owned() });
+        return Err(ClusterError::NotAClusterDir { path: path.to_owned() });
     }
     if fs::metadata(path).map_err(io_error("looking at", path))?.mode() & 0o002 != 0 {
-        return Err(ClusterError::Open { path: path.to_owned() });
+        return Err(ClusterError::WorldWritable { path: path.to_owned() });
     }
     Ok(())
 }
@@ -318,7 +318,7 @@ fn read(file: &Path, text: &str) -> Result<ClusterToml, ClusterError> {
     let format = table.get("format").and_then(toml::Value::as_integer).unwrap_or(0);
     let found = u32::try_from(format).unwrap_or(u32::MAX);
     if found > FORMAT {
-        return Err(ClusterError::Newer { path: file.to_owned(), found, supported: FORMAT });
+        return Err(ClusterError::NewerFormat { path: file.to_owned(), found, supported: FORMAT });
     }
     toml::from_str(text).map_err(|error| unreadable(file, text, &error))
 }
@@ -328,7 +328,7 @@ const RESTORE: &str = "restore the file from a backup";
 
 fn unreadable(path: &Path, text: &str, error: &toml::de::Error) -> ClusterError {
     let (line, reason) = describe_toml_error(text, error, |_| None);
-    ClusterError::Unreadable { path: path.to_owned(), why: format!("line {line}: {reason}; {RESTORE}") }
+    ClusterError::Unreadable { path: path.to_owned(), reason: format!("line {line}: {reason}; {RESTORE}") }
 }
 
 fn write(file: &Path, toml: &impl Serialize) -> io::Result<()> {

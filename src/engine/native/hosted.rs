@@ -12,14 +12,14 @@ use tokio::sync::mpsc;
 use super::Spec;
 use super::member::Direct;
 use crate::machine::CommandSet;
-use crate::model::policy::ChaosKeys;
+use crate::model::policy::ChaosFlags;
 use crate::model::{Access, EngineInfo, LinkMeasurements};
 use crate::raft::NodeId;
 use crate::server::Timing;
 use crate::server::control::audit::Audit;
 use crate::server::control::port::{ControlConfig, LocalConsole, ServerState};
 use crate::server::host::service::{HostedNode, HostedNodeSpec, Network};
-use crate::session::hub::{FaultsLast, HubConfig};
+use crate::session::hub::{FaultDuration, HubConfig};
 use crate::storage::faulty::FaultHandle;
 use crate::transport::clock::ClusterClock;
 use crate::transport::faults::{LinkRule, Links, Rules};
@@ -69,7 +69,7 @@ impl LocalNodeConfig<'_> {
             name: name.into(),
             commands,
             base_rules: base_rules.clone(),
-            keys: ChaosKeys { cluster: true, node: true },
+            keys: ChaosFlags { cluster: true, node: true },
             tokens: None,
             tls_acceptor: None,
             insecure: false,
@@ -86,7 +86,7 @@ pub(super) fn to_node_time(clock: &ClusterClock, probed: Vec<LinkMeasurements>) 
     let local_us = |at_us| clock.to_local(ClusterTime::from_micros(at_us)).as_micros();
     let one = |link: LinkMeasurements| LinkMeasurements {
         due_since_us: local_us(link.due_since_us),
-        heard_at_us: link.heard_at_us.map(local_us),
+        last_received_us: link.last_received_us.map(local_us),
         ..link
     };
     probed.into_iter().map(one).collect()
@@ -113,7 +113,7 @@ pub(super) fn hub_config(spec: &Spec, session: u128, commands: &'static dyn Comm
     HubConfig {
         session,
         access: Access::Chaos,
-        faults_last: FaultsLast::Usual,
+        fault_duration: FaultDuration::Default,
         client_timeout_ticks: spec.client_timeout_ticks,
         follow_events: spec.follow_events,
         reads_journals: spec.follow_events,

@@ -15,8 +15,8 @@ use super::hosted::{self, LocalNodeConfig, merge_rules};
 use super::{Spec, member};
 use crate::machine::CommandSet;
 use crate::model::{
-    Can, Capabilities, ClusterEventKind, Dropped, Hosting, LinkMeasurements, NodeView, Pace, PeerTraffic, RunState,
-    SentMessage, StoredFile, Traffic,
+    Capabilities, ClusterEventKind, Dropped, Hosting, LinkMeasurements, NodeView, Pace, PeerTraffic, RunState,
+    SentMessage, StoredFile, Supported, Traffic,
 };
 use crate::node::driver::{self, Ended, HaltReason, Observed, Stop};
 use crate::node::writer::OpenStore;
@@ -45,23 +45,23 @@ use crate::transport::timer::Timer;
 use crate::util::sync::lock;
 
 /// The refusal for operations that require a simulated cluster, such as rewinding.
-pub const NOT_SIMULATED: Can = Can::No("only a simulated cluster can do that: raft-tui sim --screen");
+pub const NOT_SIMULATED: Supported = Supported::No("only a simulated cluster can do that: raft-tui sim --screen");
 
 /// The capabilities of an in-process cluster, whose nodes cannot be paused individually.
 pub const CAPABILITIES: Capabilities = Capabilities {
-    crash: Can::Yes,
-    restart: Can::Yes,
-    pause: Can::No("without --processes, nodes cannot be paused individually"),
-    links: Can::Yes,
-    clock: Can::Yes,
-    pace: Can::Yes,
-    disks: Can::Yes,
-    files: Can::Yes,
-    arm: Can::No("this cluster belongs to the console: there is no need to arm"),
+    crash: Supported::Yes,
+    restart: Supported::Yes,
+    pause: Supported::No("without --processes, nodes cannot be paused individually"),
+    links: Supported::Yes,
+    clock: Supported::Yes,
+    pace: Supported::Yes,
+    disks: Supported::Yes,
+    files: Supported::Yes,
+    arm: Supported::No("this cluster belongs to the console: there is no need to arm"),
     simulation: NOT_SIMULATED,
-    clients: Can::Yes,
-    admin: Can::Yes,
-    is_own: true,
+    clients: Supported::Yes,
+    admin: Supported::Yes,
+    owns_cluster: true,
 };
 
 /// The name of the cluster.
@@ -86,7 +86,7 @@ const OBSERVED_MAX: usize = 8_192;
 /// within a tokio runtime.
 pub fn start(spec: Spec) -> Result<(Session, Guard), ClusterError> {
     if spec.nodes == 0 || spec.nodes > NODES_MAX {
-        return Err(ClusterError::Nodes { nodes: spec.nodes, max: NODES_MAX });
+        return Err(ClusterError::InvalidNodeCount { nodes: spec.nodes, max: NODES_MAX });
     }
     let data_dir = DataDir::open(&spec.disks, spec.nodes)?;
     let mut tasks = InProcessCluster::new(spec, data_dir, random_session());
@@ -364,8 +364,8 @@ impl InProcessCluster {
         task.is_stopping = false;
         if let Ended::Halted { message, reason: halt_reason } = end {
             tracing::error!(node = %id, why = %message, "the node halted");
-            task.service.set_run_state(RunState::Halted { why: message.clone() });
-            task.service.journal_run_state(RunState::Halted { why: message });
+            task.service.set_run_state(RunState::Halted { reason: message.clone() });
+            task.service.journal_run_state(RunState::Halted { reason: message });
             self.network.mesh.detach(id);
             if self.worst_halt != Some(HaltReason::Violation) && !halt_reason.is_intentional() {
                 self.worst_halt = Some(halt_reason);

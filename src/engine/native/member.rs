@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use tokio::time::Instant;
 
-use crate::model::exchange::{ConnectionState, FollowDetail, NodeEvent, Precondition};
+use crate::model::exchange::{ConnectionState, NodeEvent, Precondition, SubscriptionLevel};
 use crate::model::{Alarm, AlarmKind, ConnectFailure, NodeReport, RunState};
 use crate::raft::{Role, Term};
 use crate::server::control::client::{Connection, ConnectionSpec, NodeClient, NodeSnapshot, PendingReply};
@@ -47,7 +47,7 @@ pub trait ControlPort: Send + Sync + 'static {
     /// Returns the node's events since the previous call.
     fn take_events(&self) -> Vec<NodeEvent>;
 
-    fn follow(&self, detail: FollowDetail);
+    fn follow(&self, detail: SubscriptionLevel);
 
     fn changed(&self) -> Option<BoxFuture<'static, ()>> {
         None
@@ -99,7 +99,7 @@ fn identity(welcome: &Welcome) -> MemberIdentity {
 fn member_state(state: &NodeState) -> MemberState {
     let alarms = state.alarms.iter().enumerate().map(|(index, alarm)| {
         let (mut kind, about) = state.alarm_kind(index);
-        if let AlarmKind::Halted { why: text } | AlarmKind::Violation { evidence: text } = &mut kind {
+        if let AlarmKind::Halted { reason: text } | AlarmKind::Violation { evidence: text } = &mut kind {
             validate::sanitize_message(text);
         }
         Alarm { about, ..Alarm::of_kind(alarm.node, kind, alarm.text.clone()) }
@@ -118,7 +118,7 @@ fn member_state(state: &NodeState) -> MemberState {
             });
             report
         }),
-        own: state.own.clone(),
+        native: state.own.clone(),
         now_us: state.now_us,
         faults: state.faults.clone(),
         links: state.links.clone(),
@@ -126,7 +126,7 @@ fn member_state(state: &NodeState) -> MemberState {
         members: state.members.clone(),
         labels: Vec::new(),
         dropped_details: state.dropped_details,
-        surroundings: state.environment.clone(),
+        environment: state.environment.clone(),
         sent: state.sent.clone(),
         tail: Arc::clone(&state.tail),
     }
@@ -155,7 +155,7 @@ impl NodeHandle for Native {
         self.port.take_events()
     }
 
-    fn follow(&self, detail: FollowDetail) {
+    fn follow(&self, detail: SubscriptionLevel) {
         self.port.follow(detail);
     }
 
@@ -214,7 +214,7 @@ impl ControlPort for RemotePort {
         std::iter::from_fn(next).take(EVENT_BATCH_SIZE).collect()
     }
 
-    fn follow(&self, detail: FollowDetail) {
+    fn follow(&self, detail: SubscriptionLevel) {
         lock(&self.connection).follow(detail);
     }
 
@@ -278,7 +278,7 @@ impl ControlPort for Direct {
             (RunState::Running, Some(_)) => ConnectionState::Live,
             (RunState::Running | RunState::Starting, _) => ConnectionState::Connecting,
             _ => ConnectionState::Lost {
-                why: "it is not running".into(),
+                message: "it is not running".into(),
                 failure: Some(ConnectFailure::Other),
                 since: self.opened,
                 refused: false,
@@ -310,7 +310,7 @@ impl ControlPort for Direct {
         self.console.take_events()
     }
 
-    fn follow(&self, detail: FollowDetail) {
+    fn follow(&self, detail: SubscriptionLevel) {
         self.console.follow(detail);
     }
 }

@@ -18,7 +18,7 @@ mod tests;
 pub use in_process::start;
 pub use processes::{ProcessSpec, start as start_processes, trace_file};
 #[cfg(feature = "console")]
-pub use simulated::exact::{BranchScripts, RunScript, RunScriptError, SeedPlan, start_exact};
+pub use simulated::exact::{BranchScripts, RunScript, RunScriptError, SeedPlan, start_replayable};
 #[cfg(feature = "console")]
 pub use simulated::start as start_simulated;
 pub use spec::{Disks, Spec};

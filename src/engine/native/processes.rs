@@ -19,7 +19,7 @@ use super::data_dir::{DataDir, Ports};
 use crate::engine::attach::AttachSpec;
 use crate::engine::supervisor::Supervisor;
 use crate::machine;
-use crate::model::{Access, Can, Capabilities, Hosting, NodeView, Pace, RunState, StoredFile};
+use crate::model::{Access, Capabilities, Hosting, NodeView, Pace, RunState, StoredFile, Supported};
 use crate::node::driver::HaltReason;
 use crate::raft::{Configuration, Epoch, NodeId};
 use crate::server::control::tokens::Token;
@@ -39,19 +39,19 @@ use crate::util::durable;
 
 /// The capabilities of a cluster of child processes, whose pace is fixed at startup.
 pub const CAPABILITIES: Capabilities = Capabilities {
-    crash: Can::Yes,
-    restart: Can::Yes,
-    pause: Can::Yes,
-    links: Can::Yes,
-    clock: Can::Yes,
-    pace: Can::No(FIXED_PACE),
-    disks: Can::Yes,
-    files: Can::Yes,
-    arm: Can::No("this cluster belongs to the console: there is no need to arm"),
+    crash: Supported::Yes,
+    restart: Supported::Yes,
+    pause: Supported::Yes,
+    links: Supported::Yes,
+    clock: Supported::Yes,
+    pace: Supported::No(FIXED_PACE),
+    disks: Supported::Yes,
+    files: Supported::Yes,
+    arm: Supported::No("this cluster belongs to the console: there is no need to arm"),
     simulation: super::in_process::NOT_SIMULATED,
-    clients: Can::Yes,
-    admin: Can::Yes,
-    is_own: true,
+    clients: Supported::Yes,
+    admin: Supported::Yes,
+    owns_cluster: true,
 };
 
 const FIXED_PACE: &str = "child processes keep the pace they were started with: restart with --pace";
@@ -116,7 +116,7 @@ impl std::fmt::Display for AttachHint {
 pub async fn start(spec: ProcessSpec) -> Result<(Session, Guard, AttachHint), ClusterError> {
     let nodes = spec.cluster.nodes;
     if nodes == 0 || nodes > NODES_MAX {
-        return Err(ClusterError::Nodes { nodes, max: NODES_MAX });
+        return Err(ClusterError::InvalidNodeCount { nodes, max: NODES_MAX });
     }
     let data_dir = DataDir::open(&spec.cluster.disks, nodes)?;
     let data_dir = data_dir.ok_or(ClusterError::MemoryProcesses)?;
@@ -132,7 +132,7 @@ pub async fn start(spec: ProcessSpec) -> Result<(Session, Guard, AttachHint), Cl
         commands: Some(machine::default_commands()),
         ..AttachSpec::new(Arc::new(Tcp), Vec::new())
     };
-    let (dial, hub) = attach_spec.split();
+    let (dial, hub) = attach_spec.dialer_and_config();
     let hub = HubConfig { outlives_session: spec.keep, ..hub };
     let mut cluster = ProcessCluster::new(spec, data_dir, token_file.clone(), dial);
     cluster.start_all().await?;
@@ -415,8 +415,8 @@ impl ProcessCluster {
         let is_intentional = process.is_halt_expected || was_removed;
         process.ended = Some(match (process.killed_at_us, halt_reason) {
             (Some(at_us), _) => RunState::Crashed { at_us },
-            (None, Some(_)) if !stderr.is_empty() => RunState::Halted { why: stderr },
-            (None, Some(_)) => RunState::Halted { why: description.clone() },
+            (None, Some(_)) if !stderr.is_empty() => RunState::Halted { reason: stderr },
+            (None, Some(_)) => RunState::Halted { reason: description.clone() },
             (None, None) => RunState::Crashed { at_us: now_us },
         });
         if process.killed_at_us.is_none() && !is_intentional && self.worst_halt != Some(HaltReason::Violation) {
@@ -433,7 +433,7 @@ impl ProcessCluster {
 
     fn record_spawn_error(&mut self, node: NodeId, error: &ClusterError) {
         if let Some(process) = self.processes.get_mut(&node) {
-            process.ended = Some(RunState::Halted { why: error.to_string() });
+            process.ended = Some(RunState::Halted { reason: error.to_string() });
         }
     }
 

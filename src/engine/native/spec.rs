@@ -15,7 +15,7 @@ pub enum Disks {
     /// Nodes store their data in a temporary directory that is removed on exit.
     Temporary,
     /// Nodes store their data in the given directory, which is kept on exit.
-    Folder(PathBuf),
+    Directory(PathBuf),
     /// Nodes store their data in memory. Synced data survives a node crash, but not the end of the
     /// process.
     Memory,
@@ -61,7 +61,7 @@ impl Spec {
     pub fn new(nodes: u64) -> Self {
         Self {
             nodes,
-            pace: Pace::PEOPLE,
+            pace: Pace::INTERACTIVE,
             link_delay_us: 15_000,
             timing: Timing::PAPER,
             seed: 0,

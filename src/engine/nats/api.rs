@@ -41,8 +41,8 @@ const CONFLICTS: [u64; 2] = [10_071, 10_164];
 const ATTEMPTS: usize = 8;
 const COMMANDS: &str = "on NATS, SET, DELETE, CAS and GET work only in a cluster started with --engine nats";
 
-fn failed(maybe_acted: bool, reason: impl std::fmt::Display) -> RequestError {
-    RequestError { maybe_acted, why: safe(&reason.to_string()) }
+fn failed(was_sent: bool, reason: impl std::fmt::Display) -> RequestError {
+    RequestError { was_sent, message: safe(&reason.to_string()) }
 }
 
 fn error_of(reply: &Value) -> Option<(u64, &str)> {
@@ -71,7 +71,7 @@ impl Api {
         let port = Monitor::new(options, &self.address)
             .settings()
             .await
-            .map_err(|error| failed(false, error.why))?
+            .map_err(|error| failed(false, error.message))?
             .client_port;
         let address = format!("{}:{port}", address::host(&self.address));
         let opened =
@@ -109,7 +109,7 @@ impl Api {
         let get = format!("$JS.API.STREAM.MSG.GET.{STREAM}");
         for _ in 0..ATTEMPTS {
             let reply = self.request(&get, "", json!({"last_by_subj": subject}).to_string().as_bytes()).await;
-            let reply = reply.map_err(|error| failed(false, error.why))?;
+            let reply = reply.map_err(|error| failed(false, error.message))?;
             if let Some((_, reason)) = error_of(&reply).filter(|(code, _)| *code != NO_MESSAGE) {
                 return Err(failed(false, reason));
             }
@@ -146,7 +146,7 @@ impl Api {
         let settings = Monitor::new(&self.cluster.options, &self.address)
             .settings()
             .await
-            .map_err(|error| failed(false, error.why))?;
+            .map_err(|error| failed(false, error.message))?;
         if to.is_some() && is_older(&settings.version, "2.11") {
             return Err(failed(false, "choosing the new leader needs NATS 2.11; use `step-down` instead"));
         }
@@ -158,17 +158,17 @@ impl Api {
             None => (format!("$JS.API.STREAM.LEADER.STEPDOWN.{}", group.stream), &*group.account),
         };
         let advised =
-            |error: RequestError| failed(error.maybe_acted, format!("{}; this needs a user of {account}", error.why));
+            |error: RequestError| failed(error.was_sent, format!("{}; this needs a user of {account}", error.message));
         // Check the user's account, or the request could affect a stream of the same name in
         // another account.
         let user =
-            self.request("$SYS.REQ.USER.INFO", "", b"").await.map_err(|error| advised(failed(false, error.why)))?;
+            self.request("$SYS.REQ.USER.INFO", "", b"").await.map_err(|error| advised(failed(false, error.message)))?;
         if user["data"]["account"] != account {
             return Err(advised(failed(false, "the user belongs to another account")));
         }
         let mut server = Server::new(&self.cluster, &self.address);
         let before =
-            server.state().await.map_err(|error| failed(false, error.why))?.and_then(|(_, state)| state.leader);
+            server.state().await.map_err(|error| failed(false, error.message))?.and_then(|(_, state)| state.leader);
         let body = to.as_ref().map(|to| json!({"placement": {"preferred": to}}).to_string()).unwrap_or_default();
         if let Some((_, reason)) = error_of(&self.request(&subject, "", body.as_bytes()).await.map_err(advised)?) {
             return Err(failed(false, reason));
@@ -187,7 +187,7 @@ impl Api {
     }
 
     fn submit(&self, command: &[u8]) -> Box<dyn ReplyFuture> {
-        if !self.cluster.is_own() {
+        if !self.cluster.is_launched() {
             return unsupported(COMMANDS);
         }
         let Ok(command) = KvCommand::decode(command) else {
@@ -198,7 +198,7 @@ impl Api {
     }
 
     fn read(&self, query: &[u8]) -> Box<dyn ReplyFuture> {
-        if !self.cluster.is_own() {
+        if !self.cluster.is_launched() {
             return unsupported(COMMANDS);
         }
         let Ok(KvQuery::Get { key }) = KvQuery::decode(query) else {
@@ -218,8 +218,8 @@ impl Api {
         let moved = self.clone().step_down(to.map(|to| to.to_string()));
         reply_with(async {
             match moved.await {
-                Err(RequestError { maybe_acted: false, why: reason }) => {
-                    Ok(NodeReply::Refused { code: RefusalCode::NotReady, why: reason })
+                Err(RequestError { was_sent: false, message: reason }) => {
+                    Ok(NodeReply::Refused { code: RefusalCode::NotReady, message: reason })
                 }
                 moved => moved.map(NodeReply::Done),
             }

@@ -31,8 +31,7 @@ impl Connection {
         let info: Value = serde_json::from_str(this.line().await?.strip_prefix("INFO ").unwrap_or_default())?;
         if let Some(tls) = &options.tls {
             let secured = tls.connect(this.wire.into_inner(), address::host(address), b"nats").await;
-            this.wire =
-                BufReader::new(secured.map_err(|SourceError { why: message, .. }| io::Error::other(message))?.wire);
+            this.wire = BufReader::new(secured.map_err(|SourceError { message, .. }| io::Error::other(message))?.wire);
         } else if info["tls_required"] == true {
             return Err(io::Error::other("the client port requires TLS: use nats+tls:// with the server's https_port"));
         }

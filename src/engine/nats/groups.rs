@@ -14,7 +14,7 @@ use crate::engine::EngineOptions;
 use crate::engine::polled::directory::Directory;
 use crate::engine::polled::reading::{ListedMember, SourceError, SourceReading};
 use crate::engine::polled::snapshot;
-use crate::engine::polled::track::{STUCK_AFTER_US, TrackSpec};
+use crate::engine::polled::track::{STUCK_AFTER_US, TrackerConfig};
 use crate::model::{Cause, ClusterView, EngineInfo};
 use crate::session::groups::SurveyGroups;
 use crate::transport::net::BoxFuture;
@@ -62,7 +62,7 @@ impl Server {
 }
 
 pub(super) struct Survey {
-    spec: TrackSpec,
+    spec: TrackerConfig,
     directory: Directory,
     servers: Vec<Server>,
     engine: Arc<EngineInfo>,
@@ -149,7 +149,7 @@ impl SurveyGroups for Survey {
                     format!(
                         "{}: {}",
                         server.address,
-                        result.as_ref().map_or_else(|error| &*error.why, |_| "it has no Raft groups")
+                        result.as_ref().map_or_else(|error| &*error.message, |_| "it has no Raft groups")
                     )
                 });
                 return Err(safe(&message.collect::<Vec<_>>().join("; ")));

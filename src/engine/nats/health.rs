@@ -55,7 +55,7 @@ impl Source for Health {
         SourceSpec { name: "/healthz", provides: "storage limits and failed streams", role: SourceRole::Details }
     }
 
-    fn every(&self) -> Duration {
+    fn interval(&self) -> Duration {
         if self.is_healthy { INTERVAL } else { UNHEALTHY_INTERVAL }
     }
 

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::api::Api;
 use super::source::Cluster;
 use crate::engine::EngineOptions;
-use crate::engine::ForeignEngine;
+use crate::engine::ExternalEngine;
 use crate::engine::local::{LocalMember, LocalServer, LocalSpec};
 use crate::raft::NodeId;
 use crate::transport::net::BoxFuture;
@@ -46,7 +46,7 @@ impl LocalServer for NatsServer {
         super::read::peer_id(&id.to_string())
     }
 
-    fn engine(&self, options: EngineOptions) -> ForeignEngine {
+    fn engine(&self, options: EngineOptions) -> ExternalEngine {
         super::ENGINE.configure(EngineOptions { group: Some(STREAM.to_owned()), ..options })
     }
 

@@ -2,7 +2,7 @@
 //! port.
 //!
 //! A cluster has one Raft group for its metadata, and one for each replicated stream and consumer.
-//! A session follows one group, and [`groups`] reads all of them.
+//! A session follows one group, and [`connected_groups`] reads all of them.
 
 mod api;
 mod client;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use super::polled::directory::Directory;
 use super::polled::operable::operable;
-use super::polled::track::TrackSpec;
+use super::polled::track::TrackerConfig;
 use super::{ClientVariables, EngineDescriptor, EngineOptions, LocalLauncher, polled};
 use crate::model::{Cause, Procedure, Repair};
 use crate::session::member::Dial;
@@ -55,8 +55,8 @@ const META: &str = "_meta_";
 
 const NO_JETSTREAM: &str = "it is not part of a JetStream cluster";
 
-fn track_spec(options: &EngineOptions) -> TrackSpec {
-    TrackSpec::new(ENGINE.name, options, ELECTION_TIMEOUT_US, OLDEST_VERSION)
+fn track_spec(options: &EngineOptions) -> TrackerConfig {
+    TrackerConfig::new(ENGINE.name, options, ELECTION_TIMEOUT_US, OLDEST_VERSION)
 }
 
 fn procedures(_: &EngineOptions) -> Vec<Procedure> {

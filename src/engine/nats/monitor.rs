@@ -123,7 +123,7 @@ impl Monitor {
         called.map_err(|error| match error.failure {
             ConnectFailure::Other if !self.has_worked => {
                 let hint = "use the monitoring port of NATS, usually 8222; http_base_path is not supported";
-                SourceError { why: format!("{}; {hint}", error.why), ..error }
+                SourceError { message: format!("{}; {hint}", error.message), ..error }
             }
             _ => error,
         })
@@ -136,7 +136,7 @@ impl Monitor {
         let config = &varz["jetstream"]["config"];
         let interval_ns = config["sync_interval"].as_u64().filter(|_| config["sync_always"] != true);
         if let Some(message) = super::track_spec(&EngineOptions::default()).too_old(&text(&varz["version"])) {
-            return Err(SourceError::new(ConnectFailure::Other, message).lasting());
+            return Err(SourceError::new(ConnectFailure::Other, message).persistent());
         }
         let nearly_full = |(kind, setting): (&str, &str)| {
             let stats = &varz["jetstream"]["stats"];

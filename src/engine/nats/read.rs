@@ -149,13 +149,13 @@ impl RaftzGroup {
             last: Some((self.pindex, self.pterm)),
             followers: (role == Role::Leader).then(|| peers().map(follower).collect()),
             leader_silent_us: leader.as_deref().and_then(age_us).or(last_contact_us).or(Some(0)),
-            heard: peers()
+            peer_contact_us: peers()
                 .map(|(id, _)| id)
                 .filter(talks_to)
                 .filter_map(|id| Some((id.clone(), age_us(id)?)))
                 .collect(),
             leader,
-            ..RaftPosition::of(role)
+            ..RaftPosition::with_role(role)
         };
         let member =
             |id: &str, name: &str| ListedMember { id: id.into(), name: name.into(), ..ListedMember::default() };
@@ -171,7 +171,7 @@ impl RaftzGroup {
             } else if routes.is_complete {
                 PeerContact::Lost
             } else {
-                let age_us = *position.heard.get(id)?;
+                let age_us = *position.peer_contact_us.get(id)?;
                 if age_us > 2 * ELECTION_TIMEOUT_US { PeerContact::Lost } else { PeerContact::Within(age_us) }
             };
             Some((id.clone(), contact))

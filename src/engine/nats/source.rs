@@ -78,7 +78,7 @@ impl Cluster {
         let mut last = self.lookup.lock().await;
         if let Some((at, result)) = &*last {
             let interval = if result.is_ok() { LOOKUP_INTERVAL } else { MISSING_LOOKUP_INTERVAL };
-            if at.elapsed() < interval && !has_vanished && !self.is_own() {
+            if at.elapsed() < interval && !has_vanished && !self.is_launched() {
                 return result.clone();
             }
         }
@@ -88,8 +88,8 @@ impl Cluster {
     }
 
     /// Whether the console has started this cluster.
-    pub(super) const fn is_own(&self) -> bool {
-        !self.options.own_members.is_empty()
+    pub(super) const fn is_launched(&self) -> bool {
+        !self.options.launched_members.is_empty()
     }
 }
 
@@ -196,8 +196,8 @@ impl Server {
         // than part of a second cluster.
         let is_named =
             !routez.routes.is_empty() || !settings.has_only_routes || self.cluster.options.addresses.len() == 1;
-        let reading = if is_named { reading.of_cluster(format!("{cluster}:{wanted}")) } else { reading };
-        Ok(reply.complete(SourceReading { version: Some(settings.version), warning: settings.sync_warning, ..reading }))
+        let reading = if is_named { reading.with_cluster_name(format!("{cluster}:{wanted}")) } else { reading };
+        Ok(reply.annotate(SourceReading { version: Some(settings.version), warning: settings.sync_warning, ..reading }))
     }
 }
 
@@ -206,7 +206,7 @@ impl Source for Server {
         SourceSpec { name: "/raftz", provides: "roles, terms and indices", role: SourceRole::Position }
     }
 
-    fn every(&self) -> Duration {
+    fn interval(&self) -> Duration {
         self.cluster.options.poll_interval()
     }
 

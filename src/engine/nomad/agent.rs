@@ -108,10 +108,10 @@ impl Agent {
         let token = self.cluster.token.get();
         let reply = self
             .channel
-            .get_as("/v1/operator/autopilot/health", token.as_deref(), AUTOPILOT_TIMEOUT)
+            .get_with_token("/v1/operator/autopilot/health", token.as_deref(), AUTOPILOT_TIMEOUT)
             .await
             .unwrap_or_default();
-        self.autopilot_denied_at = reply.content().is_err_and(|error| error.is_lasting).then(Instant::now);
+        self.autopilot_denied_at = reply.content().is_err_and(|error| error.is_persistent).then(Instant::now);
         // An unhealthy cluster replies with the status 429.
         let health: Value = json::parse(&reply.body).unwrap_or_default();
         let servers = health["Servers"].as_array().map_or(&[][..], Vec::as_slice);
@@ -155,7 +155,7 @@ impl Agent {
         Some(SourceReading {
             members: id.is_some().then_some(members),
             member: id.or_else(|| Some(self.address.clone())),
-            position: Some(RaftPosition { reports_leader: true, ..RaftPosition::of(Role::Follower) }),
+            position: Some(RaftPosition { reports_leader: true, ..RaftPosition::with_role(Role::Follower) }),
             warning: Some(format!(
                 "a server without a leader may reject valid tokens, so only /v1/status was read{}",
                 self.cluster.product.recovery_hint
@@ -165,7 +165,7 @@ impl Agent {
     }
 
     async fn read_self(&mut self) -> Result<SourceReading, SourceError> {
-        let reply = self.channel.get_as("/v1/agent/self", self.cluster.token.get().as_deref(), TIMEOUT).await?;
+        let reply = self.channel.get_with_token("/v1/agent/self", self.cluster.token.get().as_deref(), TIMEOUT).await?;
         let body = reply.json()?;
         let mut reading = read::agent(&body)?;
         let id = reading.member.clone().unwrap_or_default();
@@ -177,13 +177,15 @@ impl Agent {
                 reading.problems.retain(|(cause, _)| *cause != Cause::Disconnected);
             }
         }
-        Ok(reply.complete(reading))
+        Ok(reply.annotate(reading))
     }
 
     async fn explain(&mut self, error: SourceError) -> Result<SourceReading, SourceError> {
         let may_lack_leader = match error.failure {
             ConnectFailure::Denied => true,
-            ConnectFailure::NoAnswer | ConnectFailure::Other => !error.is_lasting && self.cluster.token.get().is_some(),
+            ConnectFailure::NoAnswer | ConnectFailure::Other => {
+                !error.is_persistent && self.cluster.token.get().is_some()
+            }
             _ => false,
         };
         if may_lack_leader && let Some(reading) = self.read_without_token().await {
@@ -195,7 +197,7 @@ impl Agent {
         self.denials = if self.cluster.token.reload() { 0 } else { self.denials.saturating_add(1) };
         let variable = self.cluster.product.variables.token;
         let message = format!("permission denied: pass a token with agent read access in {variable} or --token-file");
-        Err(SourceError { why: message, is_lasting: self.denials > QUICK_RETRIES, ..error })
+        Err(SourceError { message, is_persistent: self.denials > QUICK_RETRIES, ..error })
     }
 
     async fn read(&mut self) -> Result<SourceReading, SourceError> {
@@ -226,7 +228,7 @@ impl Source for Agent {
         SourceSpec { name: "/v1/agent/self", provides: "roles, terms and indices", role: SourceRole::Position }
     }
 
-    fn every(&self) -> Duration {
+    fn interval(&self) -> Duration {
         self.cluster.options.poll_interval()
     }
 

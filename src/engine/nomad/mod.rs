@@ -10,7 +10,7 @@ mod read;
 use std::sync::Arc;
 
 use super::polled::directory::Directory;
-use super::polled::track::TrackSpec;
+use super::polled::track::TrackerConfig;
 use super::{ClientVariables, EngineDescriptor, EngineOptions, polled};
 use crate::model::{Cause, Procedure, Repair};
 use crate::session::member::Dial;
@@ -108,6 +108,6 @@ pub(super) fn procedures(product: &Product, options: &EngineOptions) -> Vec<Proc
 
 pub(super) fn connect(product: &'static Product, options: &EngineOptions) -> Dial {
     let cluster = Arc::new(Cluster::new(product, options.clone()));
-    let spec = TrackSpec::new(product.name, options, product.election_timeout_us, product.oldest_version);
+    let spec = TrackerConfig::new(product.name, options, product.election_timeout_us, product.oldest_version);
     polled::dial(spec, Directory::new(options), move |address| vec![Box::new(Agent::new(&cluster, address))])
 }

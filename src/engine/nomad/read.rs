@@ -60,7 +60,7 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
         Some("Follower") => Role::Follower,
         Some("Candidate") => Role::Candidate,
         Some(_) => return Err(SourceError::reported(Cause::NoRaft, "its Raft has shut down")),
-        None => return Err(SourceError::reported(Cause::NoRaft, "it is a client agent: name a server").lasting()),
+        None => return Err(SourceError::reported(Cause::NoRaft, "it is a client agent: name a server").persistent()),
     };
     let members = members(raft["latest_configuration"].as_str().unwrap_or_default());
     // If the leader's address has changed, `leader_addr` may not be in the Raft configuration.
@@ -99,7 +99,7 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
                 .as_str()
                 .and_then(go_duration)
                 .filter(|_| has_no_leader || leader.is_some()),
-            ..RaftPosition::of(role)
+            ..RaftPosition::with_role(role)
         }),
         applied: number("applied_index"),
         election_timeout_us: reply["DebugConfig"]["ConsulRaftElectionTimeout"]
@@ -109,5 +109,5 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
         members: Some(members),
         ..SourceReading::default()
     };
-    Ok(reading.of_cluster(format!("{product}-{}", tags[location_tag].as_str().unwrap_or_default())))
+    Ok(reading.with_cluster_name(format!("{product}-{}", tags[location_tag].as_str().unwrap_or_default())))
 }

@@ -113,7 +113,7 @@ impl Counters {
             received_bytes: link.received,
             sent_bytes: link.sent,
             silent_us: self.last_us - link.unchanged_since_us,
-            heard_within_us: link.rose_after_us.map(|at_us| now_us.saturating_sub(at_us)),
+            received_within_us: link.rose_after_us.map(|at_us| now_us.saturating_sub(at_us)),
             sending_us: self.last_us - link.sending_since_us,
         })
     }

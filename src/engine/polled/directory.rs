@@ -41,7 +41,7 @@ pub(super) struct LeaderCommit {
 }
 
 /// Sanitizes a name for display, and replaces separators so that it is one word.
-pub(in crate::engine) fn word(name: &str) -> String {
+pub(in crate::engine) fn sanitize_name(name: &str) -> String {
     let is_separator = |c: char| c.is_whitespace() || ",/>".contains(c);
     clip(&sanitize_str(&name.replace(is_separator, "_")), NAME_CELLS)
 }
@@ -58,14 +58,14 @@ impl Directory {
                     MemberLabel {
                         name: id.to_string(),
                         native_id: native_id.clone(),
-                        awaited_at: None,
+                        pending_address: None,
                         verbatim: None,
                     },
                 ),
             )
         };
         Self {
-            members: options.own_members.iter().map(entry).collect(),
+            members: options.launched_members.iter().map(entry).collect(),
             addresses: MemberAddresses::new(options),
             ..Self::default()
         }
@@ -80,7 +80,12 @@ impl Directory {
         let position = Some(self.members.len()).filter(|position| *position < MEMBERS_MAX)? as u64;
         let id = NodeId(LABELED | position << HASH_BITS | xxh3_64(native_id.as_bytes()) >> (64 - HASH_BITS));
         let verbatim = Some((native_id.to_owned(), String::new()));
-        let label = MemberLabel { name: word(native_id), native_id: word(native_id), awaited_at: None, verbatim };
+        let label = MemberLabel {
+            name: sanitize_name(native_id),
+            native_id: sanitize_name(native_id),
+            pending_address: None,
+            verbatim,
+        };
         labels::set(id.0, &label.name);
         self.members.insert(native_id.to_owned(), (id, label));
         Some(id)
@@ -94,15 +99,15 @@ impl Directory {
 
     /// Sets a member's name. If `is_shared` is true, the start of the ID is appended to make it
     /// unique.
-    pub fn name(&mut self, native_id: &str, name: &str, is_shared: bool) {
+    pub fn set_name(&mut self, native_id: &str, name: &str, is_shared: bool) {
         let verbatim = Some((native_id.to_owned(), name.to_owned()));
         let suffix: String = native_id.chars().take(4).collect();
-        let name = word(&if is_shared { format!("{name}-{suffix}") } else { name.to_owned() });
+        let name = sanitize_name(&if is_shared { format!("{name}-{suffix}") } else { name.to_owned() });
         self.id(native_id);
         if let Some((id, label)) = self.members.get_mut(native_id).filter(|_| !name.is_empty()) {
             labels::set(id.0, &name);
             label.name = name;
-            label.awaited_at = None;
+            label.pending_address = None;
             label.verbatim = verbatim;
         }
     }
@@ -114,16 +119,16 @@ impl Directory {
     }
 
     /// Registers a member list. New members get their IDs in name order.
-    pub fn list(&mut self, members: &[ListedMember]) {
+    pub fn register(&mut self, members: &[ListedMember]) {
         let mut sorted: Vec<_> = members.iter().collect();
         // By length first, so that `node-10` follows `node-9`.
         sorted.sort_by_key(|member| (member.name.is_empty(), member.name.len(), &member.name));
         for member in sorted {
             let is_shared = !member.name.is_empty() && members.iter().filter(|it| it.name == member.name).count() > 1;
-            self.name(&member.id, &member.name, is_shared);
+            self.set_name(&member.id, &member.name, is_shared);
             let is_new = member.has_never_started && !self.is_named(&member.id);
             if let Some((_, label)) = self.members.get_mut(&member.id).filter(|_| is_new) {
-                label.awaited_at = Some(clip(&sanitize_str(&member.peer_address), 2 * NAME_CELLS));
+                label.pending_address = Some(clip(&sanitize_str(&member.peer_address), 2 * NAME_CELLS));
             }
             self.last_listed = self.last_listed.max(self.id(&member.id));
         }

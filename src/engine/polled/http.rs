@@ -95,7 +95,7 @@ pub(in crate::engine) struct GrpcStatus {
 
 impl Reply {
     /// Adds the certificate status, the reply size and the reconnect flag to a reading.
-    pub(in crate::engine) fn complete(&self, reading: SourceReading) -> SourceReading {
+    pub(in crate::engine) fn annotate(&self, reading: SourceReading) -> SourceReading {
         SourceReading {
             certificate_days: self.certificate.as_ref().map(|certificate| certificate.days_left),
             certificate_warning: self.certificate.as_ref().and_then(|certificate| certificate.warning("server")),
@@ -110,8 +110,8 @@ impl Reply {
         let error = |failure| SourceError::new(failure, format!("HTTP status {}", self.status));
         match self.status {
             StatusCode::OK => Ok(&self.body),
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(error(ConnectFailure::Denied).lasting()),
-            StatusCode::NOT_FOUND => Err(error(ConnectFailure::Other).lasting()),
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(error(ConnectFailure::Denied).persistent()),
+            StatusCode::NOT_FOUND => Err(error(ConnectFailure::Other).persistent()),
             _ => Err(error(ConnectFailure::Other)),
         }
     }
@@ -177,11 +177,11 @@ impl Channel {
     }
 
     pub(in crate::engine) async fn get(&mut self, path: &str, time_limit: Duration) -> Result<Reply, SourceError> {
-        self.get_as(path, None, time_limit).await
+        self.get_with_token(path, None, time_limit).await
     }
 
     /// Sends a GET request with an optional bearer token.
-    pub(in crate::engine) async fn get_as(
+    pub(in crate::engine) async fn get_with_token(
         &mut self,
         path: &str,
         token: Option<&str>,
@@ -375,7 +375,7 @@ impl Channel {
 
     fn explain(&self, error: &(dyn Error + 'static), open: &Connection) -> SourceError {
         if error.is::<http_body_util::LengthLimitError>() {
-            return SourceError::malformed(format!("it is larger than {}", size(self.limit as u64))).lasting();
+            return SourceError::malformed(format!("it is larger than {}", size(self.limit as u64))).persistent();
         }
         match open.if_closed {
             _ if open.has_answered => SourceError::new(ConnectFailure::Other, root_cause(error)),

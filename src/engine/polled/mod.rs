@@ -36,7 +36,7 @@ use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 use directory::Directory;
 use reading::{SourceError, SourceReading};
-use track::{Contact, SourceRole, SourceSpec, Track, TrackSpec};
+use track::{Contact, MemberTracker, SourceRole, SourceSpec, TrackerConfig};
 
 /// The retry interval for a call that failed with a persistent error.
 const PERSISTENT_ERROR_DELAY: Duration = Duration::from_secs(10);
@@ -56,7 +56,7 @@ pub trait Source: Send {
     fn spec(&self) -> SourceSpec;
 
     /// Returns the polling interval for a healthy cluster.
-    fn every(&self) -> Duration;
+    fn interval(&self) -> Duration;
 
     /// Makes the call once. The implementation must enforce its own timeout.
     fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>>;
@@ -86,7 +86,7 @@ struct Member {
 }
 
 struct Inner {
-    track: Track,
+    track: MemberTracker,
     condition: (bool, Option<(Role, Option<String>)>),
     snapshot: MemberSnapshot,
     refreshed_at: Option<Instant>,
@@ -100,7 +100,7 @@ struct Polled {
 
 /// Starts watching one cluster. `sources` returns the API calls to poll for a member's address.
 pub fn dial(
-    spec: TrackSpec,
+    spec: TrackerConfig,
     directory: Directory,
     sources: impl Fn(&str) -> Vec<Box<dyn Source>> + Send + Sync + 'static,
 ) -> Dial {
@@ -119,7 +119,7 @@ pub fn dial(
             round_trip_us: None,
             bytes: 0,
         };
-        let track = Track::new(spec.clone(), sources.iter().map(|source| source.spec()));
+        let track = MemberTracker::new(spec.clone(), sources.iter().map(|source| source.spec()));
         let inner = Mutex::new(Inner { track, condition: (false, None), snapshot, refreshed_at: None });
         let number = cluster.members.fetch_add(1, Ordering::Relaxed);
         let member = Arc::new(Member { number, address: address.to_owned(), cluster: Arc::clone(&cluster), inner });
@@ -148,7 +148,7 @@ impl Member {
             let began = Instant::now();
             lock(&self.inner).track.begin(index, self.cluster.us(began));
             let result = source.poll().await;
-            let is_lasting = result.as_ref().is_err_and(|error| error.is_lasting);
+            let is_lasting = result.as_ref().is_err_and(|error| error.is_persistent);
             self.record(index, result);
             loop {
                 let due = if is_lasting {
@@ -166,7 +166,7 @@ impl Member {
 
     /// Returns the time at which to poll a source next.
     fn due(&self, source: &dyn Source, began: Instant, alert: &Alert) -> Instant {
-        let interval = source.every();
+        let interval = source.interval();
         let election_timeout = Duration::from_micros(lock(&self.inner).track.election_timeout_us());
         let is_recent = began < alert.changed_at + election_timeout * FAST_POLL_TIMEOUTS;
         match source.spec().role {
@@ -231,10 +231,10 @@ impl NodeHandle for Polled {
                 snapshot.last_seen_at = Some(cluster.instant(ended_us));
                 snapshot.round_trip_us = Some(ended_us - began_us);
             }
-            (Contact::Lost(SourceError { failure, why: reason, .. }), _) => {
+            (Contact::Lost(SourceError { failure, message: reason, .. }), _) => {
                 let since = if let ConnectionState::Lost { since, .. } = snapshot.connection { since } else { now };
                 let refused = matches!(failure, ConnectFailure::Tls | ConnectFailure::Denied);
-                snapshot.connection = ConnectionState::Lost { why: reason, failure: Some(failure), since, refused };
+                snapshot.connection = ConnectionState::Lost { message: reason, failure: Some(failure), since, refused };
             }
             // Keep the previous state until the in-flight calls have completed.
             (Contact::Connecting | Contact::Live { .. }, _) => {}
@@ -247,7 +247,7 @@ impl NodeHandle for Polled {
         let changes = inner.track.take_changes();
         let Some(node) = inner.snapshot.identity.as_ref().map(|identity| identity.node) else { return Vec::new() };
         let event =
-            |(at_us, change)| ClusterEvent { number: 0, at_us, what: ClusterEventKind::Polled { node, change } };
+            |(at_us, change)| ClusterEvent { number: 0, at_us, kind: ClusterEventKind::Polled { node, change } };
         changes.into_iter().map(event).map(NodeEvent::Event).collect()
     }
 }

@@ -16,7 +16,7 @@ impl<'a> Sample<'a> {
     }
 
     /// Returns the value as an integer, unless it is negative or not finite.
-    pub(in crate::engine) fn whole(&self) -> Option<u64> {
+    pub(in crate::engine) fn as_u64(&self) -> Option<u64> {
         (self.value.is_finite() && self.value >= 0.0).then_some(self.value as u64)
     }
 }

@@ -30,7 +30,7 @@ pub struct SourceReading {
     /// balancer may route sources differently.
     pub only_for: Option<String>,
     /// The cause to report if the member's other sources time out.
-    pub if_silent: Option<(Cause, String)>,
+    pub timeout_cause: Option<(Cause, String)>,
     /// The process responds, but its Raft does not run until it is unsealed.
     pub is_sealed: bool,
     /// A warning about risky settings or missing information.
@@ -62,7 +62,7 @@ pub struct SourceReading {
 impl SourceReading {
     /// Identifies the cluster by its name, for engines that report no id.
     #[must_use]
-    pub fn of_cluster(self, name: String) -> Self {
+    pub fn with_cluster_name(self, name: String) -> Self {
         Self { cluster: Some(xxhash_rust::xxh3::xxh3_128(name.as_bytes())), cluster_name: Some(name), ..self }
     }
 }
@@ -84,7 +84,7 @@ pub struct RaftPosition {
     /// The time since the last message from a leader, if the engine reports it.
     pub leader_silent_us: Option<u64>,
     /// The microseconds since the last message from each peer, if the engine reports them.
-    pub heard: BTreeMap<String, u64>,
+    pub peer_contact_us: BTreeMap<String, u64>,
     /// Whether the member is a leader that would step down promptly without a majority.
     pub has_lease: bool,
 }
@@ -92,7 +92,7 @@ pub struct RaftPosition {
 impl RaftPosition {
     /// Returns a state in which only the role is known.
     #[must_use]
-    pub const fn of(role: Role) -> Self {
+    pub const fn with_role(role: Role) -> Self {
         Self {
             role,
             term: None,
@@ -103,7 +103,7 @@ impl RaftPosition {
             last: None,
             followers: None,
             leader_silent_us: None,
-            heard: BTreeMap::new(),
+            peer_contact_us: BTreeMap::new(),
             has_lease: false,
         }
     }
@@ -169,15 +169,17 @@ pub struct SourceError {
     pub member: Option<String>,
     pub failure: ConnectFailure,
     /// What went wrong, and what to try.
-    pub why: String,
+    #[serde(rename = "why")]
+    pub message: String,
     /// Whether an immediate retry would fail in the same way.
-    pub is_lasting: bool,
+    #[serde(rename = "is_lasting")]
+    pub is_persistent: bool,
 }
 
 impl SourceError {
     #[must_use]
     pub fn new(failure: ConnectFailure, message: impl Into<String>) -> Self {
-        Self { member: None, failure, why: message.into(), is_lasting: false }
+        Self { member: None, failure, message: message.into(), is_persistent: false }
     }
 
     /// Returns the error for a member that responds, but reports why it has no Raft state.
@@ -193,7 +195,7 @@ impl SourceError {
     }
 
     #[must_use]
-    pub fn lasting(self) -> Self {
-        Self { is_lasting: true, ..self }
+    pub fn persistent(self) -> Self {
+        Self { is_persistent: true, ..self }
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::directory::Directory;
 use super::reading::{ListedMember, SourceError, SourceReading};
-use super::track::{SourceRole, SourceSpec, Track, TrackSpec};
-use crate::model::{ClusterView, IndirectEvidence, NodeView, Pace, Reach, RunState};
+use super::track::{MemberTracker, SourceRole, SourceSpec, TrackerConfig};
+use crate::model::{ClusterView, ConnectionInfo, IndirectEvidence, NodeView, Pace, RunState};
 use crate::raft::Role;
 
 const SOURCE: SourceSpec = SourceSpec { name: "snapshot", provides: "the position", role: SourceRole::Position };
@@ -13,7 +13,7 @@ const SOURCE: SourceSpec = SourceSpec { name: "snapshot", provides: "the positio
 /// Builds the view. `absence` returns the error for a member without a reading, or `None` if no
 /// endpoint leads to that member.
 pub fn view(
-    spec: &TrackSpec,
+    spec: &TrackerConfig,
     directory: &mut Directory,
     mut readings: Vec<SourceReading>,
     absence: impl Fn(&ListedMember) -> Option<SourceError>,
@@ -25,26 +25,28 @@ pub fn view(
     let is_member = |reading: &SourceReading| members.iter().any(|member| reading.member.as_ref() == Some(&member.id));
     let contacts: Vec<_> = readings.iter().map(|reading| reading.peers.clone()).collect();
     for reading in readings.into_iter().filter(is_member) {
-        let mut track = Track::new(spec.clone(), [SOURCE]);
+        let mut track = MemberTracker::new(spec.clone(), [SOURCE]);
         track.end(0, 0, Ok(reading), directory);
         let Some((_, state)) = track.state(0, directory) else { continue };
         let mut report = state.report.unwrap_or_default();
         view.members = report.configuration.take().unwrap_or(view.members);
         view.alarms.extend(state.alarms);
-        let reach = Some(Reach { age_us: Some(0), ..Reach::default() });
-        view.nodes.push(NodeView { reach, ..NodeView::reported(state.id, state.run_state, report) });
+        let connection = Some(ConnectionInfo { age_us: Some(0), ..ConnectionInfo::default() });
+        view.nodes.push(NodeView { connection, ..NodeView::from_report(state.id, state.run_state, report) });
     }
     for member in &members {
         let Some(id) = directory.id(&member.id).filter(|id| view.nodes.iter().all(|node| node.id != *id)) else {
             continue;
         };
-        let (failure, message) = absence(member).map(|error| (error.failure, error.why)).unzip();
+        let (failure, message) = absence(member).map(|error| (error.failure, error.message)).unzip();
         let message = message.unwrap_or_else(|| "no endpoint is known to lead to it".to_owned());
         let peers = contacts.iter().filter_map(|peers| peers.get(&member.id).copied()).min();
         let indirect = IndirectEvidence { is_out_of_reach: failure.is_none(), peers };
-        let reach = Some(Reach { failure, indirect, ..Reach::default() });
-        view.nodes
-            .push(NodeView { reach, ..NodeView::new(id, RunState::Unreachable { since_us: 0, why: message }, None) });
+        let connection = Some(ConnectionInfo { failure, indirect, ..ConnectionInfo::default() });
+        view.nodes.push(NodeView {
+            connection,
+            ..NodeView::new(id, RunState::Unreachable { since_us: 0, reason: message }, None)
+        });
     }
     let mut labels: BTreeMap<_, _> = members.iter().filter_map(|member| directory.label(&member.id)).collect();
     for node in &mut view.nodes {

@@ -29,7 +29,7 @@ impl Relay {
         }
         match self.change(|leases| leases.activate(self.session, "console", fault, 0)) {
             Ok(_) => done(),
-            Err(error) => reply_with(ready(Ok(NodeReply::Refused { code: error.code(), why: error.to_string() }))),
+            Err(error) => reply_with(ready(Ok(NodeReply::Refused { code: error.code(), message: error.to_string() }))),
         }
     }
 

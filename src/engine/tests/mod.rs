@@ -35,7 +35,7 @@ async fn example_engine_discovers_healthy_cluster_from_one_address() {
     let (session, _guard) = attach(toy::ENGINE.attach_spec(options)).await.expect("the mock should respond");
     until_async("three healthy members", || {
         let view = session.view.borrow();
-        insight::verdict(&view).is_good() && insight::up(&view) == Some(3)
+        insight::verdict(&view).is_healthy() && insight::count_up(&view) == Some(3)
     })
     .await;
 }

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use crate::engine::polled::directory::Directory;
 use crate::engine::polled::http::Channel;
 use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
-use crate::engine::polled::track::{SourceRole, SourceSpec, TrackSpec};
+use crate::engine::polled::track::{SourceRole, SourceSpec, TrackerConfig};
 use crate::engine::polled::{self, Source, json};
 use crate::engine::{EngineDescriptor, EngineOptions};
 use crate::model::{Procedure, Repair};
@@ -24,7 +24,7 @@ const DEFAULT_ELECTION_TIMEOUT_US: u64 = 1_000_000;
 const OLDEST_VERSION: &str = "1.0";
 
 fn connect(options: &EngineOptions) -> Dial {
-    let config = TrackSpec::new(ENGINE.name, options, DEFAULT_ELECTION_TIMEOUT_US, OLDEST_VERSION);
+    let config = TrackerConfig::new(ENGINE.name, options, DEFAULT_ELECTION_TIMEOUT_US, OLDEST_VERSION);
     let directory = Directory::new(options);
     let options = options.clone();
     // The closure is called once for each given or discovered address.
@@ -55,7 +55,7 @@ impl State {
             reports_leader: true,
             commit: Some(self.commit),
             last: Some((self.last_index, self.last_term)),
-            ..RaftPosition::of(role)
+            ..RaftPosition::with_role(role)
         };
         let members = self.members.into_iter().map(|(id, address)| ListedMember {
             name: id.clone(),
@@ -82,7 +82,7 @@ impl Source for StateSource {
         SourceSpec { name: "/state", provides: "roles, terms and indices", role: SourceRole::Position }
     }
 
-    fn every(&self) -> Duration {
+    fn interval(&self) -> Duration {
         self.interval
     }
 
@@ -90,7 +90,7 @@ impl Source for StateSource {
         Box::pin(async move {
             let reply = self.channel.get("/state", json::TIMEOUT).await?;
             let state: State = reply.json()?;
-            Ok(reply.complete(state.into_reading()))
+            Ok(reply.annotate(state.into_reading()))
         })
     }
 }

@@ -228,23 +228,23 @@ impl Cluster {
     }
 
     async fn get(&self, channel: &mut Channel, path: &str) -> Result<Value, SourceError> {
-        let denied = || SourceError::new(ConnectFailure::Denied, NEEDS_TOKEN).lasting();
-        let reply = channel.get_as(path, Some(&self.token.get().ok_or_else(denied)?), TIMEOUT).await;
+        let denied = || SourceError::new(ConnectFailure::Denied, NEEDS_TOKEN).persistent();
+        let reply = channel.get_with_token(path, Some(&self.token.get().ok_or_else(denied)?), TIMEOUT).await;
         if reply.as_ref().is_ok_and(|reply| reply.status == StatusCode::TOO_MANY_REQUESTS) {
-            return Err(SourceError::new(ConnectFailure::Other, RATE_LIMITED).lasting());
+            return Err(SourceError::new(ConnectFailure::Other, RATE_LIMITED).persistent());
         }
         if reply.as_ref().is_ok_and(|reply| reply.status == StatusCode::INTERNAL_SERVER_ERROR) {
             return Err(SourceError::reported(Cause::RequestsFail, "cannot read the member list: HTTP status 500"));
         }
         reply.and_then(|reply| reply.json()).map_err(|error| match error.failure {
             ConnectFailure::Denied => denied(),
-            failure => SourceError::new(failure, format!("cannot read the member list: {}", error.why)),
+            failure => SourceError::new(failure, format!("cannot read the member list: {}", error.message)),
         })
     }
 
     pub(super) fn is_list_due(&self, is_newly_active: bool) -> bool {
         let list = lock(&self.list);
-        let was_refused = list.error.as_ref().is_some_and(|error| error.is_lasting);
+        let was_refused = list.error.as_ref().is_some_and(|error| error.is_persistent);
         let interval = match &list.error {
             Some(_) if was_refused => REFUSED_INTERVAL,
             // Retry immediately after an election, or after a single failure that may be transient.

@@ -104,7 +104,7 @@ impl Member {
                 if lock(&cluster.list)
                     .error
                     .as_ref()
-                    .is_none_or(|error| error.is_lasting || error.failure != ConnectFailure::Other)
+                    .is_none_or(|error| error.is_persistent || error.failure != ConnectFailure::Other)
                 {
                     break;
                 }
@@ -131,8 +131,9 @@ impl Member {
             named = named.or(list.member_at(&address).await.filter(|id| *id != self.address));
         }
         let named = named.or_else(|| state.leader_cluster_address().filter(|_| !has_several));
-        let has_forwarding_failed = error.as_ref().is_some_and(|error| !error.is_lasting);
-        let message = error.map_or_else(|| "only an active member can list the members".to_owned(), |error| error.why);
+        let has_forwarding_failed = error.as_ref().is_some_and(|error| !error.is_persistent);
+        let message =
+            error.map_or_else(|| "only an active member can list the members".to_owned(), |error| error.message);
         let mut reading = state.reading(&self.address, named, self.confirmed_active(state));
         // With one endpoint, a standby's heartbeat is all that is known about the active member.
         if let Some(position) = reading.position.as_mut().filter(|_| !has_several)
@@ -177,7 +178,7 @@ impl Member {
                     leader: Some(id.clone()),
                     reports_leader: true,
                     has_lease: true,
-                    ..RaftPosition::of(Role::Leader)
+                    ..RaftPosition::with_role(Role::Leader)
                 }),
                 is_shared_address: true,
                 ..state.identity(id)
@@ -206,7 +207,7 @@ impl Member {
         for member in &mut list.members {
             member.address.take_if(|address| options.no_discover && !options.addresses.contains(address));
         }
-        Ok(SourceReading { members: Some(list.members), warning: list.error.map(|error| error.why), ..reading })
+        Ok(SourceReading { members: Some(list.members), warning: list.error.map(|error| error.message), ..reading })
     }
 
     async fn read(&mut self) -> Result<SourceReading, SourceError> {
@@ -220,7 +221,7 @@ impl Member {
         state.check()?;
         let cluster_id = state.health.cluster_id.as_ref();
         if lock(&cluster.list).cluster_id.as_ref().zip(cluster_id).is_some_and(|(ours, its)| ours != its) {
-            return Ok(reply.complete(state.reading(&self.address, None, None)));
+            return Ok(reply.annotate(state.reading(&self.address, None, None)));
         }
         let lacks_active = self.confirmed_active(&state).is_none();
         let may_list = state.is_active() || (!state.health.sealed && lacks_active);
@@ -230,7 +231,7 @@ impl Member {
         let list = lock(&cluster.list).clone();
         let problem = list.active_problem().filter(|_| state.is_active());
         let mut reading = if list.members.is_empty() {
-            if list.error.as_ref().is_some_and(|error| error.is_lasting) {
+            if list.error.as_ref().is_some_and(|error| error.is_persistent) {
                 state.check_index()?;
             }
             self.read_unlisted(&state, list.error).await
@@ -245,7 +246,7 @@ impl Member {
         }
         reading.problems.extend(problem);
         reading.warning = reading.warning.or_else(|| self.rate_limited_at.map(|_| RATE_LIMITED.to_owned()));
-        Ok(reply.complete(reading))
+        Ok(reply.annotate(reading))
     }
 }
 
@@ -254,7 +255,7 @@ impl Source for Member {
         SourceSpec { name: "/v1/sys/leader", provides: "roles and indices", role: SourceRole::Position }
     }
 
-    fn every(&self) -> Duration {
+    fn interval(&self) -> Duration {
         self.cluster.options.poll_interval()
     }
 

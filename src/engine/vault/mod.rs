@@ -10,7 +10,7 @@ mod read;
 use std::sync::Arc;
 
 use super::polled::directory::Directory;
-use super::polled::track::TrackSpec;
+use super::polled::track::TrackerConfig;
 use super::{ClientVariables, EngineDescriptor, EngineOptions, polled};
 use crate::model::{Cause, Procedure, Repair};
 use crate::session::member::Dial;
@@ -86,7 +86,7 @@ fn procedures(options: &EngineOptions) -> Vec<Procedure> {
 
 fn connect(options: &EngineOptions) -> Dial {
     let cluster = Arc::new(Cluster::new(options.clone()));
-    let mut spec = TrackSpec::new(ENGINE.name, options, HEARTBEAT_US, OLDEST_VERSION);
+    let mut spec = TrackerConfig::new(ENGINE.name, options, HEARTBEAT_US, OLDEST_VERSION);
     spec.election_timeout_us = spec.election_timeout_us.max(Some(HEARTBEAT_US));
     polled::dial(spec, Directory::new(options), move |address| vec![Box::new(Member::new(&cluster, address))])
 }

@@ -67,7 +67,7 @@ impl MemberStatus {
             ));
         }
         if self.leader["ha_enabled"] == false {
-            return Err(SourceError::reported(Cause::NoRaft, "it does not use integrated storage (Raft)").lasting());
+            return Err(SourceError::reported(Cause::NoRaft, "it does not use integrated storage (Raft)").persistent());
         }
         Ok(())
     }
@@ -78,7 +78,7 @@ impl MemberStatus {
         if self.leader["ha_enabled"] == true && self.leader["raft_committed_index"].is_null() {
             let message = "it does not use integrated storage (Raft). If it has `ha_storage \"raft\"`, pass a token \
                        that can read the member list";
-            return Err(SourceError::reported(Cause::NoRaft, message).lasting());
+            return Err(SourceError::reported(Cause::NoRaft, message).persistent());
         }
         Ok(())
     }
@@ -127,7 +127,7 @@ impl MemberStatus {
                 reports_leader,
                 commit: applied,
                 has_lease: self.is_active(),
-                ..RaftPosition::of(if self.is_active() { Role::Leader } else { Role::Follower })
+                ..RaftPosition::with_role(if self.is_active() { Role::Leader } else { Role::Follower })
             }),
             ..self.identity(id)
         }

@@ -1,7 +1,7 @@
 //! Ranks and describes the problems reported by external Raft implementations.
 
 use super::next_step::NextStep;
-use super::reason::Hold;
+use super::reason::NodeProblem;
 use crate::insight::evidence::{Evidence, Presence};
 use crate::model::{AlarmKind, Cause, ConnectFailure, NodeView, Repair};
 use crate::raft::NodeId;
@@ -23,23 +23,23 @@ impl Evidence<'_> {
     }
 
     /// Returns the reported problems of all members that match `test`.
-    pub(super) fn reported_problems(&self, test: impl Fn(Cause) -> bool) -> Vec<(NodeId, Hold)> {
+    pub(super) fn reported_problems(&self, test: impl Fn(Cause) -> bool) -> Vec<(NodeId, NodeProblem)> {
         let all = self.view.nodes.iter().flat_map(|node| self.causes(node).into_iter().map(|cause| (node.id, cause)));
-        all.filter(|(_, cause)| test(*cause)).map(|(node, cause)| (node, Hold::Reported(cause))).collect()
+        all.filter(|(_, cause)| test(*cause)).map(|(node, cause)| (node, NodeProblem::Reported(cause))).collect()
     }
 
     /// Returns the reported problem that prevents a member from communicating with its peers.
-    pub(super) fn disabling_cause(&self, node: NodeId) -> Option<Hold> {
+    pub(super) fn disabling_cause(&self, node: NodeId) -> Option<NodeProblem> {
         // A member that is merely near its storage limit may be disconnected for another reason.
         let explains = |cause: &Cause| cause.can_disable() && *cause != Cause::StorageLimit;
-        self.causes(self.view.node(node)?).into_iter().find(explains).map(Hold::Reported)
+        self.causes(self.view.node(node)?).into_iter().find(explains).map(NodeProblem::Reported)
     }
 
     /// Adds the members' reported problems to `found`, skipping symptoms of problems already
     /// listed.
-    pub(super) fn add_causes(&self, found: &mut Vec<(NodeId, Hold)>) {
+    pub(super) fn add_causes(&self, found: &mut Vec<(NodeId, NodeProblem)>) {
         for problem in self.reported_problems(|cause| !cause.is_secondary()) {
-            found.retain(|(node, issue)| *node != problem.0 || *issue != Hold::NotServing);
+            found.retain(|(node, issue)| *node != problem.0 || *issue != NodeProblem::NotServing);
             if !found.contains(&problem) {
                 found.push(problem);
             }
@@ -47,7 +47,7 @@ impl Evidence<'_> {
         let is_cluster_healthy = found.is_empty() && self.commit_source().is_some();
         for (node, issue) in self.reported_problems(Cause::is_secondary) {
             let is_explained = found.iter().any(|(other, _)| *other == node);
-            if !is_explained && (is_cluster_healthy || issue == Hold::Reported(Cause::Stuck)) {
+            if !is_explained && (is_cluster_healthy || issue == NodeProblem::Reported(Cause::Stuck)) {
                 found.push((node, issue));
             }
         }

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use super::explain;
-use super::reason::{Hold, Reason};
+use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::Evidence;
 use crate::insight::verdict::{Verdict, verdict};
-use crate::model::{ClusterEventKind, ClusterView, Hosting, OutageParts};
+use crate::model::{ClusterEventKind, ClusterView, Hosting, OutagePhases};
 use crate::raft::event::StepDownReason;
 use crate::raft::{Cause, Event, EventKind, MessageKind, NodeId, Term};
 
@@ -42,9 +42,9 @@ pub(super) struct Election {
 impl Evidence<'_> {
     /// The events of the nodes' journals, with how long ago each happened.
     pub(crate) fn journal(&self) -> impl Iterator<Item = (NodeId, &Event, u64)> {
-        self.view.past.before.events.iter().filter_map(|earlier| match &earlier.happened.what {
+        self.view.history.journals.events.iter().filter_map(|earlier| match &earlier.event.kind {
             ClusterEventKind::Node { node, event } => {
-                Some((*node, event, earlier.since_us.saturating_add(self.view.now_us)))
+                Some((*node, event, earlier.before_start_us.saturating_add(self.view.now_us)))
             }
             _ => None,
         })
@@ -53,7 +53,7 @@ impl Evidence<'_> {
     /// All known elections, by term.
     pub(super) fn elections(&self) -> BTreeMap<Term, Election> {
         let view = self.view;
-        let observed = view.past.leaders.iter().enumerate().map(|(position, led)| {
+        let observed = view.history.leaders.iter().enumerate().map(|(position, led)| {
             let is_exact = position > 0 || view.session.hosting != Hosting::Attached;
             (led.term, Election { leader: led.leader, ago_us: view.now_us.saturating_sub(led.since_us), is_exact })
         });
@@ -91,22 +91,22 @@ impl Evidence<'_> {
                 let leader = last.leader;
                 let for_us = last.ago_us;
                 let at_least = !last.is_exact;
-                return leads.then_some(Reason::LeaderStays { leader, for_us, at_least, counted });
+                return leads.then_some(Reason::LeaderStable { leader, for_us, at_least, counted });
             }
         };
         let cause = self.lost_terms().first().map(|(_, _, cause)| *cause);
         let problems = cause.map_or_else(|| self.election_triggers(), |cause| self.step_down_causes(cause));
-        Some(Reason::LeadersChange { times, within_us, why: cause, missing: problems })
+        Some(Reason::LeaderFlapping { times, within_us, cause, problems })
     }
 
     /// Returns the link and disk problems that can trigger elections.
-    fn election_triggers(&self) -> Vec<(NodeId, Hold)> {
+    fn election_triggers(&self) -> Vec<(NodeId, NodeProblem)> {
         let disks = self.view.nodes.iter().filter_map(|node| Some((node.id, self.disk_problem(node)?)));
         disks.chain(self.broken_links(None)).collect()
     }
 
     /// Returns a problem if the node has restarted several times in the last minute.
-    pub(super) fn restarts(&self, node: NodeId) -> Option<Hold> {
+    pub(super) fn restarts(&self, node: NodeId) -> Option<NodeProblem> {
         let started = self.journal().filter(|(.., ago_us)| *ago_us < WARNING_WINDOW_US);
         let mut epochs: Vec<_> = started
             .filter_map(|(source, event, _)| match event.kind {
@@ -117,23 +117,26 @@ impl Evidence<'_> {
             .collect();
         epochs.sort_unstable();
         epochs.dedup();
-        (epochs.len() >= REPEATED_RESTARTS).then_some(Hold::Restarts { times: epochs.len() })
+        (epochs.len() >= REPEATED_RESTARTS).then_some(NodeProblem::Restarts { times: epochs.len() })
     }
 
     pub(super) fn explain_interrupted(&self) -> Reason {
         let view = self.view;
-        if let Some(last) = view.past.interruptions.last() {
-            return interrupted(last.outage(view.now_us), &last.seen);
+        if let Some(last) = view.history.interruptions.last() {
+            return interrupted(last.outage(view.now_us), &last.view);
         }
         // The session records no outage until it has seen a leader.
         if let (Verdict::Stalled { for_us }, false) = (verdict(view), view.stopped) {
             let for_us = for_us.unwrap_or(view.now_us);
-            return interrupted(OutageParts { for_us, detect_us: None, elect_us: None, commit_us: None }, view);
+            return interrupted(
+                OutagePhases { duration_us: for_us, detect_us: None, elect_us: None, commit_us: None },
+                view,
+            );
         }
         let earlier = self.leaderships().windows(2).rev().find_map(|pair| self.outage_between(pair[0], pair[1]));
         earlier.unwrap_or(Reason::NeverInterrupted {
             for_us: view.now_us,
-            has_journals: !view.past.before.known.is_empty(),
+            has_journals: !view.history.journals.known.is_empty(),
         })
     }
 
@@ -150,7 +153,7 @@ impl Evidence<'_> {
             };
             by_term.entry(event.term).or_insert(Leadership { leader, term: event.term, ago_us });
         }
-        if let Some(observed) = self.view.past.leaders.first() {
+        if let Some(observed) = self.view.history.leaders.first() {
             let ago_us = self.view.now_us.saturating_sub(observed.since_us);
             by_term.entry(observed.term).or_insert(Leadership { leader: observed.leader, term: observed.term, ago_us });
         }
@@ -218,9 +221,10 @@ struct Leadership {
     ago_us: u64,
 }
 
-fn interrupted(outage: OutageParts, view: &ClusterView) -> Reason {
-    let explanation = explain(view).map_or(Reason::NoLeader { unheard: Vec::new() }, |explanation| explanation.reason);
-    Reason::Interrupted { outage, why: Box::new(explanation) }
+fn interrupted(outage: OutagePhases, view: &ClusterView) -> Reason {
+    let explanation =
+        explain(view).map_or(Reason::NoLeader { not_reporting: Vec::new() }, |explanation| explanation.reason);
+    Reason::Interrupted { outage, cause: Box::new(explanation) }
 }
 
 const fn is_transfer(event: &Event) -> bool {

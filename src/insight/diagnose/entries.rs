@@ -2,7 +2,7 @@
 //!
 //! An entry from an earlier term commits only together with one from the leader's term (§5.4.2).
 
-use super::reason::{Half, Hold, Reason};
+use super::reason::{NodeProblem, Reason, VoterSet};
 use crate::insight::evidence::{Evidence, Presence, unreachable_problem};
 use crate::model::{Cause, NodeView};
 use crate::raft::event::ProgressMode;
@@ -12,7 +12,7 @@ use crate::raft::{Index, NodeId, Role, Term};
 struct ReplicaCount {
     have: usize,
     needed: usize,
-    missing: Vec<(NodeId, Hold)>,
+    missing: Vec<(NodeId, NodeProblem)>,
 }
 
 impl Evidence<'_> {
@@ -46,7 +46,7 @@ impl Evidence<'_> {
             return Some(Reason::Replaced { index, node: node.id, by, term, is_gone: false });
         }
         self.view.nodes.iter().find_map(|node| {
-            let recent = &node.own.as_ref()?.metrics.recent;
+            let recent = &node.native.as_ref()?.metrics.recent;
             let run = recent.replaced.iter().rev().find(|run| run.from <= index && index <= run.to)?;
             Some(Reason::Replaced { index, node: node.id, by: run.by, term: run.term, is_gone: true })
         })
@@ -84,19 +84,12 @@ impl Evidence<'_> {
             let needed = voters.len() / 2 + 1;
             let term = leader.term;
             let voter_set = self.voter_set(voters);
-            return Reason::LeaderCutOff {
-                leader: leader.id,
-                term,
-                half: voter_set,
-                reaches,
-                needed,
-                missing: problems,
-            };
+            return Reason::LeaderCutOff { leader: leader.id, term, voter_set, reaches, needed, problems };
         }
         let (copies, voter_set) = self.count_replicas(leader, index);
         let ReplicaCount { have, needed, missing: problems } = copies;
         if have < needed {
-            return Reason::NotReplicated { half: voter_set, index, have, needed, missing: problems };
+            return Reason::NotReplicated { voter_set, index, have, needed, problems };
         }
         let term = leader.term_at(index);
         let term_start = first_of_own_term(leader);
@@ -105,18 +98,18 @@ impl Evidence<'_> {
             // Report slow disks as the cause, regardless of which entry is waiting.
             if have < needed
                 && !problems.is_empty()
-                && problems.iter().all(|(_, problem)| matches!(problem, Hold::Disk { .. }))
+                && problems.iter().all(|(_, problem)| matches!(problem, NodeProblem::Disk { .. }))
             {
-                return Reason::NotReplicated { half: voter_set, index: term_start, have, needed, missing: problems };
+                return Reason::NotReplicated { voter_set, index: term_start, have, needed, problems };
             }
             if have < needed {
-                return Reason::EarlierTerm { index, term, own: term_start, have, needed, missing: problems };
+                return Reason::EarlierTerm { index, term, term_start, have, needed, problems };
             }
         }
         Reason::Committing { index }
     }
 
-    fn count_replicas(&self, leader: &NodeView, index: Index) -> (ReplicaCount, Half) {
+    fn count_replicas(&self, leader: &NodeView, index: Index) -> (ReplicaCount, VoterSet) {
         let has = |voter: NodeId| match leader.follower(voter) {
             Some(follower) => follower.counted && follower.match_index >= Some(index),
             None => voter == leader.id && durable(leader) >= Some(index),
@@ -137,7 +130,12 @@ impl Evidence<'_> {
 
     /// Returns the problem that keeps a node from acknowledging entries up to `index`, which
     /// defaults to the leader's last entry. Returns `None` if the node is up to date.
-    pub(super) fn replication_problem(&self, leader: &NodeView, node: NodeId, index: Option<Index>) -> Option<Hold> {
+    pub(super) fn replication_problem(
+        &self,
+        leader: &NodeView,
+        node: NodeId,
+        index: Option<Index>,
+    ) -> Option<NodeProblem> {
         let view = self.view;
         let member = view.node(node)?;
         if let Some(problem) = self.presence_problem(member) {
@@ -146,7 +144,7 @@ impl Evidence<'_> {
         let directions = [(leader.id, node), (node, leader.id)];
         let directions = directions.into_iter().filter(|(from, to)| from != to);
         if let Some((from, to)) = directions.clone().find(|(from, to)| view.is_cut(*from, *to)) {
-            return Some(Hold::Cut { from, to });
+            return Some(NodeProblem::Cut { from, to });
         }
         let faulty = directions.clone().find_map(|(from, to)| self.link_fault_problem(from, to));
         let broken: Vec<_> = directions.filter(|(from, to)| self.is_broken(*from, *to)).collect();
@@ -154,11 +152,11 @@ impl Evidence<'_> {
             [] => None,
             _ if let Some(cause) = self.disabling_cause(node) => Some(cause),
             [(from, to)] => Some(self.broken_link_problem(from, to)),
-            _ => Some(Hold::Isolated { leader: leader.id }),
+            _ => Some(NodeProblem::Isolated { leader: leader.id }),
         };
         if let Presence::Silent { for_us } = self.presence(member) {
             // Prefer a specific cause of the silence, such as a stalled disk that the node reports.
-            let excluded = || Some(Hold::Excluded { kind: self.exclusion(node)? });
+            let excluded = || Some(NodeProblem::Excluded { kind: self.exclusion(node)? });
             let cause = self
                 .disabling_cause(node)
                 .or_else(|| self.blocked_disk_problem(member))
@@ -166,27 +164,30 @@ impl Evidence<'_> {
                 .or_else(excluded)
                 .or(of_network);
             return Some(
-                cause.or_else(|| unreachable_problem(member, Some(for_us))).unwrap_or(Hold::Silent { for_us }),
+                cause
+                    .or_else(|| unreachable_problem(member, Some(for_us)))
+                    .unwrap_or(NodeProblem::Silent { duration_us: for_us }),
             );
         }
         // A polled member without a leader may not appear silent, because it still sends vote
         // requests.
-        let leaderless = self.is_leaderless(member).then(|| self.disabling_cause(node).unwrap_or(Hold::Leaderless));
+        let leaderless =
+            self.is_leaderless(member).then(|| self.disabling_cause(node).unwrap_or(NodeProblem::Leaderless));
         if let Some(problem) = of_network.filter(|_| member.vitals.polling.is_some()).or(leaderless) {
             return Some(problem);
         }
         let is_about_log =
             |cause: &Cause| matches!(cause, Cause::LogError | Cause::CatchingUp | Cause::Defragmenting | Cause::Stuck);
         if let Some(cause) = self.causes(member).into_iter().find(is_about_log) {
-            return self.disk_problem(member).or(Some(Hold::Reported(cause)));
+            return self.disk_problem(member).or(Some(NodeProblem::Reported(cause)));
         }
         if self.is_quarantined(leader, node) {
-            return Some(Hold::Quarantined);
+            return Some(NodeProblem::Quarantined);
         }
         let follower = leader.follower(node);
         if let Some(sent) = follower.filter(|one| one.mode == Some(ProgressMode::Snapshot)).and_then(|one| one.snapshot)
         {
-            return Some(Hold::snapshot(sent));
+            return Some(NodeProblem::snapshot(sent));
         }
         let has = follower.map_or_else(|| durable(member), |follower| follower.match_index);
         let wanted = index.or_else(|| leader.last.map(|last| last.index))?;
@@ -198,12 +199,12 @@ impl Evidence<'_> {
             return Some(problem);
         }
         Some(faulty.unwrap_or_else(|| match follower {
-            Some(one) if one.mode == Some(ProgressMode::Probe) => Hold::Probing { entries },
+            Some(one) if one.mode == Some(ProgressMode::Probe) => NodeProblem::Probing { entries },
             // The leader has unsent entries only if the flow-control window is full.
             Some(one) if one.in_flight.is_some_and(|(messages, _)| messages > 0) && one.next_index <= Some(wanted) => {
-                Hold::Window { entries }
+                NodeProblem::WindowFull { entries }
             }
-            _ => Hold::Behind { entries, left_us: self.catches_up_in_us(node, entries) },
+            _ => NodeProblem::Behind { entries, remaining_us: self.catches_up_in_us(node, entries) },
         }))
     }
 }
@@ -220,9 +221,9 @@ pub(crate) fn first_of_own_term(leader: &NodeView) -> Option<Index> {
 }
 
 /// Returns a problem if a node's state machine lags far behind its commit index.
-pub(super) fn apply_lag(node: &NodeView) -> Option<Hold> {
+pub(super) fn apply_lag(node: &NodeView) -> Option<NodeProblem> {
     let entries = node.commit?.0.saturating_sub(node.applied?.0);
-    (entries > APPLY_LAG_MAX).then_some(Hold::Applying { entries })
+    (entries > APPLY_LAG_MAX).then_some(NodeProblem::Applying { entries })
 }
 
 /// The largest normal number of committed entries waiting to be applied.

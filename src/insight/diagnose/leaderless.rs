@@ -4,9 +4,9 @@
 //! can, the election is either still in progress or delayed by slow messages or disks. Reported
 //! votes and refusals always come from the nodes and are never inferred.
 
-use super::reason::{Hold, Reason};
+use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::Evidence;
-use crate::model::{LedTerm, NodeView, Recent};
+use crate::model::{LedTerm, NodeView, RecentActivity};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{LogPosition, NodeId, Role, Term};
 
@@ -38,7 +38,7 @@ impl Evidence<'_> {
         }
         let problems = self.faulty_links();
         if !problems.is_empty() && (elections >= MANY_ELECTIONS || self.is_overdue()) {
-            return Reason::VotesLate { missing: problems };
+            return Reason::VotesLate { problems };
         }
         if elections >= MANY_ELECTIONS {
             return Reason::SplitVotes { elections };
@@ -61,13 +61,13 @@ impl Evidence<'_> {
                     ..0,
                     not_reporting.iter().filter_map(|id| Some((*id, self.presence_problem(self.view.node(*id)?)?))),
                 );
-                return Reason::NobodyCanWin { missing: problems };
+                return Reason::NoViableCandidate { problems };
             }
             if not_reporting.is_empty() {
                 return Reason::NoLeaderUnexplained;
             }
         }
-        Reason::NoLeader { unheard: not_reporting }
+        Reason::NoLeader { not_reporting }
     }
 
     /// Whether the cluster has had no leader for more than two election timeouts.
@@ -75,12 +75,12 @@ impl Evidence<'_> {
         self.since_leader_us().is_some_and(|since_us| since_us > 2 * self.max_election_timeout_us)
     }
 
-    fn recent(&self) -> impl Iterator<Item = (&NodeView, &Recent)> {
+    fn recent(&self) -> impl Iterator<Item = (&NodeView, &RecentActivity)> {
         self.view
             .nodes
             .iter()
             .filter(|node| self.is_reporting(node))
-            .filter_map(|node| Some((node, &node.own.as_ref()?.metrics.recent)))
+            .filter_map(|node| Some((node, &node.native.as_ref()?.metrics.recent)))
     }
 
     /// Describes a candidate's election progress and the refusals it has received.
@@ -90,7 +90,7 @@ impl Evidence<'_> {
         let refusals = status.map_or(&[][..], |status| &status.refusals);
         let clause = |voter: NodeId| {
             let refused = self.recent().find(|(node, _)| node.id == voter)?.1.refused.iter();
-            Some((voter, refused.into_iter().find(|refusal| refusal.candidate == candidate.id)?.why))
+            Some((voter, refused.into_iter().find(|refusal| refusal.candidate == candidate.id)?.reason))
         };
         let by: Vec<_> = refusals.iter().filter_map(|voter| clause(*voter)).collect();
         if !by.is_empty() && !self.view.members.is_majority(|voter| !refusals.contains(&voter)) {
@@ -109,19 +109,26 @@ impl Evidence<'_> {
     }
 
     /// Why a voter cannot take part in an election.
-    fn voting_problem(&self, node: NodeId, ignore: Ignore) -> Option<Hold> {
+    fn voting_problem(&self, node: NodeId, ignore: Ignore) -> Option<NodeProblem> {
         let member = self.view.node(node)?;
         self.presence_problem(member)
-            .filter(|problem| !matches!(problem, Hold::Unheard | Hold::Unknown | Hold::Lost | Hold::Unreachable { .. }))
-            .or_else(|| Some(Hold::Excluded { kind: self.exclusion(node)? }))
+            .filter(|problem| {
+                !matches!(
+                    problem,
+                    NodeProblem::NoData | NodeProblem::Unknown | NodeProblem::Lost | NodeProblem::Unreachable { .. }
+                )
+            })
+            .or_else(|| Some(NodeProblem::Excluded { kind: self.exclusion(node)? }))
             .or_else(|| self.blocked_disk_problem(member).filter(|_| ignore != Ignore::Disks))
     }
 
     /// Why a node may not stand for election.
-    fn candidacy_problem(&self, node: NodeId, ignore: Ignore) -> Option<Hold> {
+    fn candidacy_problem(&self, node: NodeId, ignore: Ignore) -> Option<NodeProblem> {
         let member = self.view.node(node)?;
-        let receives = member.status().and_then(|status| status.receiving).map(Hold::snapshot);
-        self.voting_problem(node, ignore).or_else(|| member.is_quarantined().then_some(Hold::Quarantined)).or(receives)
+        let receives = member.status().and_then(|status| status.receiving).map(NodeProblem::snapshot);
+        self.voting_problem(node, ignore)
+            .or_else(|| member.is_quarantined().then_some(NodeProblem::Quarantined))
+            .or(receives)
     }
 
     /// Whether a voter would vote for this candidate.
@@ -132,7 +139,7 @@ impl Evidence<'_> {
         let refused = |reason: VoteRefusal| {
             let mut refusals =
                 self.recent().filter(|(node, _)| node.id == voter).flat_map(|(_, recent)| &recent.refused);
-            refusals.any(|refusal| refusal.candidate == candidate && refusal.why == reason)
+            refusals.any(|refusal| refusal.candidate == candidate && refusal.reason == reason)
         };
         let is_newer = || self.last_of(voter) > self.last_of(candidate) || refused(VoteRefusal::Quarantined);
         self.voting_problem(voter, ignore).is_none()
@@ -163,7 +170,7 @@ impl Evidence<'_> {
 
     fn explain_no_viable_candidate(&self) -> Reason {
         if self.winner(Ignore::Disks).is_some() {
-            return Reason::VotesWait { missing: self.slow_disks() };
+            return Reason::VotesWaitForDisk { problems: self.slow_disks() };
         }
         if self.winner(Ignore::Logs).is_some()
             && let Some(newest) = self
@@ -178,33 +185,33 @@ impl Evidence<'_> {
                 .collect();
             if !lagging.is_empty() {
                 let problems = self.leadership_obstacles(newest).into_iter().chain(self.inactive_voters()).collect();
-                return Reason::NewestAway { newest, last: last.index, lack: lagging, missing: problems };
+                return Reason::NewestLogCannotLead { newest, last: last.index, lagging, problems };
             }
         }
         let barred = |node: NodeId| Some((node, self.candidacy_problem(node, Ignore::Nothing)?));
         let problems: Vec<_> = self.voters().filter_map(barred).chain(self.cut_links()).collect();
-        Reason::NobodyCanWin { missing: problems }
+        Reason::NoViableCandidate { problems }
     }
 
     /// Returns the problems that keep the node with the newest log from becoming leader.
-    fn leadership_obstacles(&self, newest: NodeId) -> Vec<(NodeId, Hold)> {
+    fn leadership_obstacles(&self, newest: NodeId) -> Vec<(NodeId, NodeProblem)> {
         if let Some(problem) = self.candidacy_problem(newest, Ignore::Nothing) {
             return vec![(newest, problem)];
         }
         self.cut_links()
             .into_iter()
-            .filter(|(_, problem)| matches!(problem, Hold::Cut { from, to } if *from == newest || *to == newest))
+            .filter(|(_, problem)| matches!(problem, NodeProblem::Cut { from, to } if *from == newest || *to == newest))
             .collect()
     }
 
     /// Returns the links between running voters that are completely cut.
-    fn cut_links(&self) -> Vec<(NodeId, Hold)> {
+    fn cut_links(&self) -> Vec<(NodeId, NodeProblem)> {
         let pairs = self.running_pairs().filter(|(from, to)| self.view.is_cut(*from, *to));
-        pairs.map(|(from, to)| (to, Hold::Cut { from, to })).collect()
+        pairs.map(|(from, to)| (to, NodeProblem::Cut { from, to })).collect()
     }
 
     /// Returns the links between running voters that lose or delay messages.
-    fn faulty_links(&self) -> Vec<(NodeId, Hold)> {
+    fn faulty_links(&self) -> Vec<(NodeId, NodeProblem)> {
         let injected = self.running_pairs().filter_map(|(from, to)| Some((to, self.link_fault_problem(from, to)?)));
         injected.chain(self.voters().filter_map(|voter| Some((voter, self.lateness(voter)?)))).collect()
     }
@@ -248,25 +255,19 @@ impl Evidence<'_> {
         });
         let (term, leader, cause) = *lost.first()?;
         let problems = self.step_down_causes(cause);
-        (lost.len() > 1).then_some(Reason::LeadersStepDown {
-            leader,
-            term,
-            why: cause,
-            times: lost.len(),
-            missing: problems,
-        })
+        (lost.len() > 1).then_some(Reason::LeadersStepDown { leader, term, cause, times: lost.len(), problems })
     }
 
     /// Returns the disk or link problems that match a step-down reason.
-    pub(super) fn step_down_causes(&self, reason: StepDownReason) -> Vec<(NodeId, Hold)> {
+    pub(super) fn step_down_causes(&self, reason: StepDownReason) -> Vec<(NodeId, NodeProblem)> {
         if reason == StepDownReason::DiskStalled { self.slow_disks() } else { self.faulty_links() }
     }
 
     /// Returns the running voters that are blocked on their disks.
-    fn slow_disks(&self) -> Vec<(NodeId, Hold)> {
+    fn slow_disks(&self) -> Vec<(NodeId, NodeProblem)> {
         let slow = |voter| {
             self.voting_problem(voter, Ignore::Nothing)
-                .filter(|problem| matches!(problem, Hold::Disk { .. } | Hold::DiskStuck { .. }))
+                .filter(|problem| matches!(problem, NodeProblem::Disk { .. } | NodeProblem::DiskStuck { .. }))
         };
         self.voters().filter_map(|voter| Some((voter, slow(voter)?))).collect()
     }

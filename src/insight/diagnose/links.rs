@@ -3,7 +3,7 @@
 //! A link is broken only if nothing else explains its silence: both nodes are up, probes are due,
 //! and no fault is injected. A link without measurements is unknown.
 
-use super::reason::{Hold, Reason};
+use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::{Evidence, age_us, is_confirmed_by_peers};
 use crate::insight::text::reason::describe_problems;
 use crate::model::{AlarmKind, ClusterView, LinkMeasurements, NodeView, ProbeLoss, RunState};
@@ -53,7 +53,7 @@ pub fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink {
     let evidence = Evidence::of(view);
     let round_trip_us = [(from, to), (to, from)].into_iter().find_map(|(one, other)| {
         let (probed, now_us) = evidence.link_measurements(view.node(one)?, other)?;
-        let silent_for_us = now_us.saturating_sub(probed.heard_at_us?);
+        let silent_for_us = now_us.saturating_sub(probed.last_received_us?);
         probed.round_trip_us.filter(|_| silent_for_us < SILENT_US)
     });
     MeasuredLink {
@@ -65,7 +65,7 @@ pub fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink {
 
 /// Groups the live nodes into connected components. More than one group indicates a partition.
 #[must_use]
-pub fn groups(view: &ClusterView) -> Vec<Vec<NodeId>> {
+pub fn connected_groups(view: &ClusterView) -> Vec<Vec<NodeId>> {
     let evidence = Evidence::of(view);
     let mut groups: Vec<Vec<NodeId>> = Vec::new();
     for node in view.nodes.iter().filter(|node| !evidence.presence(node).is_gone()).map(|node| node.id) {
@@ -91,7 +91,7 @@ impl Evidence<'_> {
     /// Returns a node's measurements of its link to `peer`, and the current time on that node's
     /// clock.
     fn link_measurements<'b>(&self, node: &'b NodeView, peer: NodeId) -> Option<(&'b LinkMeasurements, u64)> {
-        let probed = node.surroundings.links.iter().find(|link| link.peer == peer)?;
+        let probed = node.environment.links.iter().find(|link| link.peer == peer)?;
         self.is_reporting(node).then(|| (probed, node.reported_us.saturating_add(self.report_lag_cluster_us(node))))
     }
 
@@ -100,7 +100,7 @@ impl Evidence<'_> {
         let has_contact = |other: &NodeView| {
             let silent_for_us = self
                 .link_measurements(other, node.id)
-                .and_then(|(measured, now_us)| Some(now_us - measured.heard_at_us?.min(now_us)));
+                .and_then(|(measured, now_us)| Some(now_us - measured.last_received_us?.min(now_us)));
             other.id != except && silent_for_us.is_some_and(|us| us < SILENT_US)
         };
         !self.presence(node).is_gone() && (self.is_reporting(node) || self.view.nodes.iter().any(has_contact))
@@ -118,10 +118,10 @@ impl Evidence<'_> {
         self.reporting().filter(|other| other.id != node.id).any(|other| {
             let probed = self
                 .link_measurements(other, node.id)
-                .and_then(|(measured, now_us)| Some(now_us.saturating_sub(measured.heard_at_us?)));
+                .and_then(|(measured, now_us)| Some(now_us.saturating_sub(measured.last_received_us?)));
             let counted =
                 other.traffic_with(node.id).filter(|traffic| traffic.silent_us <= self.max_election_timeout_us);
-            let counted = counted.and_then(|traffic| Some(traffic.heard_within_us?.saturating_add(age_us(other))));
+            let counted = counted.and_then(|traffic| Some(traffic.received_within_us?.saturating_add(age_us(other))));
             probed.is_some_and(|us| us < lost_us.clamp(PROBED_WITHIN_US, SILENT_US))
                 || counted.is_some_and(|us| us < lost_us.min(COUNTED_WITHIN_US))
         })
@@ -170,24 +170,24 @@ impl Evidence<'_> {
     }
 
     /// Returns the problem for a link that has an injected fault.
-    pub(super) fn link_fault_problem(&self, from: NodeId, to: NodeId) -> Option<Hold> {
-        Some(Hold::Link { from, to, rule: self.view.rules_on(from, to).next()? })
+    pub(super) fn link_fault_problem(&self, from: NodeId, to: NodeId) -> Option<NodeProblem> {
+        Some(NodeProblem::Link { from, to, rule: self.view.rules_on(from, to).next()? })
     }
 
     /// Detects that messages to or from a node are often late. Each slow link is attributed to the
     /// endpoint with more slow links.
-    pub(super) fn lateness(&self, node: NodeId) -> Option<Hold> {
+    pub(super) fn lateness(&self, node: NodeId) -> Option<NodeProblem> {
         let alarms = || self.view.alarms.iter().filter(|alarm| alarm.kind == AlarmKind::LateMessages);
         let count = |node: NodeId| alarms().filter(|alarm| alarm.node == node || alarm.about == node).count();
         let is_inbound = alarms().any(|alarm| alarm.node == node && count(node) >= count(alarm.about));
         let is_outbound = alarms().any(|alarm| alarm.about == node && count(node) > count(alarm.node));
-        (is_inbound || is_outbound).then_some(Hold::Late { is_inbound })
+        (is_inbound || is_outbound).then_some(NodeProblem::Late { is_inbound })
     }
 
     /// Returns the problem for a link that is blocked without an injected fault.
-    pub(super) fn broken_link_problem(&self, from: NodeId, to: NodeId) -> Hold {
+    pub(super) fn broken_link_problem(&self, from: NodeId, to: NodeId) -> NodeProblem {
         let is_polled = self.view.node(to).is_some_and(|node| node.vitals.polling.is_some());
-        if is_polled { Hold::Blocked { from, to } } else { Hold::Broken { from, to } }
+        if is_polled { NodeProblem::Blocked { from, to } } else { NodeProblem::Broken { from, to } }
     }
 
     fn reachability(&self, from: NodeId, to: NodeId) -> Reachability {
@@ -195,7 +195,7 @@ impl Evidence<'_> {
             return Reachability::Unknown;
         };
         if let Some(traffic) = receiver.traffic_with(from).filter(|_| self.is_reporting(receiver)) {
-            return match traffic.heard_within_us {
+            return match traffic.received_within_us {
                 _ if self.is_blocked(sender, receiver) => Reachability::Closed { for_us: traffic.silent_us },
                 Some(_) if traffic.silent_us == 0 => Reachability::Open { lost: ProbeLoss::default() },
                 Some(_) | None => Reachability::Unknown,
@@ -205,8 +205,8 @@ impl Evidence<'_> {
             return Reachability::Unknown;
         }
         if let Some((probed, now_us)) = self.link_measurements(receiver, from) {
-            let for_us = now_us.saturating_sub(probed.heard_at_us.unwrap_or(probed.due_since_us));
-            return match probed.heard_at_us {
+            let for_us = now_us.saturating_sub(probed.last_received_us.unwrap_or(probed.due_since_us));
+            return match probed.last_received_us {
                 _ if for_us >= SILENT_US => Reachability::Closed { for_us },
                 Some(_) => Reachability::Open { lost: probed.lost_from },
                 None => Reachability::Unknown,
@@ -215,7 +215,7 @@ impl Evidence<'_> {
         // Without the receiver's report, use the loss statistics that the receiver sent to the
         // sender.
         match self.link_measurements(sender, to) {
-            Some((LinkMeasurements { heard_at_us: Some(heard_at_us), lost_to: lost, .. }, now_us))
+            Some((LinkMeasurements { last_received_us: Some(heard_at_us), lost_to: lost, .. }, now_us))
                 if lost.lost < lost.total && now_us.saturating_sub(*heard_at_us) < SILENT_US =>
             {
                 Reachability::Open { lost: *lost }
@@ -231,7 +231,7 @@ impl Evidence<'_> {
             return self.is_blocked(sender, receiver);
         };
         // Return early for a healthy link, because this function is called often.
-        if now_us.saturating_sub(inbound.due_since_us.max(inbound.heard_at_us.unwrap_or(0))) < SILENT_US {
+        if now_us.saturating_sub(inbound.due_since_us.max(inbound.last_received_us.unwrap_or(0))) < SILENT_US {
             return false;
         }
         // A sender that has just started has sent too few probes to show that the link is broken.
@@ -239,7 +239,9 @@ impl Evidence<'_> {
             Some((outbound, now_us)) => now_us.saturating_sub(outbound.due_since_us) >= SILENT_US,
             // The sender has restarted and sent no probe yet. A remote sender qualifies only
             // shortly after its start, because it also lacks probes when it cannot connect.
-            None if self.is_reporting(sender) && (sender.reach.is_none() || sender.reported_us < SILENT_US) => false,
+            None if self.is_reporting(sender) && (sender.connection.is_none() || sender.reported_us < SILENT_US) => {
+                false
+            }
             None => self.view.nodes.iter().any(|node| {
                 let of_sender = self.link_measurements(node, from).filter(|_| node.id != to);
                 of_sender.is_some_and(|(measured, _)| measured.lost_from.total >= PROBES_MIN)
@@ -252,7 +254,7 @@ impl Evidence<'_> {
     }
 
     /// Returns the broken links of one node or of all nodes, each attributed to its receiver.
-    pub(super) fn broken_links(&self, node: Option<NodeId>) -> Vec<(NodeId, Hold)> {
+    pub(super) fn broken_links(&self, node: Option<NodeId>) -> Vec<(NodeId, NodeProblem)> {
         let ids = || self.view.nodes.iter().map(|node| node.id);
         let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
         let concerned = |from, to| from != to && node.is_none_or(|node| node == from || node == to);
@@ -274,7 +276,7 @@ impl Evidence<'_> {
         let (sender, receiver) = self.view.node(from).zip(self.view.node(to))?;
         let gone = [sender, receiver].into_iter().find_map(|node| Some((node.id, self.presence_problem(node)?)));
         let problem = match () {
-            () if self.view.is_cut(from, to) => Some((to, Hold::Cut { from, to })),
+            () if self.view.is_cut(from, to) => Some((to, NodeProblem::Cut { from, to })),
             () if let Some(problem) = self.link_fault_problem(from, to) => Some((to, problem)),
             () if self.is_broken(from, to) => Some((to, self.broken_link_problem(from, to))),
             () => gone,
@@ -283,6 +285,6 @@ impl Evidence<'_> {
         let is_unknown = receiver.vitals.polling.is_some() && self.reachability(from, to) == Reachability::Unknown;
         let open =
             if is_unknown { Reason::LinkUnknown { from, to } } else { Reason::LinkOpen { from, to, round_trip_us } };
-        Some(problem.map_or(open, |problem| Reason::NodeBehind { missing: vec![problem] }))
+        Some(problem.map_or(open, |problem| Reason::NodeBehind { problems: vec![problem] }))
     }
 }

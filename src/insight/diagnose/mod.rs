@@ -15,10 +15,10 @@ pub(super) mod watch_time;
 
 use self::entries::apply_lag;
 use self::integrity::endpoints_disagree;
-use self::links::groups;
+use self::links::connected_groups;
 use self::next_step::NextStep;
-use self::reason::{Half, Hold, Reason};
-use super::evidence::{Evidence, Presence, spare, unreachable_problem};
+use self::reason::{NodeProblem, Reason, VoterSet};
+use super::evidence::{Evidence, Presence, spare_voters, unreachable_problem};
 use super::maintenance::is_nearly_full;
 use super::verdict::{Verdict, verdict};
 use crate::model::narrate::safe;
@@ -29,8 +29,8 @@ use crate::model::{
 use crate::raft::{Index, NodeId, Role};
 
 /// Whether `broken` is a link problem with an endpoint that is already listed in `problems`.
-fn has_listed_endpoint(problems: &[(NodeId, Hold)], broken: &Hold) -> bool {
-    matches!(broken, Hold::Broken { from, to } | Hold::Blocked { from, to } if problems.iter().any(|(node, _)| node == from || node == to))
+fn has_listed_endpoint(problems: &[(NodeId, NodeProblem)], broken: &NodeProblem) -> bool {
+    matches!(broken, NodeProblem::Broken { from, to } | NodeProblem::Blocked { from, to } if problems.iter().any(|(node, _)| node == from || node == to))
 }
 
 /// A diagnosis, with its evidence and a suggested fix.
@@ -48,7 +48,7 @@ pub struct Explanation {
 impl Explanation {
     /// Formats the reason and the suggested command as sanitized text.
     #[must_use]
-    pub fn sentence(&self) -> String {
+    pub fn message(&self) -> String {
         let reason = safe(&self.reason.to_string());
         self.remedy_line().map_or_else(|| reason.clone(), |line| format!("{reason}; try `{line}`"))
     }
@@ -56,7 +56,7 @@ impl Explanation {
     /// Formats the explanation, followed by the suggested next step.
     #[must_use]
     pub fn with_next_step(&self) -> String {
-        self.next_step.as_ref().map_or_else(|| self.sentence(), |next| format!("{}; next: {next}", self.sentence()))
+        self.next_step.as_ref().map_or_else(|| self.message(), |next| format!("{}; next: {next}", self.message()))
     }
 
     /// Returns an error code if the requested node or entry does not exist.
@@ -86,7 +86,10 @@ pub fn explain(view: &ClusterView) -> Option<Explanation> {
         Verdict::Unknown { .. }
             if !view.nodes.is_empty() && view.nodes.iter().all(|node| node.run_state == RunState::Sealed) =>
         {
-            (Reason::NodeBehind { missing: view.nodes.iter().map(|node| (node.id, Hold::Sealed)).collect() }, false)
+            (
+                Reason::NodeBehind { problems: view.nodes.iter().map(|node| (node.id, NodeProblem::Sealed)).collect() },
+                false,
+            )
         }
         Verdict::Unknown { .. } if evidence.is_known() => (Reason::NotMeasured, false),
         Verdict::Unknown { .. } => (evidence.explain_view_lost(), false),
@@ -100,19 +103,19 @@ pub fn explain(view: &ClusterView) -> Option<Explanation> {
 
 /// Describes the node problems that are not evident from a node's run state or silence.
 #[must_use]
-pub fn concerns(view: &ClusterView) -> Vec<(NodeId, String)> {
+pub fn node_warnings(view: &ClusterView) -> Vec<(NodeId, String)> {
     let evidence = Evidence::of(view);
-    let is_concern = |(_, problem): &(NodeId, Hold)| {
+    let is_concern = |(_, problem): &(NodeId, NodeProblem)| {
         matches!(
             problem,
-            Hold::DiskStuck { .. }
-                | Hold::NotJoined
-                | Hold::NotServing
-                | Hold::Restarts { .. }
-                | Hold::Excluded { .. }
-                | Hold::Reported(_)
-                | Hold::Lost
-                | Hold::Unknown
+            NodeProblem::DiskStuck { .. }
+                | NodeProblem::NotJoined
+                | NodeProblem::NotServing
+                | NodeProblem::Restarts { .. }
+                | NodeProblem::Excluded { .. }
+                | NodeProblem::Reported(_)
+                | NodeProblem::Lost
+                | NodeProblem::Unknown
         )
     };
     evidence
@@ -125,7 +128,7 @@ pub fn concerns(view: &ClusterView) -> Vec<(NodeId, String)> {
 
 /// Answers the `why` command for a topic.
 #[must_use]
-pub fn answer(view: &ClusterView, topic: Topic) -> Explanation {
+pub fn diagnose_topic(view: &ClusterView, topic: Topic) -> Explanation {
     let evidence = Evidence::of(view);
     let about_writes =
         || explain(view).unwrap_or_else(|| evidence.explanation(evidence.explain_healthy(verdict(view))));
@@ -160,12 +163,12 @@ impl Evidence<'_> {
 
     fn explain_view_lost(&self) -> Reason {
         let reason = |node: &NodeView| match &node.run_state {
-            RunState::Unreachable { why: reason, .. } => Some(reason.clone()),
+            RunState::Unreachable { reason, .. } => Some(reason.clone()),
             _ => None,
         };
         let mut all = self.view.nodes.iter().map(reason);
         let first = all.next().flatten();
-        Reason::ViewLost { why: first.filter(|first| all.all(|reason| reason.as_ref() == Some(first))) }
+        Reason::NoReports { cause: first.filter(|first| all.all(|reason| reason.as_ref() == Some(first))) }
     }
 
     /// Builds the diagnosis for a cluster that accepts writes, listing any unhealthy nodes.
@@ -174,11 +177,11 @@ impl Evidence<'_> {
         if problems.is_empty() && endpoints_disagree(self.view) {
             return Reason::EndpointsDisagree { verdict };
         }
-        Reason::Good { verdict, missing: problems }
+        Reason::Healthy { verdict, problems }
     }
 
     /// Returns all problems of individual nodes and links.
-    pub(crate) fn all_problems(&self) -> Vec<(NodeId, Hold)> {
+    pub(crate) fn all_problems(&self) -> Vec<(NodeId, NodeProblem)> {
         let view = self.view;
         let unable = |leader: &NodeView| {
             let problem = |node| {
@@ -210,11 +213,11 @@ impl Evidence<'_> {
     }
 
     /// Returns the problems that do not necessarily prevent a node from acknowledging entries.
-    fn symptoms(&self, node: &NodeView) -> Vec<(NodeId, Hold)> {
-        let slow = self.disk_problem(node).filter(|problem| matches!(problem, Hold::SlowSync { .. }));
-        let not_serving = (self.fails_reads(node) && self.leader().is_some()).then_some(Hold::NotServing);
-        let diverged = self.has_diverged(node.id).then_some(Hold::Diverged);
-        let stray = self.is_in_other_cluster(node.id).then_some(Hold::OtherCluster);
+    fn symptoms(&self, node: &NodeView) -> Vec<(NodeId, NodeProblem)> {
+        let slow = self.disk_problem(node).filter(|problem| matches!(problem, NodeProblem::SlowSync { .. }));
+        let not_serving = (self.fails_reads(node) && self.leader().is_some()).then_some(NodeProblem::NotServing);
+        let diverged = self.has_diverged(node.id).then_some(NodeProblem::Diverged);
+        let stray = self.is_in_other_cluster(node.id).then_some(NodeProblem::OtherCluster);
         let problems = [diverged, stray, slow, not_serving, self.restarts(node.id), self.lateness(node.id)];
         problems.into_iter().flatten().map(|problem| (node.id, problem)).collect()
     }
@@ -224,19 +227,16 @@ impl Evidence<'_> {
         let Some(member) = self.view.node(node) else { return Some(Reason::NoSuchNode { node }) };
         let mut problems = self.all_problems();
         problems.retain(|(id, _)| *id == node);
-        if problems.iter().any(|(_, problem)| matches!(problem, Hold::Reported(_))) {
-            return Some(Reason::NodeBehind { missing: problems });
+        if problems.iter().any(|(_, problem)| matches!(problem, NodeProblem::Reported(_))) {
+            return Some(Reason::NodeBehind { problems });
         }
         let problem = match self.leader() {
-            _ if self.is_in_other_cluster(node) => return Some(Reason::NodeBehind { missing: self.symptoms(member) }),
+            _ if self.is_in_other_cluster(node) => return Some(Reason::NodeBehind { problems: self.symptoms(member) }),
             Some(leader) if leader.id == node => {
                 let problems = self.symptoms(member);
-                let reason = if problems.is_empty() {
-                    Reason::InStep { node }
-                } else {
-                    Reason::NodeBehind { missing: problems }
-                };
-                return verdict(self.view).is_good().then_some(reason);
+                let reason =
+                    if problems.is_empty() { Reason::UpToDate { node } } else { Reason::NodeBehind { problems } };
+                return verdict(self.view).is_healthy().then_some(reason);
             }
             Some(leader) => {
                 if let Some(reason) = self.explain_deposed(member, leader) {
@@ -250,17 +250,18 @@ impl Evidence<'_> {
             {
                 None
             }
-            None => {
-                Some(self.presence_problem(member).or_else(|| Some(Hold::Excluded { kind: self.exclusion(node)? }))?)
-            }
+            None => Some(
+                self.presence_problem(member)
+                    .or_else(|| Some(NodeProblem::Excluded { kind: self.exclusion(node)? }))?,
+            ),
         };
-        if let (None, RunState::Unreachable { why: cause, .. }) = (&problem, &member.run_state) {
-            return Some(Reason::OnlyHere { node, why: Some(cause.clone()) });
+        if let (None, RunState::Unreachable { reason: cause, .. }) = (&problem, &member.run_state) {
+            return Some(Reason::UnreachableFromConsole { node, cause: Some(cause.clone()) });
         }
         let problem = problem.or_else(|| apply_lag(member));
         let mut problems = problem.map_or_else(|| self.broken_links(Some(node)), |problem| vec![(node, problem)]);
         problems.extend(self.symptoms(member));
-        Some(if problems.is_empty() { Reason::InStep { node } } else { Reason::NodeBehind { missing: problems } })
+        Some(if problems.is_empty() { Reason::UpToDate { node } } else { Reason::NodeBehind { problems } })
     }
 
     fn explain_writes_wait(&self) -> Reason {
@@ -274,7 +275,7 @@ impl Evidence<'_> {
             let databases = self.reporting().filter_map(|node| Some((node.id, node.vitals.database?)));
             let fullest = databases.max_by_key(|(_, database)| (is_nearly_full(database), database.bytes));
             let (node, database) = fullest.filter(|_| alarm.kind == AlarmKind::NoSpace).unzip();
-            return Reason::Refuses {
+            return Reason::BlockedByAlarm {
                 node: node.unwrap_or(alarm.about),
                 kind: alarm.kind.clone(),
                 text: alarm.text.clone(),
@@ -285,9 +286,9 @@ impl Evidence<'_> {
         let disabled = self.reported_problems(Cause::can_disable);
         if absent.is_some() && !view.knows_voters() {
             if !disabled.is_empty() {
-                return Reason::NobodyCanWin { missing: disabled };
+                return Reason::NoViableCandidate { problems: disabled };
             }
-            return Reason::Alone { nodes: self.reporting().map(|node| node.id).collect() };
+            return Reason::NoKnownPeers { nodes: self.reporting().map(|node| node.id).collect() };
         }
         if let Some(problems) = absent {
             let is_gone = |voter: NodeId| problems.iter().any(|(gone, _)| *gone == voter);
@@ -295,12 +296,12 @@ impl Evidence<'_> {
             let problems: Vec<_> = problems.iter().filter(|(gone, _)| voters.contains(gone)).cloned().collect();
             let total = voters.len();
             let voter_set = self.voter_set(voters);
-            return Reason::TooFewRun {
-                half: voter_set,
-                run: total - problems.len(),
-                of: total,
+            return Reason::TooFewRunning {
+                voter_set,
+                running: total - problems.len(),
+                total,
                 needed: total / 2 + 1,
-                missing: problems,
+                problems,
             };
         }
         let is_intact = |voter| {
@@ -308,7 +309,7 @@ impl Evidence<'_> {
                 && disabled.iter().all(|(node, _)| *node != voter)
         };
         if self.commit_source().is_none() && !disabled.is_empty() && !view.members.is_majority(is_intact) {
-            return Reason::NobodyCanWin { missing: disabled };
+            return Reason::NoViableCandidate { problems: disabled };
         }
         match self.leader() {
             Some(leader)
@@ -316,7 +317,7 @@ impl Evidence<'_> {
                     && self.uncommitted_us().is_none()
                     && self.could_commit() =>
             {
-                Reason::NodeBehind { missing: self.all_problems() }
+                Reason::NodeBehind { problems: self.all_problems() }
             }
             Some(leader) => self.explain_leader_waits(leader, leader.commit.map_or(Index::ZERO, Index::next)),
             None if !self.could_commit() => self.explain_partition(view.quorum()),
@@ -324,7 +325,7 @@ impl Evidence<'_> {
                 Some(follower)
                     if self.since_leader_us().is_some_and(|since_us| since_us <= self.max_election_timeout_us) =>
                 {
-                    Reason::LeaderUnheard { leader: follower.leader }
+                    Reason::LeaderNotReporting { leader: follower.leader }
                 }
                 _ => self.explain_no_leader(view.quorum()),
             },
@@ -332,7 +333,7 @@ impl Evidence<'_> {
     }
 
     /// Returns the voters that are known to be inactive.
-    fn inactive_voters(&self) -> Vec<(NodeId, Hold)> {
+    fn inactive_voters(&self) -> Vec<(NodeId, NodeProblem)> {
         let gone = |voter: NodeId| {
             let node = self.view.node(voter).filter(|node| self.presence(node).is_gone())?;
             Some((voter, self.presence_problem(node)?))
@@ -342,30 +343,34 @@ impl Evidence<'_> {
     }
 
     /// Identifies `voters` as the old or the new voter set of a joint configuration.
-    fn voter_set(&self, voters: &[NodeId]) -> Half {
+    fn voter_set(&self, voters: &[NodeId]) -> VoterSet {
         match &self.view.members {
-            members if !members.is_joint() => Half::Whole,
-            members if members.outgoing() == voters => Half::Old,
-            _ => Half::New,
+            members if !members.is_joint() => VoterSet::All,
+            members if members.outgoing() == voters => VoterSet::Old,
+            _ => VoterSet::New,
         }
     }
 
     fn explain_partition(&self, needed: usize) -> Reason {
         let faults: Vec<_> = self.view.faults.iter().map(|fault| fault.text.clone()).collect();
-        let groups = Some(groups(self.view)).filter(|groups| faults.is_empty() && groups.len() > 1).unwrap_or_default();
-        Reason::Apart { needed, faults, groups, missing: self.inactive_voters() }
+        let groups = Some(connected_groups(self.view))
+            .filter(|groups| faults.is_empty() && groups.len() > 1)
+            .unwrap_or_default();
+        Reason::Partitioned { needed, faults, groups, problems: self.inactive_voters() }
     }
 
-    pub(crate) fn presence_problem(&self, node: &NodeView) -> Option<Hold> {
+    pub(crate) fn presence_problem(&self, node: &NodeView) -> Option<NodeProblem> {
         match self.presence(node) {
-            Presence::Down if self.has_not_joined(node) => self.disabling_cause(node.id).or(Some(Hold::NotJoined)),
-            Presence::Down => Some(Hold::Down),
-            Presence::Halted => Some(Hold::Halted),
-            Presence::Sealed => Some(Hold::Sealed),
-            Presence::Paused => Some(Hold::Paused),
-            Presence::Starting => Some(Hold::Starting),
-            Presence::Unheard if self.is_state_unknown(node) => Some(Hold::Unknown),
-            Presence::Unheard => Some(unreachable_problem(node, None).unwrap_or(Hold::Unheard)),
+            Presence::Down if self.has_not_joined(node) => {
+                self.disabling_cause(node.id).or(Some(NodeProblem::NotJoined))
+            }
+            Presence::Down => Some(NodeProblem::Down),
+            Presence::Halted => Some(NodeProblem::Halted),
+            Presence::Sealed => Some(NodeProblem::Sealed),
+            Presence::Paused => Some(NodeProblem::Paused),
+            Presence::Starting => Some(NodeProblem::Starting),
+            Presence::NoData if self.is_state_unknown(node) => Some(NodeProblem::Unknown),
+            Presence::NoData => Some(unreachable_problem(node, None).unwrap_or(NodeProblem::NoData)),
             Presence::Up | Presence::Silent { .. } => None,
         }
     }
@@ -374,19 +379,21 @@ impl Evidence<'_> {
     pub(crate) fn remedy(&self, reason: &Reason) -> Option<Operation> {
         match reason {
             Reason::ClockStopped => Some(Operation::Resume),
-            Reason::Apart { faults, .. } if !faults.is_empty() => Some(Operation::Heal),
+            Reason::Partitioned { faults, .. } if !faults.is_empty() => Some(Operation::Heal),
             // The outage is in the past and needs no remedy.
             Reason::Interrupted { .. } => None,
-            _ => self.first_remedy(reason.missing()),
+            _ => self.first_remedy(reason.problems()),
         }
     }
 
     /// Returns the first applicable remedy. Halted nodes come last, because they may halt again.
-    fn first_remedy(&self, problems: &[(NodeId, Hold)]) -> Option<Operation> {
-        let (halted, others): (Vec<_>, Vec<_>) = problems.iter().partition(|(_, problem)| *problem == Hold::Halted);
+    fn first_remedy(&self, problems: &[(NodeId, NodeProblem)]) -> Option<Operation> {
+        let (halted, others): (Vec<_>, Vec<_>) =
+            problems.iter().partition(|(_, problem)| *problem == NodeProblem::Halted);
         let remedy = others.into_iter().chain(halted).find_map(|(node, problem)| self.remedy_of(*node, problem))?;
         // Restarting one node may not be enough for a majority.
-        let stopped = problems.iter().filter(|(_, problem)| matches!(problem, Hold::Down | Hold::Halted)).count();
+        let stopped =
+            problems.iter().filter(|(_, problem)| matches!(problem, NodeProblem::Down | NodeProblem::Halted)).count();
         let is_too_few = matches!(remedy, Operation::Restart(_)) && stopped > self.view.quorum();
         Some(if is_too_few { Operation::Restart(Target::All) } else { remedy })
     }
@@ -397,44 +404,44 @@ impl Evidence<'_> {
         if has_faults { Some(Operation::Heal) } else { self.first_remedy(&self.inactive_voters()) }
     }
 
-    fn remedy_of(&self, node: NodeId, problem: &Hold) -> Option<Operation> {
+    fn remedy_of(&self, node: NodeId, problem: &NodeProblem) -> Option<Operation> {
         // An attached console cannot start or resume processes on other machines.
         let is_own = self.view.session.hosting != Hosting::Attached;
         let slows = |fault: &ActiveFault| fault.disk_delay_us.is_some() && fault.nodes.contains(&node);
         let is_full = |fault: &ActiveFault| fault.disk_full && fault.nodes.contains(&node);
         match problem {
-            Hold::Halted if self.view.faults.iter().any(is_full) => Some(Operation::Heal),
-            Hold::Down | Hold::Halted => is_own.then_some(Operation::Restart(Target::Node(node))),
-            Hold::Paused => is_own.then_some(Operation::Unpause(Target::Node(node))),
-            Hold::Cut { .. } | Hold::Link { .. } => Some(Operation::Heal),
-            Hold::Disk { .. } => self.view.faults.iter().any(slows).then_some(Operation::Heal),
-            Hold::Starting
-            | Hold::Sealed
-            | Hold::NotJoined
-            | Hold::Unknown
-            | Hold::Lost
-            | Hold::Reported(_)
-            | Hold::Unheard
-            | Hold::Silent { .. }
-            | Hold::Broken { .. }
-            | Hold::Blocked { .. }
-            | Hold::Isolated { .. }
-            | Hold::Unreachable { .. }
-            | Hold::Excluded { .. }
-            | Hold::Leaderless
-            | Hold::Diverged
-            | Hold::OtherCluster
-            | Hold::NotServing
-            | Hold::DiskStuck { .. }
-            | Hold::SlowSync { .. }
-            | Hold::Restarts { .. }
-            | Hold::Late { .. }
-            | Hold::Quarantined
-            | Hold::Snapshot { .. }
-            | Hold::Probing { .. }
-            | Hold::Window { .. }
-            | Hold::Applying { .. }
-            | Hold::Behind { .. } => None,
+            NodeProblem::Halted if self.view.faults.iter().any(is_full) => Some(Operation::Heal),
+            NodeProblem::Down | NodeProblem::Halted => is_own.then_some(Operation::Restart(Target::Node(node))),
+            NodeProblem::Paused => is_own.then_some(Operation::Unpause(Target::Node(node))),
+            NodeProblem::Cut { .. } | NodeProblem::Link { .. } => Some(Operation::Heal),
+            NodeProblem::Disk { .. } => self.view.faults.iter().any(slows).then_some(Operation::Heal),
+            NodeProblem::Starting
+            | NodeProblem::Sealed
+            | NodeProblem::NotJoined
+            | NodeProblem::Unknown
+            | NodeProblem::Lost
+            | NodeProblem::Reported(_)
+            | NodeProblem::NoData
+            | NodeProblem::Silent { .. }
+            | NodeProblem::Broken { .. }
+            | NodeProblem::Blocked { .. }
+            | NodeProblem::Isolated { .. }
+            | NodeProblem::Unreachable { .. }
+            | NodeProblem::Excluded { .. }
+            | NodeProblem::Leaderless
+            | NodeProblem::Diverged
+            | NodeProblem::OtherCluster
+            | NodeProblem::NotServing
+            | NodeProblem::DiskStuck { .. }
+            | NodeProblem::SlowSync { .. }
+            | NodeProblem::Restarts { .. }
+            | NodeProblem::Late { .. }
+            | NodeProblem::Quarantined
+            | NodeProblem::Snapshot { .. }
+            | NodeProblem::Probing { .. }
+            | NodeProblem::WindowFull { .. }
+            | NodeProblem::Applying { .. }
+            | NodeProblem::Behind { .. } => None,
         }
     }
 
@@ -463,47 +470,48 @@ impl Evidence<'_> {
         if leader.term_at(leader.commit?).is_some_and(|committed| committed < term) {
             return Some(Reason::ReadsNeedCommit { leader: leader.id, term });
         }
-        let problem = |node: &NodeView| self.fails_reads(node).then_some(Hold::NotServing).or_else(|| apply_lag(node));
+        let problem =
+            |node: &NodeView| self.fails_reads(node).then_some(NodeProblem::NotServing).or_else(|| apply_lag(node));
         let problems: Vec<_> = self.view.nodes.iter().filter_map(|node| Some((node.id, problem(node)?))).collect();
         if !problems.is_empty() {
-            return Some(Reason::NodeBehind { missing: problems });
+            return Some(Reason::NodeBehind { problems });
         }
         if leader.status().is_none() && leader.vitals.read_probe.is_none() {
             return None;
         }
         let waiting = self.view.nodes.iter().filter_map(|node| Some(node.status()?.pending_reads)).sum();
-        Some(Reason::ReadsFlow { waiting })
+        Some(Reason::ReadsOk { waiting })
     }
 
     /// Explains why the leader refuses or delays commands. Returns `None` without a working leader.
     fn explain_refused(&self) -> Option<Reason> {
         let leader = self.leader().filter(|_| self.could_commit())?;
-        let recent = &leader.own.as_ref()?.metrics.recent;
+        let recent = &leader.native.as_ref()?.metrics.recent;
         let status = leader.status()?;
         if let Some(to) = recent.transfer {
-            return Some(Reason::HandsOver { leader: leader.id, to });
+            return Some(Reason::TransferInProgress { leader: leader.id, to });
         }
         if recent.is_busy {
             let problem_of = |voter: &NodeId| Some((*voter, self.replication_problem(leader, *voter, None)?));
             let mut problems: Vec<_> = self.view.members.voters().iter().filter_map(problem_of).collect();
             problems.extend(apply_lag(leader).map(|problem| (leader.id, problem)));
-            return Some(Reason::Busy { leader: leader.id, bytes: status.uncommitted_bytes, missing: problems });
+            return Some(Reason::Busy { leader: leader.id, bytes: status.uncommitted_bytes, problems });
         }
         let members = &status.configuration;
         if members.is_joint() || members.index() > status.commit {
-            return Some(Reason::MembersChange { index: members.index() });
+            return Some(Reason::MembershipChanging { index: members.index() });
         }
-        Some(Reason::NothingRefused)
+        Some(Reason::CommandsAccepted)
     }
 
     /// Reports which node failures would stop writes. Returns `None` if writes are already
     /// unhealthy.
     fn explain_fault_tolerance(&self) -> Option<Reason> {
-        let leader = self.leader().filter(|_| verdict(self.view).is_good() && self.view.knows_voters())?;
-        let spare = spare(self.view);
+        let leader = self.leader().filter(|_| verdict(self.view).is_healthy() && self.view.knows_voters())?;
+        let spare = spare_voters(self.view);
         let is_critical = |node: &NodeId| self.can_acknowledge(leader, *node) && !self.survives(leader, &[*node]);
         let voters = self.view.nodes.iter().map(|node| node.id).filter(|node| self.view.members.is_voter(*node));
         let critical = if spare == 0 { voters.filter(is_critical).collect() } else { Vec::new() };
-        Some(Reason::MayFail { spare, critical })
+        Some(Reason::FaultTolerance { spare, critical })
     }
 }

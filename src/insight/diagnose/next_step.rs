@@ -3,9 +3,9 @@
 //! Commands come from the engine's [`Procedure`](crate::model::Procedure)s. They are shown, and
 //! never run.
 
-use super::reason::{Hold, Reason};
+use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::{Evidence, is_lost_by_peers, is_up_by_peers};
-use crate::insight::maintenance::{database_words, is_fragmented, is_nearly_full, missing_sources, too_few_voters};
+use crate::insight::maintenance::{describe_database, is_fragmented, is_nearly_full, missing_sources, too_few_voters};
 use crate::model::narrate::safe;
 use crate::model::{Alarm, AlarmKind, Cause, ConnectFailure, NodeView, ReadProbe, Repair, RunState};
 use crate::raft::{NodeId, format_node_ids};
@@ -36,7 +36,7 @@ impl std::fmt::Display for NextStep {
 }
 
 pub(super) fn address(node: &NodeView) -> &str {
-    node.reach
+    node.connection
         .as_ref()
         .map(|connection| connection.address.as_str())
         .filter(|address| !address.is_empty())
@@ -47,13 +47,13 @@ pub(super) fn address(node: &NodeView) -> &str {
 fn console_connection_step(member: &NodeView) -> NextStep {
     let node = member.id;
     let address = address(member);
-    NextStep::new(match member.reach.as_ref().and_then(|connection| connection.failure) {
+    NextStep::new(match member.connection.as_ref().and_then(|connection| connection.failure) {
         Some(ConnectFailure::Tls) => format!("check the certificate of {node}, and the CA that this console trusts"),
         Some(ConnectFailure::Denied) => format!("check that {node} accepts the credentials of this console"),
         Some(ConnectFailure::NoAnswer) => {
             format!("read the log of {node}: it may be overloaded, or have reached its limit of open files")
         }
-        _ if member.reach.as_ref().is_none_or(|connection| connection.address.is_empty()) => {
+        _ if member.connection.as_ref().is_none_or(|connection| connection.address.is_empty()) => {
             format!("add the address of {node} to --endpoints")
         }
         _ => format!("check the network from this machine to {address}"),
@@ -71,16 +71,16 @@ impl Evidence<'_> {
     pub(super) fn next_step(&self, reason: &Reason) -> Option<NextStep> {
         let of_nodes = || {
             let (symptoms, causes): (Vec<_>, Vec<_>) = reason
-                .missing()
+                .problems()
                 .iter()
-                .partition(|(_, problem)| matches!(problem, Hold::Leaderless | Hold::NotServing));
+                .partition(|(_, problem)| matches!(problem, NodeProblem::Leaderless | NodeProblem::NotServing));
             causes.into_iter().chain(symptoms).find_map(|(node, problem)| self.step_for(*node, problem))
         };
         let is_past = matches!(reason, Reason::Interrupted { .. } | Reason::InterruptedEarlier { .. });
         match reason {
             _ if is_past => None,
             _ if let Some(step) = self.integrity_step() => Some(step),
-            Reason::Refuses { kind: AlarmKind::NoSpace, node, .. } => {
+            Reason::BlockedByAlarm { kind: AlarmKind::NoSpace, node, .. } => {
                 let has_space = |member: &NodeView| {
                     member
                         .vitals
@@ -101,11 +101,11 @@ impl Evidence<'_> {
                 let through = self.leader().map_or(*node, |leader| leader.id);
                 self.procedure(if all_have_room { Repair::ClearAlarm } else { Repair::Reclaim }, through)
             }
-            Reason::TooFewRun { missing: problems, .. } => Some(self.restore_majority(problems)),
-            Reason::NobodyCanWin { missing: problems } if self.has_lost_majority(problems) => {
+            Reason::TooFewRunning { problems, .. } => Some(self.restore_majority(problems)),
+            Reason::NoViableCandidate { problems } if self.has_lost_majority(problems) => {
                 self.procedure(Repair::Recover, self.best_survivor()?)
             }
-            Reason::NoLeader { unheard: not_reporting } if self.is_overdue() && !not_reporting.is_empty() => {
+            Reason::NoLeader { not_reporting } if self.is_overdue() && !not_reporting.is_empty() => {
                 Some(NextStep::new(format!(
                     "check on their hosts that {} are running and can reach the other members; this console cannot see that",
                     format_node_ids(not_reporting)
@@ -114,11 +114,11 @@ impl Evidence<'_> {
             Reason::NoLeaderUnexplained => Some(NextStep::new(
                 "read the members' logs for errors about votes, TLS or disks, and check that they can reach each other's peer ports",
             )),
-            Reason::Alone { .. } if let Some(step) = self.endpoint_step() => Some(step),
-            Reason::Alone { .. } => Some(NextStep::new(
+            Reason::NoKnownPeers { .. } if let Some(step) = self.endpoint_step() => Some(step),
+            Reason::NoKnownPeers { .. } => Some(NextStep::new(
                 "check that the other members are running and can reach this one, and list them in --endpoints",
             )),
-            Reason::Apart { faults, .. } if faults.is_empty() => {
+            Reason::Partitioned { faults, .. } if faults.is_empty() => {
                 Some(NextStep::new("check the network and the firewall between the peer ports of the nodes"))
             }
             Reason::EndpointsDisagree { .. } => Some(NextStep::new(
@@ -126,8 +126,8 @@ impl Evidence<'_> {
                  restored or forced into a cluster of its own: decide which cluster has the right data, and stop the \
                  servers of the others. Move their data directories aside, and join them to that cluster",
             )),
-            Reason::ViewLost { .. } => Some(NextStep::new("check the network from this machine to the nodes")),
-            Reason::OnlyHere { node, .. } | Reason::LeaderUnheard { leader: Some(node) } => {
+            Reason::NoReports { .. } => Some(NextStep::new("check the network from this machine to the nodes")),
+            Reason::UnreachableFromConsole { node, .. } | Reason::LeaderNotReporting { leader: Some(node) } => {
                 Some(console_connection_step(self.view.node(*node)?))
             }
             Reason::NotMeasured
@@ -136,7 +136,7 @@ impl Evidence<'_> {
                 Some(NextStep::new("add the addresses of the other members to --endpoints"))
             }
             Reason::NotMeasured => Some(NextStep::new("enable the API calls that return no data; `status` lists them")),
-            Reason::LeadersChange { .. } | Reason::LeadersStepDown { .. } | Reason::SplitVotes { .. } => {
+            Reason::LeaderFlapping { .. } | Reason::LeadersStepDown { .. } | Reason::SplitVotes { .. } => {
                 of_nodes().or_else(|| self.enable_pre_vote()).or_else(|| {
                     let causes = "look for pauses, slow disks and packet loss on the recent leaders";
                     Some(NextStep::new(format!("{causes}; if there are none, raise the election timeout")))
@@ -144,9 +144,9 @@ impl Evidence<'_> {
             }
             // An unidentified endpoint may be the missing member, unless that member's address is
             // known.
-            Reason::Good { missing: problems, .. } => self
+            Reason::Healthy { problems, .. } => self
                 .endpoint_step()
-                .filter(|_| !problems.iter().any(|(_, problem)| matches!(problem, Hold::Unreachable { .. })))
+                .filter(|_| !problems.iter().any(|(_, problem)| matches!(problem, NodeProblem::Unreachable { .. })))
                 .or_else(of_nodes)
                 .or_else(|| self.maintenance_step())
                 .or_else(|| Some(self.reconnect_step(self.unlisted_unreachable(reason).next()?.0))),
@@ -154,17 +154,17 @@ impl Evidence<'_> {
         }
     }
 
-    fn has_lost_majority(&self, problems: &[(NodeId, Hold)]) -> bool {
-        let is_wiped = |voter| problems.contains(&(voter, Hold::Excluded { kind: AlarmKind::DataDirectory }));
+    fn has_lost_majority(&self, problems: &[(NodeId, NodeProblem)]) -> bool {
+        let is_wiped = |voter| problems.contains(&(voter, NodeProblem::Excluded { kind: AlarmKind::DataDirectory }));
         self.view.knows_voters() && !self.view.members.is_majority(|voter| !is_wiped(voter))
     }
 
-    fn restore_majority(&self, problems: &[(NodeId, Hold)]) -> NextStep {
-        let responds = |problem: &Hold| matches!(problem, Hold::Sealed | Hold::Reported(_));
+    fn restore_majority(&self, problems: &[(NodeId, NodeProblem)]) -> NextStep {
+        let responds = |problem: &NodeProblem| matches!(problem, NodeProblem::Sealed | NodeProblem::Reported(_));
         // Members that are only waiting for a majority need no repair.
         let repairable: Vec<_> = problems
             .iter()
-            .filter(|(_, problem)| responds(problem) && *problem != Hold::Reported(Cause::NotReady))
+            .filter(|(_, problem)| responds(problem) && *problem != NodeProblem::Reported(Cause::NotReady))
             .collect();
         let absent: Vec<_> = problems.iter().filter(|(_, problem)| !responds(problem)).map(|(node, _)| *node).collect();
         let first = repairable.first().copied().or_else(|| problems.first().filter(|_| absent.is_empty()));
@@ -184,11 +184,11 @@ impl Evidence<'_> {
             };
         }
         let nodes = format_node_ids(&absent);
-        let times_out = |(_, problem): &(NodeId, Hold)| match problem {
-            Hold::Unreachable { failure, .. } => *failure != ConnectFailure::Refused,
-            _ => *problem == Hold::Lost,
+        let times_out = |(_, problem): &(NodeId, NodeProblem)| match problem {
+            NodeProblem::Unreachable { failure, .. } => *failure != ConnectFailure::Refused,
+            _ => *problem == NodeProblem::Lost,
         };
-        let first = if problems.iter().any(|(_, problem)| *problem == Hold::Halted) {
+        let first = if problems.iter().any(|(_, problem)| *problem == NodeProblem::Halted) {
             format!("fix the cause of each halt, and start {nodes}")
         } else if problems.iter().any(times_out) {
             format!(
@@ -200,7 +200,9 @@ impl Evidence<'_> {
         // A recovery discards the others' data, so it is not suggested for members that are merely
         // sealed or paused.
         let is_alive = |voter| {
-            problems.iter().all(|(node, problem)| *node != voter || responds(problem) || *problem == Hold::Paused)
+            problems
+                .iter()
+                .all(|(node, problem)| *node != voter || responds(problem) || *problem == NodeProblem::Paused)
         };
         match self
             .best_survivor()
@@ -263,67 +265,69 @@ impl Evidence<'_> {
         }
     }
 
-    fn step_for(&self, node: NodeId, problem: &Hold) -> Option<NextStep> {
+    fn step_for(&self, node: NodeId, problem: &NodeProblem) -> Option<NextStep> {
         let member = self.view.node(node)?;
         Some(NextStep::new(match problem {
-            Hold::Down => format!("start {node}"),
-            Hold::NotJoined => {
+            NodeProblem::Down => format!("start {node}"),
+            NodeProblem::NotJoined => {
                 let command = self.procedure(Repair::Replace, node).and_then(|replace| replace.command);
                 return Some(NextStep { command, ..NextStep::new(format!("start {node}, or remove it")) });
             }
-            Hold::Sealed if member.is_learner => return self.procedure(Repair::UnsealLearner, node),
-            Hold::Sealed => return self.procedure(Repair::Unseal, node),
-            Hold::Paused => format!("resume the process of {node}"),
-            Hold::Halted => format!("fix the cause of the halt on the machine of {node}, and start it again"),
-            Hold::Unreachable { failure: ConnectFailure::Refused, silent_us } => {
+            NodeProblem::Sealed if member.is_learner => return self.procedure(Repair::UnsealLearner, node),
+            NodeProblem::Sealed => return self.procedure(Repair::Unseal, node),
+            NodeProblem::Paused => format!("resume the process of {node}"),
+            NodeProblem::Halted => format!("fix the cause of the halt on the machine of {node}, and start it again"),
+            NodeProblem::Unreachable { failure: ConnectFailure::Refused, silent_us } => {
                 return Some(self.restart_step(member, silent_us.is_some() || is_lost_by_peers(member)));
             }
-            Hold::Lost => return Some(self.restart_step(member, true)),
-            Hold::Unknown => return Some(self.reconnect_step(member)),
-            Hold::Reported(cause) => return Some(self.step_for_cause(*cause, node)),
-            Hold::Unreachable { failure: ConnectFailure::NoAnswer, .. } => {
+            NodeProblem::Lost => return Some(self.restart_step(member, true)),
+            NodeProblem::Unknown => return Some(self.reconnect_step(member)),
+            NodeProblem::Reported(cause) => return Some(self.step_for_cause(*cause, node)),
+            NodeProblem::Unreachable { failure: ConnectFailure::NoAnswer, .. } => {
                 format!("the process of {node} may be frozen or overloaded: inspect it on its host, and restart it")
             }
-            Hold::Silent { .. } if member.vitals.polling.is_some() && self.is_reporting(member) => {
+            NodeProblem::Silent { .. } if member.vitals.polling.is_some() && self.is_reporting(member) => {
                 format!("{node} is running: check the network and the firewall between it and the leader")
             }
-            Hold::Unreachable { .. } | Hold::Unheard | Hold::Silent { .. } => {
+            NodeProblem::Unreachable { .. } | NodeProblem::NoData | NodeProblem::Silent { .. } => {
                 format!("check that {node} is running, and that it and the other nodes can reach each other")
             }
-            Hold::Broken { from, to } | Hold::Blocked { from, to } => {
+            NodeProblem::Broken { from, to } | NodeProblem::Blocked { from, to } => {
                 format!("check the network and the firewall from {from} to {to}, on their peer ports")
             }
-            Hold::Isolated { leader } if !self.other_broken_links(node, *leader).is_empty() => {
+            NodeProblem::Isolated { leader } if !self.other_broken_links(node, *leader).is_empty() => {
                 format!(
                     "check the network and the firewall of {node}, on its peer port: its links to several members fail"
                 )
             }
-            Hold::Isolated { leader } => {
+            NodeProblem::Isolated { leader } => {
                 format!("check the network and the firewall between {node} and {leader}, on their peer ports")
             }
-            Hold::Excluded { kind: AlarmKind::DataDirectory } => return self.procedure(Repair::Replace, node),
-            Hold::Excluded { kind: AlarmKind::Address } => return self.procedure(Repair::MoveMember, node),
-            Hold::Excluded { .. } => {
+            NodeProblem::Excluded { kind: AlarmKind::DataDirectory } => return self.procedure(Repair::Replace, node),
+            NodeProblem::Excluded { kind: AlarmKind::Address } => return self.procedure(Repair::MoveMember, node),
+            NodeProblem::Excluded { .. } => {
                 format!("correct the certificate or the settings of {node}; see its alarm for details")
             }
-            Hold::Disk { .. } | Hold::SlowSync { .. } => return Some(self.slow_disk_step(node)),
-            Hold::DiskStuck { .. } => format!("check the disk of {node}, and restart {node} if the disk works"),
-            Hold::Restarts { .. } => format!("read the log of {node} to find out why its process keeps exiting"),
-            Hold::Late { .. } => format!("check the network of {node} for packet loss, and its machine for overload"),
-            Hold::Leaderless | Hold::NotServing => {
+            NodeProblem::Disk { .. } | NodeProblem::SlowSync { .. } => return Some(self.slow_disk_step(node)),
+            NodeProblem::DiskStuck { .. } => format!("check the disk of {node}, and restart {node} if the disk works"),
+            NodeProblem::Restarts { .. } => format!("read the log of {node} to find out why its process keeps exiting"),
+            NodeProblem::Late { .. } => {
+                format!("check the network of {node} for packet loss, and its machine for overload")
+            }
+            NodeProblem::Leaderless | NodeProblem::NotServing => {
                 format!("send clients to the other members, and check the network between {node} and them")
             }
-            Hold::Starting
-            | Hold::Diverged
-            | Hold::OtherCluster
-            | Hold::Cut { .. }
-            | Hold::Link { .. }
-            | Hold::Quarantined
-            | Hold::Snapshot { .. }
-            | Hold::Probing { .. }
-            | Hold::Window { .. }
-            | Hold::Behind { .. }
-            | Hold::Applying { .. } => return None,
+            NodeProblem::Starting
+            | NodeProblem::Diverged
+            | NodeProblem::OtherCluster
+            | NodeProblem::Cut { .. }
+            | NodeProblem::Link { .. }
+            | NodeProblem::Quarantined
+            | NodeProblem::Snapshot { .. }
+            | NodeProblem::Probing { .. }
+            | NodeProblem::WindowFull { .. }
+            | NodeProblem::Behind { .. }
+            | NodeProblem::Applying { .. } => return None,
         }))
     }
 
@@ -346,9 +350,9 @@ impl Evidence<'_> {
     /// The nodes that this console cannot reach and that `reason` does not name, with the error.
     fn unlisted_unreachable<'b>(&'b self, reason: &'b Reason) -> impl Iterator<Item = (&'b NodeView, &'b str)> {
         let others =
-            self.view.nodes.iter().filter(|member| reason.missing().iter().all(|(node, _)| *node != member.id));
+            self.view.nodes.iter().filter(|member| reason.problems().iter().all(|(node, _)| *node != member.id));
         others.filter(|member| !is_up_by_peers(self.view, member)).filter_map(|member| match &member.run_state {
-            RunState::Unreachable { why: cause, .. } => Some((member, cause.as_str())),
+            RunState::Unreachable { reason: cause, .. } => Some((member, cause.as_str())),
             _ => None,
         })
     }
@@ -359,10 +363,10 @@ impl Evidence<'_> {
         if matches!(reason, Reason::Interrupted { .. } | Reason::InterruptedEarlier { .. }) {
             return lines;
         }
-        for (node, problem) in reason.missing() {
+        for (node, problem) in reason.problems() {
             lines.extend(self.view.node(*node).into_iter().flat_map(|member| self.evidence_of(member, problem)));
         }
-        let is_healthy = reason.is_good() && reason.missing().is_empty();
+        let is_healthy = reason.is_healthy() && reason.problems().is_empty();
         // Add alarms, because they reveal causes outside the Raft state, such as a rejected data
         // directory.
         let is_already_shown = |kind: &AlarmKind| matches!(kind, AlarmKind::Halted { .. }) || kind.stops_writes();
@@ -383,7 +387,7 @@ impl Evidence<'_> {
             .filter(|alarm| is_urgent(&alarm.kind) || (!is_healthy && !is_already_shown(&alarm.kind)));
         let is_relevant = |alarm: &&Alarm| match alarm.kind {
             AlarmKind::Reported(cause) if cause.is_secondary() => {
-                reason.missing().iter().any(|(node, _)| *node == alarm.about)
+                reason.problems().iter().any(|(node, _)| *node == alarm.about)
             }
             _ => true,
         };
@@ -395,13 +399,13 @@ impl Evidence<'_> {
                 Some(format!("{} is a {} in term {}", member.id, member.role_name()?, member.term?))
             }));
         }
-        if is_unexplained || matches!(reason, Reason::Good { .. }) {
+        if is_unexplained || matches!(reason, Reason::Healthy { .. }) {
             lines.extend(
                 self.unlisted_unreachable(reason)
                     .map(|(member, message)| format!("this console cannot reach {}: {message}", member.id)),
             );
         }
-        if matches!(reason, Reason::Good { .. }) {
+        if matches!(reason, Reason::Healthy { .. }) {
             lines.extend(too_few_voters(self.view).filter(|_| self.view.is_polled()));
             if self.view.is_polled() && self.view.nodes.len() == 2 && self.view.members.voters().len() == 2 {
                 lines.push(
@@ -411,7 +415,7 @@ impl Evidence<'_> {
             let databases = self.reporting().filter_map(|node| Some((node.id, node.vitals.database?)));
             let notable = databases.filter(|(_, database)| is_nearly_full(database) || is_fragmented(database));
             lines.extend(
-                notable.map(|(node, database)| format!("the database of {node} {}", database_words(&database))),
+                notable.map(|(node, database)| format!("the database of {node} {}", describe_database(&database))),
             );
         }
         lines.extend(missing_sources(self.view));
@@ -437,18 +441,18 @@ impl Evidence<'_> {
             .collect()
     }
 
-    fn evidence_of(&self, member: &NodeView, problem: &Hold) -> Vec<String> {
+    fn evidence_of(&self, member: &NodeView, problem: &NodeProblem) -> Vec<String> {
         let node = member.id;
         let silence = |from: NodeId, to: NodeId| {
             Some(format!("{to} has received nothing from {from} for at least {}", age(self.closed_for_us(from, to)?)))
         };
         let lines = match (problem, &member.run_state) {
-            (Hold::Halted, RunState::Halted { why: reason }) => [Some(format!("{node} halted: {reason}")), None],
+            (NodeProblem::Halted, RunState::Halted { reason }) => [Some(format!("{node} halted: {reason}")), None],
             (
-                Hold::NotJoined | Hold::Unknown | Hold::Lost | Hold::Reported(_),
-                RunState::Unreachable { why: reason, .. },
+                NodeProblem::NotJoined | NodeProblem::Unknown | NodeProblem::Lost | NodeProblem::Reported(_),
+                RunState::Unreachable { reason, .. },
             ) => [Some(format!("{node}: {reason}")), None],
-            (Hold::Unreachable { silent_us, .. }, RunState::Unreachable { why: reason, .. }) => {
+            (NodeProblem::Unreachable { silent_us, .. }, RunState::Unreachable { reason, .. }) => {
                 let leader = self.leader().zip(*silent_us);
                 let silent = leader.map(|(leader, us)| {
                     format!("{} has received nothing from {node} for at least {}", leader.id, age(us))
@@ -456,13 +460,13 @@ impl Evidence<'_> {
                 let lost = is_lost_by_peers(member).then(|| format!("the other members have lost contact with {node}"));
                 [Some(format!("{node} at {}: {reason}", address(member))), silent.or(lost)]
             }
-            (Hold::Broken { from, to } | Hold::Blocked { from, to }, _) => [silence(*from, *to), None],
-            (Hold::Isolated { leader }, _) => {
+            (NodeProblem::Broken { from, to } | NodeProblem::Blocked { from, to }, _) => [silence(*from, *to), None],
+            (NodeProblem::Isolated { leader }, _) => {
                 let links =
                     [(*leader, node), (node, *leader)].into_iter().chain(self.other_broken_links(node, *leader));
                 return links.filter_map(|(from, to)| silence(from, to)).collect();
             }
-            (Hold::DiskStuck { .. }, _) => {
+            (NodeProblem::DiskStuck { .. }, _) => {
                 let lag = member.commit.zip(member.applied).filter(|(commit, applied)| commit > applied).map(
                     |(commit, applied)| {
                         format!("{node} knows that entry {commit} is committed, but has stayed at entry {applied}")
@@ -475,14 +479,14 @@ impl Evidence<'_> {
                     None,
                 ]
             }
-            (Hold::SlowSync { .. }, _) => {
+            (NodeProblem::SlowSync { .. }, _) => {
                 [member.vitals.sync.p99_us.map(|us| format!("the sync p99 of {node} is {}", duration(us))), None]
             }
-            (Hold::NotServing, _) => match &member.vitals.read_probe {
+            (NodeProblem::NotServing, _) => match &member.vitals.read_probe {
                 Some(ReadProbe::Waiting { for_us }) => {
                     [Some(format!("a read through {node} has had no response for {}", age(*for_us))), None]
                 }
-                Some(ReadProbe::Failed { why: reason }) => {
+                Some(ReadProbe::Failed { message: reason }) => {
                     [Some(format!("a read through {node} failed: {reason}")), None]
                 }
                 Some(ReadProbe::Ok) | None => [None, None],

@@ -1,14 +1,14 @@
 //! The data types of a diagnosis. All names and numbers in them come from node reports.
 
 use crate::insight::verdict::Verdict;
-use crate::model::{AlarmKind, Cause, ConnectFailure, DatabaseSize, LinkRule, OutageParts};
+use crate::model::{AlarmKind, Cause, ConnectFailure, DatabaseSize, LinkRule, OutagePhases};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{Index, NodeId, Term};
 use crate::util::units::percent;
 
 /// A problem that keeps a node from replicating, voting or serving clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Hold {
+pub enum NodeProblem {
     /// The node's process has exited.
     Down,
     /// The node was added to the configuration but has never joined.
@@ -20,7 +20,7 @@ pub enum Hold {
     /// The node is opening its storage.
     Starting,
     /// Neither this console nor a leader has recent information about the node.
-    Unheard,
+    NoData,
     /// Neither this console nor any peer can reach the node.
     Unreachable {
         failure: ConnectFailure,
@@ -56,7 +56,7 @@ pub enum Hold {
     OtherCluster,
     /// The node has entries to write, but has completed no sync for `for_us`.
     DiskStuck {
-        for_us: u64,
+        duration_us: u64,
     },
     /// The node's disk is slow, with a median sync time of `us` microseconds.
     SlowSync {
@@ -83,14 +83,14 @@ pub enum Hold {
     /// The node does not respond to its leader, for no known reason.
     Silent {
         /// The cluster time since the node's last response.
-        for_us: u64,
+        duration_us: u64,
     },
     /// The node may have lost part of its log, so it does not count toward a quorum.
     Quarantined,
     /// Writes to the node's disk are slow.
     Disk {
         /// The duration of a disk write, in cluster time.
-        for_us: u64,
+        duration_us: u64,
         /// Whether an injected fault blocks all writes to the disk.
         is_stalled: bool,
     },
@@ -112,7 +112,7 @@ pub enum Hold {
         entries: u64,
     },
     /// The flow-control window is full, so the leader waits for the node's acknowledgments.
-    Window {
+    WindowFull {
         /// The number of entries that the node lacks.
         entries: u64,
     },
@@ -121,7 +121,7 @@ pub enum Hold {
         /// The number of entries that the node lacks.
         entries: u64,
         /// The estimated cluster time until the node has caught up.
-        left_us: Option<u64>,
+        remaining_us: Option<u64>,
     },
     /// The node's state machine lags behind its commit index.
     Applying {
@@ -132,10 +132,10 @@ pub enum Hold {
 
 /// The voter set that lacks a majority.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Half {
+pub enum VoterSet {
     /// The only voter set of a configuration that is not joint.
     #[default]
-    Whole,
+    All,
     /// The outgoing voters of a joint configuration.
     Old,
     /// The incoming voters of a joint configuration.
@@ -145,10 +145,10 @@ pub enum Half {
 /// The diagnosis of a cluster, node, link or log entry.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reason {
-    Good {
+    Healthy {
         verdict: Verdict,
         /// The problems of individual nodes, which do not block writes.
-        missing: Vec<(NodeId, Hold)>,
+        problems: Vec<(NodeId, NodeProblem)>,
     },
     /// The cluster works, but some configured endpoints are not members and may form another
     /// cluster.
@@ -156,7 +156,7 @@ pub enum Reason {
         verdict: Verdict,
     },
     /// The node is up and has all entries.
-    InStep {
+    UpToDate {
         node: NodeId,
     },
     Committed {
@@ -174,40 +174,40 @@ pub enum Reason {
     /// The cluster's clock is stopped.
     ClockStopped,
     /// No node has reported to this console for a while, or ever.
-    ViewLost {
+    NoReports {
         /// The connection error, if it is the same for all nodes.
-        why: Option<String>,
+        cause: Option<String>,
     },
     /// The node is healthy, but this console cannot reach it.
-    OnlyHere {
+    UnreachableFromConsole {
         node: NodeId,
-        why: Option<String>,
+        cause: Option<String>,
     },
     /// No entry is being committed, and the reports do not show whether any are pending.
     NotMeasured,
     /// An alarm makes the cluster refuse writes.
-    Refuses {
+    BlockedByAlarm {
         node: NodeId,
         kind: AlarmKind,
         text: String,
         database: Option<DatabaseSize>,
     },
     /// The reachable nodes have no leader and do not report the voter list.
-    Alone {
+    NoKnownPeers {
         nodes: Vec<NodeId>,
     },
     /// Fewer than a majority of the voters are running.
-    TooFewRun {
-        half: Half,
-        run: usize,
-        of: usize,
+    TooFewRunning {
+        voter_set: VoterSet,
+        running: usize,
+        total: usize,
         /// The quorum size.
         needed: usize,
         /// The voters that are not running, each with its problem.
-        missing: Vec<(NodeId, Hold)>,
+        problems: Vec<(NodeId, NodeProblem)>,
     },
     /// No node has two-way connections to a majority.
-    Apart {
+    Partitioned {
         /// The quorum size.
         needed: usize,
         /// The descriptions of the active injected faults.
@@ -215,19 +215,19 @@ pub enum Reason {
         /// The sides of the network partition, if no fault is injected.
         groups: Vec<Vec<NodeId>>,
         /// The voters that are not running, each with its problem.
-        missing: Vec<(NodeId, Hold)>,
+        problems: Vec<(NodeId, NodeProblem)>,
     },
     /// The leader reaches too few voters to commit.
     LeaderCutOff {
         leader: NodeId,
         term: Option<Term>,
-        half: Half,
+        voter_set: VoterSet,
         /// The number of voters that the leader reaches, including itself.
         reaches: usize,
         /// The quorum size.
         needed: usize,
         /// The voters that the leader cannot reach, each with its problem.
-        missing: Vec<(NodeId, Hold)>,
+        problems: Vec<(NodeId, NodeProblem)>,
     },
     /// An election is in progress.
     Electing {
@@ -257,49 +257,49 @@ pub enum Reason {
     /// Elections fail because messages between voters are lost or late.
     VotesLate {
         /// The nodes with faulty links.
-        missing: Vec<(NodeId, Hold)>,
+        problems: Vec<(NodeId, NodeProblem)>,
     },
     /// The node with the newest log cannot lead, and refuses to vote for the others (§5.4.1).
-    NewestAway {
+    NewestLogCannotLead {
         newest: NodeId,
         /// The last index of the newest log.
         last: Index,
         /// The nodes that could lead if their logs were up to date.
-        lack: Vec<NodeId>,
+        lagging: Vec<NodeId>,
         /// The problems that keep the node with the newest log from leading.
-        missing: Vec<(NodeId, Hold)>,
+        problems: Vec<(NodeId, NodeProblem)>,
     },
     /// Too few voters can vote, or none is eligible as a candidate.
-    NobodyCanWin {
+    NoViableCandidate {
         /// The voters that cannot participate, each with its problem.
-        missing: Vec<(NodeId, Hold)>,
+        problems: Vec<(NodeId, NodeProblem)>,
     },
     /// Several leaders in a row have stepped down soon after their election.
     LeadersStepDown {
         /// The most recent leader that stepped down.
         leader: NodeId,
         term: Term,
-        why: StepDownReason,
+        cause: StepDownReason,
         /// The number of consecutive leaders that stepped down.
         times: usize,
         /// The nodes with faulty links or disks.
-        missing: Vec<(NodeId, Hold)>,
+        problems: Vec<(NodeId, NodeProblem)>,
     },
     /// There is no leader, because persisting a vote takes longer than the election timeout.
-    VotesWait {
+    VotesWaitForDisk {
         /// The nodes with slow disks.
-        missing: Vec<(NodeId, Hold)>,
+        problems: Vec<(NodeId, NodeProblem)>,
     },
     /// There is no leader, and no election has started yet.
     NoLeader {
         /// Voters that did not report.
-        unheard: Vec<NodeId>,
+        not_reporting: Vec<NodeId>,
     },
     /// All voters respond and an election is overdue, but the cause is unknown.
     NoLeaderUnexplained,
     /// An entry is not yet stored on a majority.
     NotReplicated {
-        half: Half,
+        voter_set: VoterSet,
         /// The index of the uncommitted entry.
         index: Index,
         /// The number of voters that have stored the entry.
@@ -307,20 +307,20 @@ pub enum Reason {
         /// The quorum size.
         needed: usize,
         /// The voters that lack the entry, each with its problem.
-        missing: Vec<(NodeId, Hold)>,
+        problems: Vec<(NodeId, NodeProblem)>,
     },
     /// An entry from an earlier term commits only together with one from the current term (§5.4.2).
     EarlierTerm {
         index: Index,
         term: Term,
         /// The first entry of the leader's own term.
-        own: Index,
+        term_start: Index,
         /// The number of voters that have stored the first entry of the current term.
         have: usize,
         /// The quorum size.
         needed: usize,
         /// The voters that lack the entry, each with its problem.
-        missing: Vec<(NodeId, Hold)>,
+        problems: Vec<(NodeId, NodeProblem)>,
     },
     /// An entry is stored on a majority, and the leader is about to commit it.
     Committing {
@@ -363,7 +363,7 @@ pub enum Reason {
         term: Term,
     },
     /// Reads are served normally.
-    ReadsFlow {
+    ReadsOk {
         /// The number of reads in progress.
         waiting: usize,
     },
@@ -373,32 +373,32 @@ pub enum Reason {
         /// The total size of the uncommitted entries.
         bytes: u64,
         /// The nodes that cause the backlog, each with its problem.
-        missing: Vec<(NodeId, Hold)>,
+        problems: Vec<(NodeId, NodeProblem)>,
     },
     /// Commands wait for a leadership transfer to finish.
-    HandsOver {
+    TransferInProgress {
         leader: NodeId,
         to: NodeId,
     },
     /// Commands are accepted, but further membership changes must wait for the current one.
-    MembersChange {
+    MembershipChanging {
         index: Index,
     },
     /// Commands are accepted.
-    NothingRefused,
+    CommandsAccepted,
     /// The leader has changed more than once recently.
-    LeadersChange {
+    LeaderFlapping {
         /// The number of leader changes.
         times: usize,
         /// The cluster time over which the leader changes occurred.
         within_us: u64,
         /// The reason for the most recent step-down, if known.
-        why: Option<StepDownReason>,
+        cause: Option<StepDownReason>,
         /// The nodes with faulty links or disks.
-        missing: Vec<(NodeId, Hold)>,
+        problems: Vec<(NodeId, NodeProblem)>,
     },
     /// The leadership is stable.
-    LeaderStays {
+    LeaderStable {
         leader: NodeId,
         /// Whether `for_us` is only a lower bound, because the election preceded the session.
         at_least: bool,
@@ -408,15 +408,15 @@ pub enum Reason {
         for_us: u64,
     },
     /// The cluster tolerates `spare` more node failures.
-    MayFail {
+    FaultTolerance {
         spare: usize,
         /// The nodes whose failure would stop writes. Empty if any single failure is tolerated.
         critical: Vec<NodeId>,
     },
     /// The session observed a write outage.
     Interrupted {
-        outage: OutageParts,
-        why: Box<Self>,
+        outage: OutagePhases,
+        cause: Box<Self>,
     },
     /// The journals show an outage that ended before this session began.
     InterruptedEarlier {
@@ -449,17 +449,17 @@ pub enum Reason {
     },
     /// Writes are delayed, but the cause is unknown because the leader does not report to the
     /// console.
-    LeaderUnheard {
+    LeaderNotReporting {
         /// The leader according to its followers.
         leader: Option<NodeId>,
     },
     /// One or more nodes are down, lagging or otherwise unhealthy.
     NodeBehind {
-        missing: Vec<(NodeId, Hold)>,
+        problems: Vec<(NodeId, NodeProblem)>,
     },
 }
 
-impl Hold {
+impl NodeProblem {
     /// Returns the stable name used in JSON output.
     #[must_use]
     pub const fn name(&self) -> &'static str {
@@ -470,7 +470,7 @@ impl Hold {
             Self::Halted => "halted",
             Self::Starting => "starting",
             Self::Reported(cause) => cause.name(),
-            Self::Unknown | Self::Unheard | Self::Unreachable { silent_us: None, .. } => "unheard",
+            Self::Unknown | Self::NoData | Self::Unreachable { silent_us: None, .. } => "unheard",
             Self::Excluded { .. } => "excluded",
             Self::Diverged => "diverged",
             Self::OtherCluster => "other-cluster",
@@ -486,7 +486,7 @@ impl Hold {
             Self::Snapshot { .. } => "snapshot",
             Self::Link { .. } => "link",
             Self::Probing { .. } => "probing",
-            Self::Window { .. } => "window",
+            Self::WindowFull { .. } => "window",
             Self::Behind { .. } => "behind",
             Self::Applying { .. } => "applying",
         }
@@ -498,11 +498,11 @@ impl Hold {
     }
 
     /// Returns the duration associated with this problem, or 0 if there is none.
-    pub(crate) const fn for_us(&self) -> u64 {
+    pub(crate) const fn duration_us(&self) -> u64 {
         match self {
-            Self::Silent { for_us }
-            | Self::Disk { for_us, .. }
-            | Self::DiskStuck { for_us }
+            Self::Silent { duration_us: for_us }
+            | Self::Disk { duration_us: for_us, .. }
+            | Self::DiskStuck { duration_us: for_us }
             | Self::SlowSync { us: for_us } => *for_us,
             _ => 0,
         }
@@ -514,29 +514,29 @@ impl Reason {
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
-            Self::Good { .. } => "good",
+            Self::Healthy { .. } => "good",
             Self::EndpointsDisagree { .. } => "endpoints-disagree",
-            Self::InStep { .. } => "in-step",
+            Self::UpToDate { .. } => "in-step",
             Self::Committed { .. } => "committed",
             Self::NotWritten { .. } => "not-written",
             Self::NoSuchNode { .. } => "no-such-node",
             Self::ClockStopped => "clock-stopped",
-            Self::ViewLost { .. } => "view-lost",
-            Self::OnlyHere { .. } => "only-here",
+            Self::NoReports { .. } => "view-lost",
+            Self::UnreachableFromConsole { .. } => "only-here",
             Self::NotMeasured => "not-measured",
-            Self::Refuses { .. } => "refuses",
-            Self::Alone { .. } => "alone",
-            Self::TooFewRun { .. } => "too-few-run",
-            Self::Apart { .. } => "apart",
+            Self::BlockedByAlarm { .. } => "refuses",
+            Self::NoKnownPeers { .. } => "alone",
+            Self::TooFewRunning { .. } => "too-few-run",
+            Self::Partitioned { .. } => "apart",
             Self::LeaderCutOff { .. } => "leader-cut-off",
             Self::Electing { .. } => "electing",
             Self::VotesRefused { .. } => "votes-refused",
             Self::SplitVotes { .. } => "split-votes",
             Self::VotesLate { .. } => "votes-late",
-            Self::NewestAway { .. } => "newest-away",
-            Self::NobodyCanWin { .. } => "nobody-can-win",
+            Self::NewestLogCannotLead { .. } => "newest-away",
+            Self::NoViableCandidate { .. } => "nobody-can-win",
             Self::LeadersStepDown { .. } => "leaders-step-down",
-            Self::VotesWait { .. } => "votes-wait",
+            Self::VotesWaitForDisk { .. } => "votes-wait",
             Self::NoLeader { .. } | Self::NoLeaderUnexplained => "no-leader",
             Self::NotReplicated { .. } => "not-replicated",
             Self::EarlierTerm { .. } => "earlier-term",
@@ -545,34 +545,34 @@ impl Reason {
             Self::Deposed { .. } => "deposed",
             Self::TwoLeaders { .. } => "two-leaders",
             Self::ReadsNeedCommit { .. } => "reads-need-commit",
-            Self::ReadsFlow { .. } => "reads-flow",
+            Self::ReadsOk { .. } => "reads-flow",
             Self::Busy { .. } => "busy",
-            Self::HandsOver { .. } => "hands-over",
-            Self::MembersChange { .. } => "members-change",
-            Self::NothingRefused => "nothing-refused",
-            Self::LeadersChange { .. } => "leaders-change",
-            Self::LeaderStays { .. } => "leader-stays",
-            Self::MayFail { .. } => "may-fail",
+            Self::TransferInProgress { .. } => "hands-over",
+            Self::MembershipChanging { .. } => "members-change",
+            Self::CommandsAccepted => "nothing-refused",
+            Self::LeaderFlapping { .. } => "leaders-change",
+            Self::LeaderStable { .. } => "leader-stays",
+            Self::FaultTolerance { .. } => "may-fail",
             Self::Interrupted { .. } | Self::InterruptedEarlier { .. } => "interrupted",
             Self::NeverInterrupted { .. } => "never-interrupted",
             Self::LinkOpen { .. } => "link-open",
             Self::LinkUnknown { .. } => "link-unknown",
-            Self::LeaderUnheard { .. } => "leader-unheard",
+            Self::LeaderNotReporting { .. } => "leader-unheard",
             Self::NodeBehind { .. } => "node-behind",
         }
     }
 
     /// Whether the diagnosis describes a healthy state.
     #[must_use]
-    pub const fn is_good(&self) -> bool {
+    pub const fn is_healthy(&self) -> bool {
         matches!(
             self,
-            Self::Good { .. }
-                | Self::InStep { .. }
+            Self::Healthy { .. }
+                | Self::UpToDate { .. }
                 | Self::Committed { .. }
-                | Self::ReadsFlow { .. }
-                | Self::NothingRefused
-                | Self::LeaderStays { .. }
+                | Self::ReadsOk { .. }
+                | Self::CommandsAccepted
+                | Self::LeaderStable { .. }
                 | Self::NeverInterrupted { .. }
                 | Self::LinkOpen { .. }
         )
@@ -580,38 +580,38 @@ impl Reason {
 
     /// Whether the condition is likely to resolve unaided, as an election in progress does.
     #[must_use]
-    pub const fn is_passing(&self) -> bool {
+    pub const fn is_transient(&self) -> bool {
         matches!(
             self,
             Self::Electing { .. }
                 | Self::VotesRefused { .. }
                 | Self::SplitVotes { .. }
                 | Self::NoLeader { .. }
-                | Self::LeaderUnheard { .. }
+                | Self::LeaderNotReporting { .. }
                 | Self::Committing { .. }
-                | Self::HandsOver { .. }
+                | Self::TransferInProgress { .. }
         )
     }
 
     /// Returns the nodes named in the diagnosis, each with its problem.
     #[must_use]
-    pub fn missing(&self) -> &[(NodeId, Hold)] {
+    pub fn problems(&self) -> &[(NodeId, NodeProblem)] {
         match self {
-            Self::Good { missing: problems, .. }
-            | Self::TooFewRun { missing: problems, .. }
-            | Self::Apart { missing: problems, .. }
-            | Self::LeaderCutOff { missing: problems, .. }
-            | Self::NotReplicated { missing: problems, .. }
-            | Self::EarlierTerm { missing: problems, .. }
-            | Self::Busy { missing: problems, .. }
-            | Self::NewestAway { missing: problems, .. }
-            | Self::NobodyCanWin { missing: problems }
-            | Self::LeadersStepDown { missing: problems, .. }
-            | Self::LeadersChange { missing: problems, .. }
-            | Self::VotesLate { missing: problems }
-            | Self::VotesWait { missing: problems }
-            | Self::NodeBehind { missing: problems } => problems,
-            Self::Interrupted { why: reason, .. } => reason.missing(),
+            Self::Healthy { problems, .. }
+            | Self::TooFewRunning { problems, .. }
+            | Self::Partitioned { problems, .. }
+            | Self::LeaderCutOff { problems, .. }
+            | Self::NotReplicated { problems, .. }
+            | Self::EarlierTerm { problems, .. }
+            | Self::Busy { problems, .. }
+            | Self::NewestLogCannotLead { problems, .. }
+            | Self::NoViableCandidate { problems }
+            | Self::LeadersStepDown { problems, .. }
+            | Self::LeaderFlapping { problems, .. }
+            | Self::VotesLate { problems }
+            | Self::VotesWaitForDisk { problems }
+            | Self::NodeBehind { problems } => problems,
+            Self::Interrupted { cause: reason, .. } => reason.problems(),
             _ => &[],
         }
     }

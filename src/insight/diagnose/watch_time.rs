@@ -16,7 +16,7 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(7);
 /// Returns how long to wait for a reliable member count. This never waits for an election to end.
 #[must_use]
 pub fn time_to_count_members(view: &ClusterView) -> Duration {
-    if verdict(view).is_good() { time_to_diagnose(view) } else { Duration::ZERO }
+    if verdict(view).is_healthy() { time_to_diagnose(view) } else { Duration::ZERO }
 }
 
 /// The longest time to watch before giving a diagnosis; zero if waiting would add nothing.
@@ -27,7 +27,7 @@ pub fn time_to_diagnose(view: &ClusterView) -> Duration {
     let awaits_peers = |node: &NodeView| {
         matches!(node.indirect().peers, Some(PeerContact::Within(_) | PeerContact::Pending))
             && !matches!(node.failure(), Some(ConnectFailure::Reported(_)))
-            && evidence.presence(node) == Presence::Unheard
+            && evidence.presence(node) == Presence::NoData
     };
     let may_be_stuck = |node: &NodeView| {
         node.commit.is_some()
@@ -45,7 +45,7 @@ pub fn time_to_diagnose(view: &ClusterView) -> Duration {
     let leader = view.unreachable_leader().and_then(|(id, _)| view.node(id));
     let may_have_died =
         leader.is_some_and(|leader| !leader.indirect().is_out_of_reach || !evidence.has_peer_contact(leader));
-    let is_sealed_member_counted = crate::insight::up(view) == Some(view.nodes.len())
+    let is_sealed_member_counted = crate::insight::count_up(view) == Some(view.nodes.len())
         && view.alarms.iter().any(|alarm| matches!(alarm.kind, AlarmKind::Endpoint { cause: Cause::Sealed, .. }));
     match verdict(view) {
         _ if !view.is_polled() || !evidence.is_known() => Duration::ZERO,

@@ -11,7 +11,8 @@ use super::evidence::{Evidence, Presence};
 use crate::model::impact::{self, shortest_election_timeout};
 use crate::model::projection::project;
 use crate::model::{
-    AtRisk, ClusterView, ExpectedWrites, FollowerProgress, Forecast, Hosting, LinkRule, NodeView, Operation, RunState,
+    ClusterView, EntriesAtRisk, ExpectedWrites, FollowerProgress, Forecast, Hosting, LinkRule, NodeView, Operation,
+    RunState,
 };
 use crate::raft::event::ProgressMode;
 use crate::raft::{Index, LogPosition, NodeId, TICK_US};
@@ -58,7 +59,7 @@ pub fn forecast(view: &ClusterView, operation: &Operation) -> Option<Forecast> {
     let mut can_lead = best.can_lead.clone();
     let mut can_commit = best.can_commit.clone();
     let mut writes = match (&best, &worst) {
-        (best, worst) if best.stays && worst.stays && is_stable => ExpectedWrites::GoOn,
+        (best, worst) if best.stays && worst.stays && is_stable => ExpectedWrites::Continue,
         (best, worst) if best.stays || worst.stays => ExpectedWrites::Unsure,
         (best, _) if best.can_lead.is_empty() => ExpectedWrites::Stop,
         (_, worst) if worst.can_lead.is_empty() => ExpectedWrites::Unsure,
@@ -66,7 +67,7 @@ pub fn forecast(view: &ClusterView, operation: &Operation) -> Option<Forecast> {
     };
     if let Operation::Transfer(to) = &operation {
         can_lead = successors(&now, leader?, *to)?;
-        writes = if writes == ExpectedWrites::GoOn { timers.transfer_pause() } else { ExpectedWrites::Unsure };
+        writes = if writes == ExpectedWrites::Continue { timers.transfer_pause() } else { ExpectedWrites::Unsure };
     }
     if writes == ExpectedWrites::Unsure {
         can_lead.extend(best.can_win);
@@ -77,14 +78,14 @@ pub fn forecast(view: &ClusterView, operation: &Operation) -> Option<Forecast> {
         list.sort_unstable();
         list.dedup();
     }
-    if let ExpectedWrites::Wait { most_us: max_us, .. } = &mut writes {
+    if let ExpectedWrites::Wait { max_us, .. } = &mut writes {
         *max_us = max_us.next_multiple_of(ROUNDING_US);
     }
     Some(Forecast {
         is_estimate: view.session.hosting == Hosting::Attached,
         leader: leader.and_then(|leader| Some((leader.id, leader.term?))),
         at_risk: leader
-            .filter(|_| impact::is_fault(&operation) && writes != ExpectedWrites::GoOn)
+            .filter(|_| impact::is_fault(&operation) && writes != ExpectedWrites::Continue)
             .and_then(|current| at_risk(view, &projected, current, &can_lead)),
         remedy: remedy(view, &operation, writes),
         operation,
@@ -112,7 +113,7 @@ fn successors(now: &Evidence<'_>, leader: &NodeView, to: Option<NodeId>) -> Opti
 
 /// Whether a leadership transfer is in progress.
 fn is_transferring(leader: &NodeView) -> bool {
-    leader.own.as_ref().is_some_and(|report| report.metrics.recent.transfer.is_some())
+    leader.native.as_ref().is_some_and(|report| report.metrics.recent.transfer.is_some())
 }
 
 /// Whether a voter has a higher term than the leader, which will force the leader to step down.
@@ -160,7 +161,7 @@ fn best_case(projected: &ClusterView) -> ClusterView {
     best.links.iter_mut().for_each(|link| link.rule = impact::CUT);
     for node in &mut best.nodes {
         node.followers.iter_mut().flatten().for_each(|follower| follower.counted = true);
-        if let Some(report) = &mut node.own {
+        if let Some(report) = &mut node.native {
             report.status.quarantined = false;
             report.status.receiving = None;
         }
@@ -193,7 +194,7 @@ fn worst_case(projected: &ClusterView, now: &Evidence<'_>, timers: &Timers) -> C
         let is_cut_off = now.leader().is_some_and(|leader| !now.view.are_connected(leader.id, node.id));
         matches!(node.run_state, RunState::Unreachable { .. })
             || lagging.contains(&node.id)
-            || (matches!(before, Some(Presence::Silent { .. } | Presence::Unheard)) && !is_cut_off)
+            || (matches!(before, Some(Presence::Silent { .. } | Presence::NoData)) && !is_cut_off)
     };
     for node in worst.nodes.iter_mut().filter(|node| is_missing(node)) {
         if matches!(node.run_state, RunState::Unreachable { .. } | RunState::Running) {
@@ -294,14 +295,14 @@ impl Timers {
     fn of(now: &Evidence<'_>, leader: Option<&NodeView>) -> Self {
         let view = now.view;
         let could_win = || view.nodes.iter().any(|node| now.can_win(node.id));
-        let reports = || view.nodes.iter().filter_map(|node| node.own.as_ref());
+        let reports = || view.nodes.iter().filter_map(|node| node.native.as_ref());
         let shortest_us = shortest_election_timeout(&view.nodes) * TICK_US;
         let drawn_us = reports().map(|report| report.status.election_timeout * TICK_US).max().unwrap_or(0);
-        let of_leader = leader.and_then(|leader| leader.own.as_ref()?.metrics.commit_latency.p99_us);
+        let of_leader = leader.and_then(|leader| leader.native.as_ref()?.metrics.commit_latency.p99_us);
         let measured = || reports().filter_map(|report| report.metrics.commit_latency.p99_us).max();
         // Without a measured commit latency, estimate it from sync times and network round trips.
         let by_disks = || reports().filter_map(|report| report.metrics.sync.p99_us).max().map(|us| 2 * us);
-        let links = view.nodes.iter().flat_map(|node| &node.surroundings.links);
+        let links = view.nodes.iter().flat_map(|node| &node.environment.links);
         let round_trip_us = links.filter_map(|link| link.round_trip_us).min().unwrap_or(0);
         Self {
             shortest_us,
@@ -330,7 +331,7 @@ impl Timers {
             let start_us = if matches!(operation, Operation::Restart(_)) { 2 * self.shortest_us } else { 0 };
             // Nodes that all wait for a leader may split the votes once.
             let waits_us = 2 * (self.leaderless_us + self.longest_us);
-            return ExpectedWrites::Wait { least_us: 0, most_us: start_us + waits_us + elect_us };
+            return ExpectedWrites::Wait { min_us: 0, max_us: start_us + waits_us + elect_us };
         };
         let runs = projected.node(leader.id).is_some_and(NodeView::is_running);
         if runs && !projected.members.is_voter(leader.id) {
@@ -339,20 +340,25 @@ impl Timers {
         let has_contact = |voter: NodeId| runs && (voter == leader.id || !projected.is_cut(leader.id, voter));
         let quiet_us = self.shortest_us.saturating_sub(self.heartbeat_us);
         if projected.members.is_majority(|voter| !has_contact(voter)) {
-            return ExpectedWrites::Wait { least_us: quiet_us, most_us: elect_us };
+            return ExpectedWrites::Wait { min_us: quiet_us, max_us: elect_us };
         }
         // Followers that still receive heartbeats refuse to vote until the old leader steps down.
-        ExpectedWrites::Wait { least_us: self.shortest_us + quiet_us, most_us: 2 * self.shortest_us + elect_us }
+        ExpectedWrites::Wait { min_us: self.shortest_us + quiet_us, max_us: 2 * self.shortest_us + elect_us }
     }
 
     /// Predicts how long writes pause during a leadership transfer.
     fn transfer_pause(&self) -> ExpectedWrites {
-        ExpectedWrites::Wait { least_us: 0, most_us: self.shortest_us + 6 * self.commit_us }
+        ExpectedWrites::Wait { min_us: 0, max_us: self.shortest_us + 6 * self.commit_us }
     }
 }
 
 /// Returns the leader's uncommitted entries that a successor may lack.
-fn at_risk(view: &ClusterView, projected: &ClusterView, leader: &NodeView, can_lead: &[NodeId]) -> Option<AtRisk> {
+fn at_risk(
+    view: &ClusterView,
+    projected: &ClusterView,
+    leader: &NodeView,
+    can_lead: &[NodeId],
+) -> Option<EntriesAtRisk> {
     let last = leader.last?.index;
     let commit = leader.commit?;
     let others = can_lead.iter().filter(|node| **node != leader.id);
@@ -360,7 +366,7 @@ fn at_risk(view: &ClusterView, projected: &ClusterView, leader: &NodeView, can_l
     let first = held.max(commit).next();
     let entries = (first <= last).then_some((first, last));
     let accepts_writes = projected.node(leader.id).is_some_and(NodeView::is_running);
-    (entries.is_some() || accepts_writes).then_some(AtRisk { node: leader.id, entries, takes_more: accepts_writes })
+    (entries.is_some() || accepts_writes).then_some(EntriesAtRisk { node: leader.id, entries, accepts_writes })
 }
 
 impl Evidence<'_> {

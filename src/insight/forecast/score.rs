@@ -10,8 +10,8 @@ use crate::insight::evidence::{Evidence, Presence};
 use crate::insight::verdict::{Verdict, verdict};
 use crate::model::projection::project;
 use crate::model::{
-    ClusterEvent, ClusterEventKind, ClusterView, ExpectedWrites, Forecast, ForecastClaim, ForecastLog, Judgement,
-    NodeView, ObservedOutcome, Operation, OperationId, PastForecast, Undecided,
+    ClusterEvent, ClusterEventKind, ClusterView, ExpectedWrites, Forecast, ForecastClaim, ForecastEvaluation,
+    ForecastLog, InconclusiveReason, NodeView, ObservedOutcome, Operation, OperationId, PastForecast,
 };
 use crate::raft::{EventKind, NodeId, Term};
 
@@ -24,11 +24,11 @@ const SETTLE_TIMEOUTS: u64 = 4;
 
 /// Compares a forecast with the observed outcome.
 #[must_use]
-pub fn judge(forecast: &Forecast, observed: ObservedOutcome) -> Judgement {
+pub fn evaluate_forecast(forecast: &Forecast, observed: ObservedOutcome) -> ForecastEvaluation {
     let is_predicted = observed.leader.is_none_or(|(leader, _)| forecast.can_lead.contains(&leader));
     let stayed = observed.leader.is_some() && observed.leader == forecast.leader;
     let (leader, writes) = match forecast.writes {
-        ExpectedWrites::GoOn => (stayed, observed.commits),
+        ExpectedWrites::Continue => (stayed, observed.commits),
         ExpectedWrites::Wait { .. } => (is_predicted, observed.commits && !stayed),
         ExpectedWrites::Stop => (true, !observed.commits),
         ExpectedWrites::Unsure => (is_predicted || !observed.commits, true),
@@ -36,12 +36,12 @@ pub fn judge(forecast: &Forecast, observed: ObservedOutcome) -> Judgement {
     let checks = [(leader, ForecastClaim::Leader), (writes, ForecastClaim::Writes)];
     let claims: Vec<_> = checks.into_iter().filter(|(holds, _)| !holds).map(|(_, claim)| claim).collect();
     match forecast.writes {
-        _ if !claims.is_empty() => Judgement::Wrong { seen: observed, claims },
-        ExpectedWrites::Unsure => Judgement::Undecided(Undecided::Unsure),
-        ExpectedWrites::Wait { least_us: min_us, most_us: max_us } => {
-            Judgement::Right { seen: observed, in_time: Some((min_us..=max_us).contains(&observed.waited_us)) }
+        _ if !claims.is_empty() => ForecastEvaluation::Wrong { observed, claims },
+        ExpectedWrites::Unsure => ForecastResult::Inconclusive(InconclusiveReason::Unsure),
+        ExpectedWrites::Wait { min_us, max_us } => {
+            ForecastResult::Correct { observed, in_time: Some((min_us..=max_us).contains(&observed.waited_us)) }
         }
-        ExpectedWrites::GoOn | ExpectedWrites::Stop => Judgement::Right { seen: observed, in_time: None },
+        ExpectedWrites::Continue | ExpectedWrites::Stop => ForecastResult::Correct { observed, in_time: None },
     }
 }
 
@@ -61,7 +61,7 @@ struct PendingForecast {
 
 /// Tracks a session's forecasts and their accuracy.
 #[derive(Debug, Default)]
-pub struct Scorekeeper {
+pub struct ForecastTracker {
     forecast_log: Arc<ForecastLog>,
     pending: Option<PendingForecast>,
     forecast_count: u64,
@@ -81,13 +81,13 @@ fn matches_projection(now: &ClusterView, projected: &ClusterView) -> bool {
         && ids().all(|from| ids().all(|to| now.is_cut(from, to) == projected.is_cut(from, to)))
 }
 
-impl Scorekeeper {
+impl ForecastTracker {
     /// Creates and records the forecast for an operation that is starting.
-    pub fn begins(&mut self, id: OperationId, view: &ClusterView, operation: &Operation) -> Option<PastForecast> {
+    pub fn start(&mut self, id: OperationId, view: &ClusterView, operation: &Operation) -> Option<PastForecast> {
         let forecast = forecast(view, operation)?;
         let projected = project(view, &forecast.operation)?;
         if self.pending.is_some() {
-            self.close(Judgement::Undecided(Undecided::Disturbed));
+            self.close(ForecastResult::Inconclusive(InconclusiveReason::Disturbed));
         }
         self.forecast_count += 1;
         let log = Arc::make_mut(&mut self.forecast_log);
@@ -95,7 +95,7 @@ impl Scorekeeper {
             log.forecasts.remove(0);
         }
         let at_us = view.now_us;
-        let past = PastForecast { number: self.forecast_count, at_us, forecast: forecast.clone(), judged: None };
+        let past = PastForecast { number: self.forecast_count, at_us, forecast: forecast.clone(), result: None };
         log.forecasts.push(past.clone());
         self.pending = Some(PendingForecast {
             operation: id,
@@ -109,15 +109,15 @@ impl Scorekeeper {
     }
 
     /// Discards the forecast for an operation that was refused.
-    pub fn refused(&mut self, id: OperationId) {
+    pub fn cancel(&mut self, id: OperationId) {
         if self.pending.take_if(|pending| pending.operation == id).is_some() {
             Arc::make_mut(&mut self.forecast_log).forecasts.pop();
         }
     }
 
     /// Records commit times for the pending forecast.
-    pub fn event(&mut self, event: &ClusterEvent) {
-        let (Some(pending), ClusterEventKind::Node { event: raft_event, .. }) = (&mut self.pending, &event.what) else {
+    pub fn record_event(&mut self, event: &ClusterEvent) {
+        let (Some(pending), ClusterEventKind::Node { event: raft_event, .. }) = (&mut self.pending, &event.kind) else {
             return;
         };
         if matches!(raft_event.kind, EventKind::Committed { .. }) {
@@ -131,35 +131,35 @@ impl Scorekeeper {
 
     /// Attaches the forecast log to a view. Returns the pending forecast if the view decides its
     /// outcome.
-    pub fn see(&mut self, view: &mut ClusterView) -> Option<PastForecast> {
+    pub fn record_view(&mut self, view: &mut ClusterView) -> Option<PastForecast> {
         let judgement = self.pending.as_ref().and_then(|pending| pending.evaluate(view));
         let decided = judgement.and_then(|judgement| self.close(judgement));
         view.forecast_log = Arc::clone(&self.forecast_log);
         decided
     }
 
-    fn close(&mut self, judgement: Judgement) -> Option<PastForecast> {
+    fn close(&mut self, judgement: ForecastEvaluation) -> Option<PastForecast> {
         self.pending = None;
         let log = Arc::make_mut(&mut self.forecast_log);
         let score = &mut log.score;
         match &judgement {
-            Judgement::Right { in_time, .. } => {
-                score.right += 1;
-                score.waits += u64::from(in_time.is_some());
-                score.in_time += u64::from(*in_time == Some(true));
+            ForecastResult::Correct { in_time, .. } => {
+                score.correct += 1;
+                score.pauses += u64::from(in_time.is_some());
+                score.pauses_in_range += u64::from(*in_time == Some(true));
             }
-            Judgement::Wrong { .. } => score.wrong += 1,
-            Judgement::Undecided(_) => score.undecided += 1,
+            ForecastEvaluation::Wrong { .. } => score.wrong += 1,
+            ForecastResult::Inconclusive(_) => score.inconclusive += 1,
         }
         let last = log.forecasts.last_mut()?;
-        last.judged = Some(judgement);
+        last.result = Some(judgement);
         Some(last.clone())
     }
 }
 
 impl PendingForecast {
     /// Evaluates the forecast against a view. Returns `None` if it is too early to decide.
-    fn evaluate(&self, view: &ClusterView) -> Option<Judgement> {
+    fn evaluate(&self, view: &ClusterView) -> Option<ForecastEvaluation> {
         let evidence = Evidence::of(view);
         let passed_us = view.now_us.saturating_sub(self.began_us);
         let leader = evidence.leader().filter(|leader| evidence.is_followed_by_majority(leader));
@@ -170,31 +170,31 @@ impl PendingForecast {
         let commits = leader.is_some() && !waits && view.nodes.iter().any(|node| has_committed(node, leader));
         let shown_us = SETTLE_TIMEOUTS * evidence.max_election_timeout_us;
         let is_over = match self.forecast.writes {
-            ExpectedWrites::Wait { most_us: max_us, .. } => {
+            ExpectedWrites::Wait { max_us, .. } => {
                 // The view may be older than the commit event, so wait until both show the new
                 // leader.
                 let is_led = self.committed.is_some() && commits && leader != self.forecast.leader;
                 is_led || passed_us > 2 * max_us + shown_us
             }
-            ExpectedWrites::GoOn | ExpectedWrites::Stop | ExpectedWrites::Unsure => passed_us > shown_us,
+            ExpectedWrites::Continue | ExpectedWrites::Stop | ExpectedWrites::Unsure => passed_us > shown_us,
         };
         if !is_over {
             return None;
         }
         if matches!(verdict(view), Verdict::Unknown { .. }) {
-            return Some(Judgement::Undecided(Undecided::Unseen));
+            return Some(ForecastResult::Inconclusive(InconclusiveReason::NotObserved));
         }
         // Without any writes, a predicted stall cannot be verified.
         let is_idle = matches!(verdict(view), Verdict::Idle) && leader.is_some() && leader == self.forecast.leader;
         if self.forecast.writes == ExpectedWrites::Stop && is_idle {
-            return Some(Judgement::Undecided(Undecided::Unseen));
+            return Some(ForecastResult::Inconclusive(InconclusiveReason::NotObserved));
         }
         if !matches_projection(view, &self.projected) {
-            return Some(Judgement::Undecided(Undecided::Disturbed));
+            return Some(ForecastResult::Inconclusive(InconclusiveReason::Disturbed));
         }
         let waited_us = self.committed.map_or(passed_us, |(_, at_us)| at_us - self.began_us);
         let waited_us = if leader.is_some() && leader == self.forecast.leader { 0 } else { waited_us };
-        Some(judge(&self.forecast, ObservedOutcome { leader, commits, waited_us }))
+        Some(evaluate_forecast(&self.forecast, ObservedOutcome { leader, commits, waited_us }))
     }
 }
 

@@ -63,7 +63,7 @@ impl TopLevelFields {
             pace: view.pace.to_string(),
             stopped: view.stopped,
             leader: view.leader().map(|leader| leader.id.to_string()),
-            writes: insight::explain(view).map(|explanation| explanation.sentence()),
+            writes: insight::explain(view).map(|explanation| explanation.message()),
             held: if session.hosting == Hosting::Attached { "live" } else { held(session.hosting) },
             mode: session.mode.name(),
             mode_left_us,
@@ -79,7 +79,7 @@ impl TopLevelFields {
             term: view.leader().and_then(|leader| leader.term).map(|term| Number(term.0)),
             members: view.nodes.len(),
             running: view.nodes.iter().filter(|node| node.is_running()).map(|node| node.id.to_string()).collect(),
-            writes: insight::explain(view).map(|explanation| explanation.sentence()),
+            writes: insight::explain(view).map(|explanation| explanation.message()),
             alarms: view.alarms.iter().map(|alarm| safe(&alarm.text)).collect(),
             values_masked: view.session.values_masked,
         }
@@ -100,7 +100,7 @@ pub(super) struct AnswerNodeFields {
 
 impl AnswerNodeFields {
     pub(super) fn of(node: &NodeView) -> Self {
-        let connection = node.reach.as_ref();
+        let connection = node.connection.as_ref();
         Self {
             node: node.id.to_string(),
             life: run_state(&node.run_state),

@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::{Number, VERSION};
 use crate::insight;
 use crate::model::narrate::safe;
-use crate::model::{AtRisk, ClusterView, ExpectedWrites, Forecast, grammar};
+use crate::model::{ClusterView, EntriesAtRisk, ExpectedWrites, Forecast, grammar};
 use crate::raft::NodeId;
 
 /// The predicted effect of an operation, in its JSON form.
@@ -42,16 +42,15 @@ impl ForecastDocument {
     pub fn of(view: &ClusterView, forecast: &Forecast) -> Self {
         let names = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect();
         let wait_us = match forecast.writes {
-            ExpectedWrites::Wait { least_us: min_us, most_us: max_us } => Some([min_us, max_us]),
-            ExpectedWrites::GoOn | ExpectedWrites::Stop | ExpectedWrites::Unsure => None,
+            ExpectedWrites::Wait { min_us, max_us } => Some([min_us, max_us]),
+            ExpectedWrites::Continue | ExpectedWrites::Stop | ExpectedWrites::Unsure => None,
         };
-        let at_risk =
-            forecast.at_risk.as_ref().map(|AtRisk { node, entries, takes_more: accepts_writes }| RiskDocument {
-                node: node.to_string(),
-                first: entries.map(|(first, _)| Number(first.0)),
-                last: entries.map(|(_, last)| Number(last.0)),
-                takes_more: *accepts_writes,
-            });
+        let at_risk = forecast.at_risk.as_ref().map(|EntriesAtRisk { node, entries, accepts_writes }| RiskDocument {
+            node: node.to_string(),
+            first: entries.map(|(first, _)| Number(first.0)),
+            last: entries.map(|(_, last)| Number(last.0)),
+            takes_more: *accepts_writes,
+        });
         Self {
             version: VERSION,
             operation: safe(&grammar::print(&forecast.operation)),
@@ -63,7 +62,7 @@ impl ForecastDocument {
             wait_us,
             at_risk,
             remedy: forecast.remedy.as_ref().map(|remedy| safe(&grammar::print(remedy))),
-            text: insight::forecast_sentence(view, forecast),
+            text: insight::describe_forecast(view, forecast),
         }
     }
 }

@@ -13,8 +13,8 @@ use super::{Number, VERSION};
 use crate::insight::{self, Verdict};
 use crate::model::narrate::safe;
 use crate::model::{
-    ActiveFault, Alarm, ClusterView, ConnectFailure, Dropped, FollowerProgress, Hosting, Metrics, NodeView, OwnReport,
-    PeerTraffic, RuleView, RunState, SafetyVerdict, SafetyView, SessionMode, SourceStatus, Traffic,
+    ActiveFault, Alarm, ClusterView, ConnectFailure, Dropped, FollowerProgress, Hosting, Metrics, NativeReport,
+    NodeView, PeerTraffic, RuleView, RunState, SafetyVerdict, SafetyView, SessionMode, SourceStatus, Traffic,
 };
 use crate::raft::status::Status;
 use crate::raft::{NodeId, event};
@@ -100,7 +100,8 @@ struct RuleStatus {
     verdict: &'static str,
     checks: Number,
     /// The evidence for a violation, or the reason why the result is unknown.
-    why: Option<String>,
+    #[serde(rename = "why")]
+    reason: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -136,7 +137,8 @@ struct NodeStatus {
     reach: &'static str,
     /// Whether the node participates in the cluster, such as `up` or `silent`.
     presence: &'static str,
-    why: Option<String>,
+    #[serde(rename = "why")]
+    reason: Option<String>,
     /// The kind of connection error, if the node is unreachable.
     failure: Option<&'static str>,
     seen_us: Option<Number>,
@@ -156,7 +158,7 @@ struct NodeStatus {
     database: Option<Database>,
     sources: Option<Vec<SourceReport>>,
     #[serde(flatten)]
-    own: NativeStatus,
+    native: NativeStatus,
     #[serde(flatten)]
     deprecated: Option<AnswerNodeFields>,
 }
@@ -216,7 +218,8 @@ struct Drops {
 
 #[derive(Debug, Serialize)]
 struct Listener {
-    turned_away: Number,
+    #[serde(rename = "turned_away")]
+    rejected: Number,
     malformed: Number,
 }
 
@@ -290,7 +293,7 @@ impl StatusDocument {
 /// Returns the sanitized reason why a node is halted or unreachable.
 pub(super) fn run_state_reason(run_state: &RunState) -> Option<String> {
     match run_state {
-        RunState::Halted { why: reason } | RunState::Unreachable { why: reason, .. } => Some(safe(reason)),
+        RunState::Halted { reason } | RunState::Unreachable { reason, .. } => Some(safe(reason)),
         RunState::Connecting
         | RunState::Starting
         | RunState::Running
@@ -320,9 +323,9 @@ impl ClusterStatus {
             term: leader.and_then(|(_, term)| term).map(|term| Number(term.0)),
             stale_leaders: leaders.iter().skip(1).map(|leader| leader.id.to_string()).collect(),
             members: view.nodes.len(),
-            running: view.running(),
-            up: insight::up(view),
-            tolerates: insight::tolerates(view),
+            running: view.running_count(),
+            up: insight::count_up(view),
+            tolerates: insight::tolerated_failures(view),
             quorum: view.knows_voters().then(|| view.quorum()),
             voters: view.members.voters().iter().map(ToString::to_string).collect(),
             outgoing: view.members.outgoing().iter().map(ToString::to_string).collect(),
@@ -336,11 +339,11 @@ impl ClusterStatus {
                 Verdict::Idle => Some(0.0),
                 Verdict::Unknown { .. } | Verdict::Stalled { .. } | Verdict::Slow { .. } => None,
             },
-            writes: insight::explain(view).map(|explanation| explanation.sentence()),
+            writes: insight::explain(view).map(|explanation| explanation.message()),
             mode: session.mode.name(),
             mode_left_us: match session.mode {
-                SessionMode::Armed { left_us, .. } => Some(Number(left_us)),
-                SessionMode::Own | SessionMode::Observe => None,
+                SessionMode::Armed { remaining_us, .. } => Some(Number(remaining_us)),
+                SessionMode::Owner | SessionMode::Observe => None,
             },
             chaos: session.chaos,
             chaos_allowed: session.chaos_allowed,
@@ -370,7 +373,7 @@ impl RuleStatus {
             SafetyVerdict::Ok => None,
             SafetyVerdict::Violated { evidence: reason, .. } | SafetyVerdict::Unknown { reason } => Some(safe(reason)),
         };
-        Self { name: line.rule.name(), verdict: line.verdict.name(), checks: Number(line.checks), why: reason }
+        Self { name: line.rule.name(), verdict: line.verdict.name(), checks: Number(line.checks), reason }
     }
 }
 
@@ -382,8 +385,8 @@ impl FaultStatus {
             nodes: fault.nodes.iter().map(ToString::to_string).collect(),
             disk_delay_us: fault.disk_delay_us.map(Number),
             since_us: Number(fault.since_us),
-            left_us: fault.left_us.map(Number),
-            by: fault.by.as_deref().map(safe),
+            left_us: fault.remaining_us.map(Number),
+            by: fault.injected_by.as_deref().map(safe),
         }
     }
 }
@@ -404,7 +407,7 @@ impl AlarmStatus {
 impl NodeStatus {
     fn of(view: &ClusterView, node: &NodeView) -> Self {
         let text = |text: &String| (!text.is_empty()).then(|| safe(text));
-        let connection = node.reach.as_ref();
+        let connection = node.connection.as_ref();
         let vitals = &node.vitals;
         let source = |source: &SourceStatus| SourceReport {
             name: safe(&source.name),
@@ -419,7 +422,7 @@ impl NodeStatus {
             run_state: node.run_state.name(),
             reach: deprecated::run_state(&node.run_state),
             presence: insight::presence(view, node).name(),
-            why: run_state_reason(&node.run_state),
+            reason: run_state_reason(&node.run_state),
             failure: connection.and_then(|connection| connection.failure).map(ConnectFailure::name),
             seen_us: connection.and_then(|connection| connection.age_us).map(Number),
             round_trip_us: connection.and_then(|connection| connection.round_trip_us).map(Number),
@@ -437,7 +440,7 @@ impl NodeStatus {
             lag: view.lag(node).map(Number),
             peers: node.followers.as_ref().map(|followers| followers.iter().map(PeerReport::of).collect()),
             bytes: Bytes::of(node),
-            sync: (node.own.is_some() || vitals.sync.p99_us.or(vitals.unsynced_us).is_some()).then(|| Sync {
+            sync: (node.native.is_some() || vitals.sync.p99_us.or(vitals.unsynced_us).is_some()).then(|| Sync {
                 p50_us: vitals.sync.p50_us.map(Number),
                 p99_us: vitals.sync.p99_us.map(Number),
                 waiting_us: vitals.unsynced_us.map(Number),
@@ -446,18 +449,18 @@ impl NodeStatus {
                 bytes: Number(database.bytes),
                 in_use_bytes: database.in_use_bytes.map(Number),
                 quota_bytes: database.quota_bytes.map(Number),
-                left_us: database.left_us().map(Number),
+                left_us: database.time_to_quota_us().map(Number),
             }),
             sources: vitals.polling.as_ref().map(|polling| polling.sources.iter().map(source).collect()),
-            own: node.own.as_deref().map(NativeStatus::of).unwrap_or_default(),
+            native: node.native.as_deref().map(NativeStatus::of).unwrap_or_default(),
             deprecated: None,
         }
     }
 }
 
 impl NativeStatus {
-    fn of(report: &OwnReport) -> Self {
-        let OwnReport { status, metrics, traffic, .. } = report;
+    fn of(report: &NativeReport) -> Self {
+        let NativeReport { status, metrics, traffic, .. } = report;
         Self {
             log: Some(Log::of(status)),
             durable: Some(Number(status.durable.0)),
@@ -506,7 +509,7 @@ impl Count {
 impl Bytes {
     fn of(node: &NodeView) -> Option<Self> {
         let peer_traffic = |peer: &PeerTraffic| peer.bytes.map(|(received, sent)| (peer.id, received, sent));
-        let streamed = node.own.iter().flat_map(|report| &report.traffic).flat_map(|traffic| &traffic.peers);
+        let streamed = node.native.iter().flat_map(|report| &report.traffic).flat_map(|traffic| &traffic.peers);
         let polled = node.vitals.traffic.iter().map(|link| (link.peer, link.received_bytes, link.sent_bytes));
         let peers: Vec<_> = streamed.filter_map(peer_traffic).chain(polled).collect();
         let sum = |of: fn(&(NodeId, u64, u64)) -> u64| Number(peers.iter().map(of).fold(0, u64::saturating_add));
@@ -540,7 +543,7 @@ impl Drops {
 
 impl Listener {
     const fn of(traffic: &Traffic) -> Self {
-        Self { turned_away: Number(traffic.turned_away), malformed: Number(traffic.malformed) }
+        Self { rejected: Number(traffic.rejected), malformed: Number(traffic.malformed) }
     }
 }
 

@@ -73,18 +73,18 @@ fn health_notes(view: &ClusterView) -> Vec<String> {
     if view.session.hosting != Hosting::Attached {
         return Vec::new();
     }
-    let explanation = insight::answer(view, Topic::Writes);
-    let is_good = insight::verdict(view).is_good();
-    let spare = insight::tolerates(view).filter(|_| is_good).map(|spare| {
+    let explanation = insight::diagnose_topic(view, Topic::Writes);
+    let is_good = insight::verdict(view).is_healthy();
+    let spare = insight::tolerated_failures(view).filter(|_| is_good).map(|spare| {
         let spare = if spare == 0 { "none".to_owned() } else { spare.to_string() };
-        format!("{}; {spare} may fail", insight::membership_words(view))
+        format!("{}; {spare} may fail", insight::describe_membership(view))
     });
-    let problems = Some(explanation.reason.missing_words()).filter(|description| is_good && !description.is_empty());
+    let problems = Some(explanation.reason.problems_text()).filter(|description| is_good && !description.is_empty());
     let largest =
         view.nodes.iter().filter_map(|node| Some((node.id, node.vitals.database?))).max_by_key(|(_, size)| size.bytes);
-    let database = largest.filter(|_| !matches!(explanation.reason, Reason::Refuses { .. }));
+    let database = largest.filter(|_| !matches!(explanation.reason, Reason::BlockedByAlarm { .. }));
     let database =
-        database.map(|(node, size)| format!("the largest database, on {node}, {}", insight::database_words(&size)));
+        database.map(|(node, size)| format!("the largest database, on {node}, {}", insight::describe_database(&size)));
     let next = explanation.next_step.map(|next| format!("next: {next}"));
     [spare, problems, next, database, insight::mixed_versions(view)]
         .into_iter()
@@ -109,7 +109,7 @@ fn node_row(view: &ClusterView, node: &NodeView) -> [String; 9] {
         or_dash(node.applied),
         or_dash(view.lag(node)),
         or_dash(node.vitals.sync.p99_us.map(duration)),
-        or_dash(node.reach.as_ref().and_then(|connection| connection.age_us).map(duration)),
+        or_dash(node.connection.as_ref().and_then(|connection| connection.age_us).map(duration)),
     ]
 }
 
@@ -121,9 +121,9 @@ fn session_note(view: &ClusterView) -> Option<String> {
             let stopped = if view.stopped { ", stopped" } else { "" };
             Some(format!("cluster time {}, pace {}{stopped}", clock(view.now_us), view.pace))
         }
-        SessionMode::Own | SessionMode::Observe => None,
-        SessionMode::Armed { left_us, .. } => {
-            Some(format!("armed: {} for {} more", view.session.mode.name(), duration(*left_us)))
+        SessionMode::Owner | SessionMode::Observe => None,
+        SessionMode::Armed { remaining_us, .. } => {
+            Some(format!("armed: {} for {} more", view.session.mode.name(), duration(*remaining_us)))
         }
     }
 }
@@ -145,7 +145,7 @@ fn node_notes(view: &ClusterView, node: &NodeView) -> Vec<String> {
     }
     if let Some(reason) = run_state_reason(&node.run_state) {
         let address =
-            node.reach.as_ref().map(|connection| safe(&connection.address)).filter(|address| !address.is_empty());
+            node.connection.as_ref().map(|connection| safe(&connection.address)).filter(|address| !address.is_empty());
         let at = address.map_or_else(String::new, |address| format!(" at {address}"));
         notes.push(format!("{}{at}: {reason}", node.run_state.name()));
     }
@@ -157,7 +157,8 @@ fn node_notes(view: &ClusterView, node: &NodeView) -> Vec<String> {
     if let Some((received, all)) = node.status().and_then(|status| status.receiving) {
         notes.push(format!("receiving a snapshot, {} of {} ({}%)", size(received), size(all), percent(received, all)));
     }
-    if let Some(age_us) = node.reach.as_ref().and_then(|connection| connection.age_us).filter(|_| node.is_stale()) {
+    if let Some(age_us) = node.connection.as_ref().and_then(|connection| connection.age_us).filter(|_| node.is_stale())
+    {
         notes.push(format!("last report {} ago: its numbers may be out of date", age(age_us)));
     }
     notes.into_iter().map(|text| format!("{}: {text}", node.id)).collect()
@@ -174,8 +175,8 @@ fn pending_upgrade_note(view: &ClusterView) -> Option<String> {
 }
 
 fn fault(fault: &ActiveFault) -> String {
-    let by = fault.by.as_ref().map_or_else(String::new, |by| format!(", by {}", safe(by)));
-    let left = fault.left_us.map_or_else(String::new, |left| format!(", {} left", duration(left)));
+    let by = fault.injected_by.as_ref().map_or_else(String::new, |by| format!(", by {}", safe(by)));
+    let left = fault.remaining_us.map_or_else(String::new, |left| format!(", {} left", duration(left)));
     format!("fault {}: {}, since {}{by}{left}", fault.number, safe(&fault.text), clock(fault.since_us))
 }
 
@@ -187,7 +188,7 @@ fn fault_injection(view: &ClusterView) -> Option<String> {
         return None;
     }
     let list_nodes = |wanted: Option<bool>, text: &str| {
-        let is = |node: &&NodeView| node.reach.as_ref().and_then(|connection| connection.chaos) == wanted;
+        let is = |node: &&NodeView| node.connection.as_ref().and_then(|connection| connection.chaos) == wanted;
         let nodes: Vec<_> = view.nodes.iter().filter(is).map(|node| node.id.to_string()).collect();
         (!nodes.is_empty()).then(|| format!("{text} {}", nodes.join(" ")))
     };

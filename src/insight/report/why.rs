@@ -30,20 +30,21 @@ pub struct WhyDocument {
 #[derive(Debug, Serialize)]
 struct MissingNode {
     node: String,
-    why: &'static str,
+    #[serde(rename = "why")]
+    problem: &'static str,
 }
 
 impl WhyDocument {
     /// Diagnoses a topic and builds its document.
     #[must_use]
     pub fn of(view: &ClusterView, topic: Topic) -> Self {
-        Self::new(view, topic, &insight::answer(view, topic), "")
+        Self::new(view, topic, &insight::diagnose_topic(view, topic), "")
     }
 
     /// The document for an explanation, with `prefix` before its text.
     #[must_use]
     pub fn new(view: &ClusterView, topic: Topic, explanation: &Explanation, prefix: &str) -> Self {
-        let missing = explanation.reason.missing().iter();
+        let missing = explanation.reason.problems().iter();
         let command = explanation.next_step.as_ref().and_then(|next| next.command.clone());
         Self {
             version: VERSION,
@@ -56,7 +57,7 @@ impl WhyDocument {
             command: explanation.remedy_line().or(command),
             evidence: explanation.evidence.clone(),
             missing: missing
-                .map(|(node, problem)| MissingNode { node: node.to_string(), why: problem.name() })
+                .map(|(node, problem)| MissingNode { node: node.to_string(), problem: problem.name() })
                 .collect(),
         }
     }

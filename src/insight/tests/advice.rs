@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crate::engine::{EngineDescriptor, EngineOptions, consul, etcd, nomad, vault};
-use crate::insight::answer;
-use crate::model::{ClusterView, ConnectFailure, DatabaseSize, EngineInfo, Reach, RunState, Topic};
+use crate::insight::diagnose_topic;
+use crate::model::{ClusterView, ConnectFailure, ConnectionInfo, DatabaseSize, EngineInfo, RunState, Topic};
 use crate::support::views::{change, healthy};
 
 /// Returns three nodes led by n3. `None` selects the native engine.
@@ -14,16 +14,20 @@ fn cluster(engine: Option<&'static EngineDescriptor>) -> ClusterView {
 }
 
 fn advice(view: &ClusterView) -> String {
-    answer(view, Topic::parse("").expect("the empty topic should mean writes"))
+    diagnose_topic(view, Topic::parse("").expect("the empty topic should mean writes"))
         .next_step
         .map(|step| step.to_string())
         .unwrap_or_default()
 }
 
 fn disconnect(view: &mut ClusterView, index: usize, failure: ConnectFailure) {
-    view.nodes[index].run_state = RunState::Unreachable { since_us: 1, why: "no connection".into() };
-    view.nodes[index].reach =
-        Some(Reach { address: "host:1".into(), failure: Some(failure), age_us: Some(9_000_000), ..Reach::default() });
+    view.nodes[index].run_state = RunState::Unreachable { since_us: 1, reason: "no connection".into() };
+    view.nodes[index].connection = Some(ConnectionInfo {
+        address: "host:1".into(),
+        failure: Some(failure),
+        age_us: Some(9_000_000),
+        ..ConnectionInfo::default()
+    });
 }
 
 #[test]

@@ -3,18 +3,19 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use crate::insight::{History, Reason, answer};
+use crate::insight::{HistoryTracker, Reason, diagnose_topic};
 use crate::model::{
-    ActiveFault, Alarm, AlarmKind, Backlog, ClusterEvent, ClusterEventKind, ClusterView, DatabaseSize, Interruption,
-    LedTerm, LinkRule, LinkState, Links, NodeView, OwnReport, Past, PastLag, PastLeader, Polling, RefusedVote,
-    ReplacedRun, RunState, Surroundings, Topic, Vitals,
+    ActiveFault, Alarm, AlarmKind, Backlog, ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, DatabaseSize,
+    Interruption, LedTerm, LinkRule, LinkState, Links, NativeReport, NodeEnvironment, NodeView, PastLeader, PeakLag,
+    Polling, RefusedVote, ReplacedRun, RunState, Topic, Vitals,
 };
 use crate::raft::event::{ProgressMode, StepDownReason, VoteRefusal};
 use crate::raft::{
     Cause, Configuration, Event, EventKind, Index, LogPosition, MemberChange, NodeId, PeerStatus, Role, Term,
 };
 use crate::support::views::{
-    attached, broken_disks, busy, change, deaf, election, fresh, healthy, partitioned, runs, stopped,
+    attached, broken_disks, busy, change, election, fresh, healthy, leader_without_contact, partitioned, stopped,
+    term_runs,
 };
 
 /// Returns `view` with `change` applied.
@@ -24,7 +25,7 @@ fn with(mut view: ClusterView, change: impl FnOnce(&mut ClusterView)) -> Cluster
 }
 
 /// Returns `view` with one node's report modified.
-fn node(view: ClusterView, number: usize, report: impl FnOnce(&mut OwnReport)) -> ClusterView {
+fn node(view: ClusterView, number: usize, report: impl FnOnce(&mut NativeReport)) -> ClusterView {
     with(view, |view| change(&mut view.nodes[number - 1], report))
 }
 
@@ -56,7 +57,7 @@ fn cut(mut view: ClusterView, from: u64, to: u64) -> ClusterView {
 
 fn lossy(mut view: ClusterView) -> ClusterView {
     view.links.push(LinkState { links: Links::All, rule: LinkRule::Loss { per_million: 600_000 } });
-    view.faults.push(ActiveFault { text: "loss all 60%".into(), own: true, ..ActiveFault::default() });
+    view.faults.push(ActiveFault { text: "loss all 60%".into(), is_ours: true, ..ActiveFault::default() });
     view
 }
 
@@ -74,28 +75,28 @@ fn follower(update: impl FnOnce(&mut PeerStatus)) -> ClusterView {
     node(waiting(), 3, |report| update(&mut report.status.peers[0]))
 }
 
-fn candidate(report: &mut OwnReport, refusals: &[u64]) {
+fn candidate(report: &mut NativeReport, refusals: &[u64]) {
     report.status.role = Role::Candidate;
     report.status.votes = vec![report.status.id];
     report.status.refusals = refusals.iter().copied().map(NodeId).collect();
 }
 
-fn refuses(report: &mut OwnReport, candidate: u64, why: VoteRefusal) {
-    report.metrics.recent.refused = vec![RefusedVote { candidate: NodeId(candidate), pre_vote: false, why }];
+fn refuses(report: &mut NativeReport, candidate: u64, reason: VoteRefusal) {
+    report.metrics.recent.refused = vec![RefusedVote { candidate: NodeId(candidate), pre_vote: false, reason }];
 }
 
-fn past(mut view: ClusterView, past: Past) -> ClusterView {
-    view.past = Arc::new(past);
+fn past(mut view: ClusterView, past: ClusterHistory) -> ClusterView {
+    view.history = Arc::new(past);
     view
 }
 
-fn led(leaders: &[(u64, u64, u64)]) -> Past {
+fn led(leaders: &[(u64, u64, u64)]) -> ClusterHistory {
     let one = |(term, leader, since_us): &(u64, u64, u64)| PastLeader {
         term: Term(*term),
         leader: NodeId(*leader),
         since_us: *since_us,
     };
-    Past { leaders: leaders.iter().map(one).collect(), ..Past::default() }
+    ClusterHistory { leaders: leaders.iter().map(one).collect(), ..ClusterHistory::default() }
 }
 
 type Case = (&'static str, ClusterView, &'static str);
@@ -107,19 +108,19 @@ fn write_cases() -> Vec<Case> {
     };
     let unreachable = |view: &mut ClusterView| {
         for node in &mut view.nodes {
-            node.run_state = RunState::Unreachable { since_us: 0, why: "connection refused".into() };
-            node.reach.as_mut().expect("the node should have connection details").age_us = Some(8_000_000);
+            node.run_state = RunState::Unreachable { since_us: 0, reason: "connection refused".into() };
+            node.connection.as_mut().expect("the node should have connection details").age_us = Some(8_000_000);
         }
     };
     let unheard = |view: &mut ClusterView| {
-        view.nodes[2].reach.as_mut().expect("the node should have connection details").age_us = Some(8_000_000);
+        view.nodes[2].connection.as_mut().expect("the node should have connection details").age_us = Some(8_000_000);
         for index in [0, 1, 3, 4] {
             change(&mut view.nodes[index], |report| report.metrics.uncommitted_us = Some(4_000_000));
         }
     };
     let all_apart = |view: &mut ClusterView| {
         view.links = vec![LinkState { links: Links::All, rule: LinkRule::Cut { kind: None } }];
-        view.faults = vec![ActiveFault { text: "partition 1/2/3/4/5".into(), own: true, ..ActiveFault::default() }];
+        view.faults = vec![ActiveFault { text: "partition 1/2/3/4/5".into(), is_ours: true, ..ActiveFault::default() }];
     };
     vec![
         ("all is well", healthy(3), ""),
@@ -130,13 +131,13 @@ fn write_cases() -> Vec<Case> {
         ("the leader is not heard here", with(attached(), unheard), ""),
         ("a majority is down", crashed(healthy(3), &[1, 2]), ""),
         ("the old voters lack a majority", crashed(with(healthy(5), joint), &[1, 4, 5]), ""),
-        ("no two reach each other", with(deaf(), all_apart), ""),
-        ("the leader hears nobody", deaf(), ""),
+        ("no two reach each other", with(leader_without_contact(), all_apart), ""),
+        ("the leader hears nobody", leader_without_contact(), ""),
         ("disks", node(waiting(), 1, |report| report.metrics.unsynced_us = Some(20_000_000)), ""),
         (
             "an entry of an earlier term",
             node(waiting(), 3, |report| {
-                report.status.terms = runs(&[(97, 5), (104, 6), (134, 7)]);
+                report.status.terms = term_runs(&[(97, 5), (104, 6), (134, 7)]);
                 report.status.peers.iter_mut().for_each(|peer| peer.match_index = Index(133));
             }),
             "",
@@ -198,11 +199,11 @@ fn node_cases() -> Vec<Case> {
         report.metrics.recent.replaced = vec![ReplacedRun { from, to, by: Some(NodeId(3)), term: Term(7) }];
     });
     let catches_up = with(follower(|one| one.match_index = Index(35)), |view| {
-        let lag = PastLag { node: NodeId(1), at_us: view.now_us - 1_000_000, entries: 600 };
-        view.past = Arc::new(Past { lags: vec![lag], ..Past::default() });
+        let lag = PeakLag { node: NodeId(1), at_us: view.now_us - 1_000_000, entries: 600 };
+        view.history = Arc::new(ClusterHistory { lags: vec![lag], ..ClusterHistory::default() });
     });
     let only_here = with(attached(), |view| {
-        view.nodes[0].run_state = RunState::Unreachable { since_us: 0, why: "connection refused".into() };
+        view.nodes[0].run_state = RunState::Unreachable { since_us: 0, reason: "connection refused".into() };
     });
     vec![
         ("in step", healthy(3), "n1"),
@@ -252,7 +253,7 @@ fn node_cases() -> Vec<Case> {
 
 fn topic_cases() -> Vec<Case> {
     let new_leader = node(healthy(3), 3, |report| {
-        report.status.terms = runs(&[(97, 5), (104, 6)]);
+        report.status.terms = term_runs(&[(97, 5), (104, 6)]);
         report.status.last = LogPosition::new(131, 6);
     });
     let is_busy = node(follower(|one| one.match_index = Index(120)), 3, |report| {
@@ -269,7 +270,7 @@ fn topic_cases() -> Vec<Case> {
         noticed_us: Some(30_250_000),
         elected_us: Some(30_400_000),
         ended_us: Some(30_450_000),
-        seen: Arc::new(crashed(healthy(3), &[1, 2])),
+        view: Arc::new(crashed(healthy(3), &[1, 2])),
     };
     vec![
         ("a link works", healthy(3), "n1>n2"),
@@ -288,7 +289,11 @@ fn topic_cases() -> Vec<Case> {
         ("two may fail", healthy(5), "failures"),
         ("none may fail", crashed(healthy(3), &[1]), "failures"),
         ("never", healthy(3), "outage"),
-        ("once", past(healthy(3), Past { interruptions: vec![interrupted], ..Past::default() }), "outage"),
+        (
+            "once",
+            past(healthy(3), ClusterHistory { interruptions: vec![interrupted], ..ClusterHistory::default() }),
+            "outage",
+        ),
     ]
 }
 
@@ -296,10 +301,10 @@ fn topic_cases() -> Vec<Case> {
 fn polled(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
     let mut view = healthy(3);
     for node in &mut view.nodes {
-        let polling = Polling { every_us: 500_000, is_warm: true, ..Polling::default() };
-        node.own = None;
+        let polling = Polling { interval_us: 500_000, is_warm: true, ..Polling::default() };
+        node.native = None;
         node.followers = None;
-        node.surroundings = Surroundings::default();
+        node.environment = NodeEnvironment::default();
         node.vitals = Vitals { polling: Some(polling), ..Vitals::default() };
     }
     with(view, change)
@@ -337,21 +342,21 @@ fn idle_polled(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
 }
 
 fn refuse_connections(node: &mut NodeView) {
-    node.run_state = RunState::Unreachable { since_us: 0, why: "connection refused".into() };
+    node.run_state = RunState::Unreachable { since_us: 0, reason: "connection refused".into() };
 }
 
 #[test]
 fn leader_exit_is_not_diagnosed_as_disk_problem() {
     let view = idle_polled(|view| view.nodes.iter_mut().filter(|node| node.is_leader()).for_each(refuse_connections));
-    assert_eq!(crate::insight::concerns(&view), []);
-    assert!(!answer(&view, Topic::Writes).sentence().contains("disk"));
+    assert_eq!(crate::insight::node_warnings(&view), []);
+    assert!(!diagnose_topic(&view, Topic::Writes).message().contains("disk"));
 }
 
 #[test]
 fn state_is_unknown_when_all_polls_fail() {
     let view = idle_polled(|view| view.nodes.iter_mut().for_each(refuse_connections));
-    assert_eq!(answer(&view, Topic::Writes).reason.name(), "view-lost");
-    assert_eq!(crate::insight::up(&view), None);
+    assert_eq!(diagnose_topic(&view, Topic::Writes).reason.name(), "view-lost");
+    assert_eq!(crate::insight::count_up(&view), None);
 }
 
 /// Extracts the names of all `Reason` variants from the source code.
@@ -378,7 +383,7 @@ fn every_diagnosis_matches_golden_file() {
     ] {
         let _ = writeln!(text, "# {title}");
         for (case, view, topic_text) in cases {
-            let explanation = answer(&view, Topic::parse(topic_text).expect("the topic should parse"));
+            let explanation = diagnose_topic(&view, Topic::parse(topic_text).expect("the topic should parse"));
             let remedy = explanation.remedy_line().map_or_else(String::new, |line| format!("\n  > {line}"));
             let topic_text = if topic_text.is_empty() { String::new() } else { format!(" (why {topic_text})") };
             let _ =
@@ -402,18 +407,18 @@ fn every_diagnosis_matches_golden_file() {
 
 fn cluster_event(at_us: u64, kind: EventKind) -> ClusterEvent {
     let event = Event { term: Term(8), cause: Cause::Tick, kind };
-    ClusterEvent { number: 1, at_us, what: ClusterEventKind::Node { node: NodeId(1), event } }
+    ClusterEvent { number: 1, at_us, kind: ClusterEventKind::Node { node: NodeId(1), event } }
 }
 
 #[test]
 fn finished_outage_is_split_into_phases() {
-    let mut history = History::default();
+    let mut history = HistoryTracker::default();
     let mut see = |mut view: ClusterView, now_us: u64, events: &[(u64, EventKind)]| {
         for (at_us, kind) in events {
-            history.event(&cluster_event(*at_us, kind.clone()));
+            history.record_event(&cluster_event(*at_us, kind.clone()));
         }
         view.now_us = now_us;
-        let ended = history.see(&mut view);
+        let ended = history.record_view(&mut view);
         (view, ended)
     };
     let committed = |index| EventKind::Committed { index: Index(index) };
@@ -424,8 +429,10 @@ fn finished_outage_is_split_into_phases() {
     see(down(), 1_300_000, &[(1_280_000, campaign)]);
     let (view, reported) =
         see(healthy(3), 1_500_000, &[(1_400_000, EventKind::BecameLeader), (1_450_000, committed(131))]);
-    let Reason::Interrupted { outage, .. } = answer(&view, Topic::Outage).reason else { panic!("{:?}", view.past) };
-    let parts = (outage.for_us, outage.detect_us, outage.elect_us, outage.commit_us);
+    let Reason::Interrupted { outage, .. } = diagnose_topic(&view, Topic::Outage).reason else {
+        panic!("{:?}", view.history)
+    };
+    let parts = (outage.duration_us, outage.detect_us, outage.elect_us, outage.commit_us);
     assert_eq!(parts, (450_000, Some(280_000), Some(120_000), Some(50_000)));
     assert_eq!(reported, Some(outage), "the outage should be reported when it ends");
     assert_eq!(outage.to_string(), "0.45s = detect 0.28 + elect 0.12 + first commit 0.05");
@@ -433,17 +440,17 @@ fn finished_outage_is_split_into_phases() {
 
 #[test]
 fn history_size_is_bounded() {
-    let mut history = History::default();
+    let mut history = HistoryTracker::default();
     let mut view = healthy(3);
     for round in 0..500u64 {
         let mut now = if round % 2 == 0 { healthy(3) } else { crashed(leaderless(250_000), &[3]) };
         now.now_us = round * 1_000_000;
         change(&mut now.nodes[2], |report| report.status.hard_state.current_term = Term(round + 1));
-        history.event(&cluster_event(now.now_us, EventKind::BecameLeader));
-        history.see(&mut now);
+        history.record_event(&cluster_event(now.now_us, EventKind::BecameLeader));
+        history.record_view(&mut now);
         view = now;
     }
-    assert!((10..100).contains(&view.past.leaders.len()), "{}", view.past.leaders.len());
-    assert!((10..100).contains(&view.past.interruptions.len()), "{}", view.past.interruptions.len());
-    assert!(view.past.interruptions.iter().all(|one| *one.seen.past == Past::default()));
+    assert!((10..100).contains(&view.history.leaders.len()), "{}", view.history.leaders.len());
+    assert!((10..100).contains(&view.history.interruptions.len()), "{}", view.history.interruptions.len());
+    assert!(view.history.interruptions.iter().all(|one| *one.view.history == ClusterHistory::default()));
 }

@@ -1,9 +1,9 @@
 //! Tests for forecasts and their evaluation.
 
-use crate::insight::{Scorekeeper, expected, forecast, judge};
+use crate::insight::{ForecastTracker, describe_expected_effect, evaluate_forecast, forecast};
 use crate::model::{
-    ActiveFault, ClusterEvent, ClusterEventKind, ClusterView, ExpectedWrites, Forecast, Judgement, ObservedOutcome,
-    RunState, Undecided, grammar,
+    ActiveFault, ClusterEvent, ClusterEventKind, ClusterView, ExpectedWrites, Forecast, ForecastEvaluation,
+    InconclusiveReason, ObservedOutcome, RunState, grammar,
 };
 use crate::raft::{Cause, Event, EventKind, Index, LogPosition, NodeId, Term, TermRun};
 use crate::support::probes::{probe, silence};
@@ -78,13 +78,13 @@ fn unreplicated_leader_entries_are_at_risk() {
     change(&mut view.nodes[2], |report| report.status.last = LogPosition::new(133, 7));
     let risk = |line: &str| {
         let at_risk = forecast_for(&view, line).expect("the operation should have a forecast").at_risk;
-        at_risk.map(|at_risk| (at_risk.entries, at_risk.takes_more))
+        at_risk.map(|at_risk| (at_risk.entries, at_risk.accepts_writes))
     };
     let entries = Some((Index(132), Index(133)));
     assert_eq!(risk("crash leader"), Some((entries, false)));
     assert_eq!(risk("isolate leader"), Some((entries, true)));
     assert_eq!(risk("crash n1"), None);
-    let text = expected(&view, &grammar::parse("isolate leader").expect("the operation should parse"));
+    let text = describe_expected_effect(&view, &grammar::parse("isolate leader").expect("the operation should parse"));
     assert_eq!(
         text,
         "one of n1 n2 takes over, writes pause for 100ms to 890ms; n3 left behind; entries 132 to 133 of n3 can be \
@@ -110,11 +110,11 @@ fn forecast_is_right_only_if_outcome_matches() {
         ("loss all 40%", seen(None, false, 0), "undecided"),
     ] {
         let forecast = forecast_for(&view, line).expect("the operation should have a forecast");
-        assert_eq!(judge(&forecast, seen).name(), name, "{line}: {seen:?}");
+        assert_eq!(evaluate_forecast(&forecast, seen).name(), name, "{line}: {seen:?}");
     }
     let forecast = forecast_for(&view, "crash leader").expect("the operation should have a forecast");
-    let late = judge(&forecast, seen(Some((4, 8)), true, 4_000_000));
-    assert!(matches!(late, Judgement::Right { in_time: Some(false), .. }), "{late:?}");
+    let late = evaluate_forecast(&forecast, seen(Some((4, 8)), true, 4_000_000));
+    assert!(matches!(late, ForecastResult::Correct { in_time: Some(false), .. }), "{late:?}");
 }
 
 /// Returns a cluster in which n3 has crashed, and n4 has won term 8 and committed its first entry.
@@ -134,49 +134,49 @@ fn after_failover() -> ClusterView {
 
 fn committed(at_us: u64) -> ClusterEvent {
     let event = Event { term: Term(8), cause: Cause::Tick, kind: EventKind::Committed { index: Index(132) } };
-    ClusterEvent { number: 1, at_us, what: ClusterEventKind::Node { node: NodeId(4), event } }
+    ClusterEvent { number: 1, at_us, kind: ClusterEventKind::Node { node: NodeId(4), event } }
 }
 
 #[test]
 fn tracker_counts_right_wrong_and_inconclusive_forecasts() {
     let before = healthy(5);
     let crash = grammar::parse("crash leader").expect("the operation should parse");
-    let mut tracker = Scorekeeper::default();
-    assert!(tracker.begins(1, &before, &crash).is_some());
-    assert_eq!(tracker.see(&mut before.clone()), None, "the forecast should still be pending");
-    tracker.event(&committed(before.now_us + 310_000));
-    let past = tracker.see(&mut after_failover()).expect("the forecast should be decided");
-    let Some(Judgement::Right { seen, in_time: Some(true) }) = past.judged else { panic!("{past:?}") };
-    assert_eq!((seen.leader, seen.waited_us), (Some((NodeId(4), Term(8))), 310_000));
+    let mut tracker = ForecastTracker::default();
+    assert!(tracker.start(1, &before, &crash).is_some());
+    assert_eq!(tracker.record_view(&mut before.clone()), None, "the forecast should still be pending");
+    tracker.record_event(&committed(before.now_us + 310_000));
+    let past = tracker.record_view(&mut after_failover()).expect("the forecast should be decided");
+    let Some(ForecastResult::Correct { observed, in_time: Some(true) }) = past.result else { panic!("{past:?}") };
+    assert_eq!((observed.leader, observed.waited_us), (Some((NodeId(4), Term(8))), 310_000));
 
     // The forecast is wrong if no new leader is ever elected.
-    tracker.begins(2, &before, &crash);
+    tracker.start(2, &before, &crash);
     let mut after = crashed(healthy(5), &[3]);
     after.now_us += 60_000_000;
     for node in &mut after.nodes {
         change(node, |report| report.status.leader = None);
     }
-    let past = tracker.see(&mut after).expect("the forecast should be decided");
-    assert!(matches!(past.judged, Some(Judgement::Wrong { .. })), "{past:?}");
+    let past = tracker.record_view(&mut after).expect("the forecast should be decided");
+    assert!(matches!(past.result, Some(ForecastEvaluation::Wrong { .. })), "{past:?}");
 
     // The forecast is inconclusive if a second node crashes.
-    tracker.begins(3, &before, &crash);
-    tracker.event(&committed(before.now_us + 310_000));
-    let past = tracker.see(&mut crashed(after_failover(), &[1])).expect("the forecast should be decided");
-    assert_eq!(past.judged, Some(Judgement::Undecided(Undecided::Disturbed)));
+    tracker.start(3, &before, &crash);
+    tracker.record_event(&committed(before.now_us + 310_000));
+    let past = tracker.record_view(&mut crashed(after_failover(), &[1])).expect("the forecast should be decided");
+    assert_eq!(past.result, Some(ForecastResult::Inconclusive(InconclusiveReason::Disturbed)));
 
-    tracker.begins(4, &before, &crash);
-    tracker.refused(4);
+    tracker.start(4, &before, &crash);
+    tracker.cancel(4);
     let mut view = before.clone();
-    assert_eq!(tracker.see(&mut view), None);
+    assert_eq!(tracker.record_view(&mut view), None);
     let score = view.forecast_log.score;
-    assert_eq!((score.right, score.wrong, score.undecided, view.forecast_log.forecasts.len()), (1, 1, 1, 3));
+    assert_eq!((score.correct, score.wrong, score.inconclusive, view.forecast_log.forecasts.len()), (1, 1, 1, 3));
     for id in 5..100 {
-        tracker.begins(id, &before, &crash);
+        tracker.start(id, &before, &crash);
     }
-    tracker.see(&mut view);
+    tracker.record_view(&mut view);
     assert_eq!(view.forecast_log.forecasts.len(), 32);
-    assert_eq!(view.forecast_log.score.undecided, 95);
+    assert_eq!(view.forecast_log.score.inconclusive, 95);
 }
 
 /// Stopped nodes send no probes, which must not be mistaken for broken links.
@@ -199,11 +199,11 @@ fn restart_forecast_ignores_probes_missed_while_down() {
 fn disk_stall_forecast_is_right_although_leader_stays() {
     let before = healthy(3);
     let stall = grammar::parse("stall-disk all").expect("the operation should parse");
-    let mut tracker = Scorekeeper::default();
+    let mut tracker = ForecastTracker::default();
     let text = forecast(&before, &stall).expect("the operation should have a forecast");
     assert_eq!(text.writes, ExpectedWrites::Stop);
-    assert!(expected(&before, &stall).contains("writes stop: no majority can store them"));
-    assert!(tracker.begins(1, &before, &stall).is_some());
+    assert!(describe_expected_effect(&before, &stall).contains("writes stop: no majority can store them"));
+    assert!(tracker.start(1, &before, &stall).is_some());
     let mut stalled = before.clone();
     stalled.now_us += 9_000_000;
     stalled.faults = vec![ActiveFault {
@@ -211,7 +211,7 @@ fn disk_stall_forecast_is_right_although_leader_stays() {
         text: "stall-disk all".into(),
         nodes: before.nodes.iter().map(|node| node.id).collect(),
         disk_delay_us: Some(u64::MAX),
-        own: true,
+        is_ours: true,
         ..ActiveFault::default()
     }];
     for node in &mut stalled.nodes {
@@ -226,6 +226,6 @@ fn disk_stall_forecast_is_right_although_leader_stays() {
             .expect("the operation should have a forecast");
         assert_ne!(healed.writes, ExpectedWrites::Stop, "{remedy}");
     }
-    let past = tracker.see(&mut stalled).expect("the forecast should be decided");
-    assert!(matches!(past.judged, Some(Judgement::Right { .. })), "{past:?}");
+    let past = tracker.record_view(&mut stalled).expect("the forecast should be decided");
+    assert!(matches!(past.result, Some(ForecastResult::Correct { .. })), "{past:?}");
 }

@@ -1,9 +1,12 @@
 //! Tests for link diagnosis and maintenance warnings.
 
-use crate::insight::{Reachability, UpkeepLimits, answer, broken_links, groups, link, spare, upkeep, verdict};
+use crate::insight::{
+    MaintenanceLimits, Reachability, broken_links, connected_groups, diagnose_topic, link, maintenance_metrics,
+    spare_voters, verdict,
+};
 use crate::model::cluster_view::LinkState;
 use crate::model::grammar::parse;
-use crate::model::{ClockOffset, ClusterView, DiskSpace, LinkRule, Links, Operation, Reach, Topic};
+use crate::model::{ClockOffset, ClusterView, ConnectionInfo, DiskSpace, LinkRule, Links, Operation, Topic};
 use crate::raft::NodeId;
 use crate::support::probes::{probe, silence};
 use crate::support::views::healthy;
@@ -19,15 +22,15 @@ fn probed() -> ClusterView {
 
 fn explain_topic(view: &ClusterView, topic_text: &str) -> String {
     let Ok(Operation::Why(topic)) = parse(&format!("why {topic_text}")) else { panic!("{topic_text} is not a topic") };
-    answer(view, topic).sentence()
+    diagnose_topic(view, topic).message()
 }
 
 #[test]
 fn broken_follower_link_is_reported_while_writes_succeed() {
     let mut view = probed();
-    assert_eq!((broken_links(&view), spare(&view)), (String::new(), 1));
+    assert_eq!((broken_links(&view), spare_voters(&view)), (String::new(), 1));
     silence(&mut view, 1, 2, 9_000_000);
-    assert!(verdict(&view).is_good());
+    assert!(verdict(&view).is_healthy());
     assert_eq!(broken_links(&view), "n1 cannot reach n2 (no fault injected)");
     assert!(
         explain_topic(&view, "").ends_with("but n1 cannot reach n2 (no fault injected)"),
@@ -38,9 +41,12 @@ fn broken_follower_link_is_reported_while_writes_succeed() {
     assert!(matches!(link(&view, N1, N2).reachability, Reachability::Closed { for_us: 9_000_000 }));
     assert!(matches!(link(&view, N2, N1).reachability, Reachability::Open { .. }));
     // If the leader fails, the other two nodes cannot elect a new one.
-    assert_eq!(spare(&view), 0);
+    assert_eq!(spare_voters(&view), 0);
     silence(&mut view, 2, 1, 9_000_000);
-    assert_eq!(answer(&view, Topic::Writes).reason.missing_words(), "n1>n2 n2>n1 are blocked (no fault injected)");
+    assert_eq!(
+        diagnose_topic(&view, Topic::Writes).reason.problems_text(),
+        "n1>n2 n2>n1 are blocked (no fault injected)"
+    );
 }
 
 #[test]
@@ -51,14 +57,14 @@ fn link_is_not_broken_if_fault_or_restart_explains_silence() {
     cut.links = vec![LinkState { links: Links::One { from: N1, to: N2 }, rule: LinkRule::Cut { kind: None } }];
     assert!(matches!(link(&cut, N1, N2).reachability, Reachability::Closed { .. }) && !link(&cut, N1, N2).is_broken);
     let explained: [(&str, Change); 5] = [
-        ("the sender has restarted in this process", |view| view.nodes[0].surroundings.links.clear()),
+        ("the sender has restarted in this process", |view| view.nodes[0].environment.links.clear()),
         ("the sender's process has restarted", |view| {
-            view.nodes[0].surroundings.links.clear();
-            view.nodes[0].reach = Some(Reach { age_us: Some(0), ..Default::default() });
+            view.nodes[0].environment.links.clear();
+            view.nodes[0].connection = Some(ConnectionInfo { age_us: Some(0), ..Default::default() });
             view.nodes[0].reported_us = 500_000;
         }),
-        ("the fault ended a moment ago", |view| view.nodes[1].surroundings.links[0].due_since_us = 99_000_000),
-        ("the sender has just started", |view| view.nodes[0].surroundings.links[0].due_since_us = 98_000_000),
+        ("the fault ended a moment ago", |view| view.nodes[1].environment.links[0].due_since_us = 99_000_000),
+        ("the sender has just started", |view| view.nodes[0].environment.links[0].due_since_us = 98_000_000),
         ("the sender is down", |view| {
             view.nodes[0].run_state = crate::model::RunState::Crashed { at_us: 1 };
         }),
@@ -79,8 +85,8 @@ fn link_without_probes_is_unknown() {
     probe(&mut view);
     assert_eq!(link(&view, N1, N2).round_trip_us, Some(700));
     // Simulate n1 running an older release that sends no probes.
-    view.nodes[0].surroundings.links.clear();
-    view.nodes[1].surroundings.links.retain(|link| link.peer != N1);
+    view.nodes[0].environment.links.clear();
+    view.nodes[1].environment.links.retain(|link| link.peer != N1);
     assert_eq!((link(&view, N1, N2).reachability, link(&view, N1, N2).round_trip_us), (Reachability::Unknown, None));
 }
 
@@ -88,52 +94,52 @@ fn link_without_probes_is_unknown() {
 fn partition_splits_nodes_into_connected_groups() {
     let mut view = healthy(5);
     probe(&mut view);
-    assert_eq!(groups(&view).len(), 1);
+    assert_eq!(connected_groups(&view).len(), 1);
     let cut = |from: u64, to: u64| LinkState {
         links: Links::Between(NodeId(from), NodeId(to)),
         rule: LinkRule::Cut { kind: None },
     };
     view.links = (1..=2).flat_map(|one| (3..=5).map(move |other| cut(one, other))).collect();
-    assert_eq!(groups(&view), [vec![N1, N2], vec![NodeId(3), NodeId(4), NodeId(5)]]);
+    assert_eq!(connected_groups(&view), [vec![N1, N2], vec![NodeId(3), NodeId(4), NodeId(5)]]);
     // A single working link joins the two sides into one group.
     view.links.retain(|link| *link != cut(2, 3));
-    assert_eq!(groups(&view).len(), 1);
+    assert_eq!(connected_groups(&view).len(), 1);
 }
 
 #[test]
 fn maintenance_warnings_include_measured_values() {
     let mut view = healthy(3);
     probe(&mut view);
-    assert!(upkeep(&view).iter().all(|one| one.beyond(&UpkeepLimits::default()).is_empty()));
+    assert!(maintenance_metrics(&view).iter().all(|one| one.warnings(&MaintenanceLimits::default()).is_empty()));
     for (node, clock) in [(0, 4_100_000), (1, 4_000_000)] {
         let link = view.nodes[node]
-            .surroundings
+            .environment
             .links
             .iter_mut()
             .find(|link| link.peer == NodeId(3))
             .expect("the link should exist");
         link.clock = Some(ClockOffset { ahead_us: clock, error_us: 300 });
     }
-    view.nodes[1].surroundings.certificate_days = Some(12);
+    view.nodes[1].environment.certificate_days = Some(12);
     view.alarms.push(crate::model::Alarm::of_kind(
         view.nodes[1].id,
         crate::model::AlarmKind::CertificateExpiry,
         String::new(),
     ));
     // The certificate of n3 is short-lived, so n3 raises no alarm.
-    view.nodes[2].surroundings.certificate_days = Some(6);
-    view.nodes[0].surroundings.disk = Some(DiskSpace { free_bytes: 300 << 20, total_bytes: 1 << 40 });
+    view.nodes[2].environment.certificate_days = Some(6);
+    view.nodes[0].environment.disk = Some(DiskSpace { free_bytes: 300 << 20, total_bytes: 1 << 40 });
     for (node, version) in ["0.1.0", "0.2.0", "0.2.0"].into_iter().enumerate() {
-        view.nodes[node].reach = Some(Reach { version: version.to_owned(), ..Reach::default() });
+        view.nodes[node].connection = Some(ConnectionInfo { version: version.to_owned(), ..ConnectionInfo::default() });
     }
-    let all = upkeep(&view);
-    let text: Vec<_> = all.iter().flat_map(|one| one.beyond(&UpkeepLimits::default())).collect();
+    let all = maintenance_metrics(&view);
+    let text: Vec<_> = all.iter().flat_map(|one| one.warnings(&MaintenanceLimits::default())).collect();
     let expected = [
         "the disk of n1 has 300.0 MiB left",
         "a certificate of n2 expires in 12 days",
         "the clock of n3 is 4.1s ahead of the others",
     ];
     assert_eq!(text, expected);
-    let strict = UpkeepLimits { sync_us: 1_000, ..UpkeepLimits::default() };
-    assert!(all[0].beyond(&strict).iter().any(|one| one.starts_with("the disk of n1 is slow")));
+    let strict = MaintenanceLimits { sync_us: 1_000, ..MaintenanceLimits::default() };
+    assert!(all[0].warnings(&strict).iter().any(|one| one.starts_with("the disk of n1 is slow")));
 }

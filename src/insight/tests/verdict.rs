@@ -4,17 +4,20 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use crate::insight::{Presence, Verdict, answer, explain, presence, sentence, spare, up, verdict};
+use crate::insight::{
+    Presence, Verdict, count_up, describe_writes, diagnose_topic, explain, presence, spare_voters, verdict,
+};
 use crate::model::{
-    ActiveFault, ClusterView, Hosting, Interruption, LinkRule, LinkState, Links, NodeView, Operation, Past, RunState,
-    Target, Topic, grammar,
+    ActiveFault, ClusterHistory, ClusterView, Hosting, Interruption, LinkRule, LinkState, Links, NodeView, Operation,
+    RunState, Target, Topic, grammar,
 };
 use crate::raft::rng::Rng;
 use crate::raft::{Index, LogPosition, MemberChange, NodeId, Role};
 use crate::support::board;
 use crate::support::screen::Screen;
 use crate::support::views::{
-    attached, broken_disks, busy, change, deaf, drill, election, fresh, half_heard, healthy, partitioned, stopped,
+    attached, broken_disks, busy, change, drill, election, fresh, healthy, leader_without_contact, partitioned,
+    partly_unreachable, stopped,
 };
 
 fn write_status(view: &ClusterView) -> &'static str {
@@ -47,23 +50,23 @@ fn write_status_degrades_with_commit_delay() {
 fn write_status_is_unknown_when_console_is_disconnected() {
     let mut view = attached();
     for node in &mut view.nodes {
-        node.reach.as_mut().expect("the node should have connection details").age_us = Some(8_000_000 + node.id.0);
+        node.connection.as_mut().expect("the node should have connection details").age_us = Some(8_000_000 + node.id.0);
     }
     assert_eq!(verdict(&view), Verdict::Unknown { for_us: Some(8_000_001) });
     for node in &mut view.nodes {
-        node.run_state = RunState::Unreachable { since_us: 0, why: String::from("no route to host") };
+        node.run_state = RunState::Unreachable { since_us: 0, reason: String::from("no route to host") };
     }
-    assert_eq!((verdict(&view), up(&view)), (Verdict::Unknown { for_us: Some(8_000_001) }, None));
+    assert_eq!((verdict(&view), count_up(&view)), (Verdict::Unknown { for_us: Some(8_000_001) }, None));
     assert_eq!(write_status(&ClusterView::default()), "unknown");
 }
 
 #[test]
 fn leader_unreachable_only_from_console_counts_as_up() {
     let mut view = attached();
-    view.nodes[2].run_state = RunState::Unreachable { since_us: 0, why: String::from("connection refused") };
-    view.nodes[2].reach.as_mut().expect("the node should have connection details").age_us = Some(60_000_000);
+    view.nodes[2].run_state = RunState::Unreachable { since_us: 0, reason: String::from("connection refused") };
+    view.nodes[2].connection.as_mut().expect("the node should have connection details").age_us = Some(60_000_000);
     assert!(matches!(verdict(&view), Verdict::Ok { per_second: None, .. }), "{:?}", verdict(&view));
-    assert_eq!(up(&view), Some(5));
+    assert_eq!(count_up(&view), Some(5));
 }
 
 #[test]
@@ -71,13 +74,13 @@ fn node_presence_depends_on_leader_contact() {
     let mut view = attached();
     change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = 200);
     assert!(matches!(presence(&view, &view.nodes[0]), Presence::Silent { for_us: 2_000_000.. }));
-    assert_eq!((up(&view), spare(&view)), (Some(4), 1));
+    assert_eq!((count_up(&view), spare_voters(&view)), (Some(4), 1));
     // The counts stay the same when the silent node also stops reporting to the console.
-    view.nodes[0].reach.as_mut().expect("the node should have connection details").age_us = Some(3_000_000);
-    assert_eq!((up(&view), spare(&view)), (Some(4), 1));
+    view.nodes[0].connection.as_mut().expect("the node should have connection details").age_us = Some(3_000_000);
+    assert_eq!((count_up(&view), spare_voters(&view)), (Some(4), 1));
     // n2 stops reporting to the console, but stays up because it responds to the leader.
-    view.nodes[1].reach.as_mut().expect("the node should have connection details").age_us = Some(3_000_000);
-    assert_eq!((up(&view), spare(&view)), (Some(4), 1));
+    view.nodes[1].connection.as_mut().expect("the node should have connection details").age_us = Some(3_000_000);
+    assert_eq!((count_up(&view), spare_voters(&view)), (Some(4), 1));
 }
 
 #[test]
@@ -85,7 +88,7 @@ fn joint_configuration_diagnosis_names_set_without_majority() {
     let mut view = healthy(5);
     let both_leave = [MemberChange::Remove(NodeId(4)), MemberChange::Remove(NodeId(5))];
     view.members = view.members.changed(&both_leave).expect("the membership change should be valid");
-    assert_eq!(spare(&view), 1, "the smaller voter set should limit the tolerance");
+    assert_eq!(spare_voters(&view), 1, "the smaller voter set should limit the tolerance");
     for node in [0, 3, 4] {
         view.nodes[node].run_state = RunState::Crashed { at_us: 0 };
     }
@@ -96,15 +99,15 @@ fn joint_configuration_diagnosis_names_set_without_majority() {
 
 #[test]
 fn impaired_nodes_reduce_fault_tolerance() {
-    assert_eq!(spare(&healthy(5)), 2);
+    assert_eq!(spare_voters(&healthy(5)), 2);
     let mut view = healthy(5);
     view.links.push(LinkState { links: Links::Of(NodeId(1)), rule: LinkRule::Cut { kind: None } });
-    assert_eq!(spare(&view), 1);
+    assert_eq!(spare_voters(&view), 1);
     change(&mut view.nodes[1], |report| report.status.quarantined = true);
-    assert_eq!(spare(&view), 0);
+    assert_eq!(spare_voters(&view), 0);
     let mut view = healthy(5);
     change(&mut view.nodes[1], |report| report.metrics.unsynced_us = Some(20_000_000));
-    assert_eq!((up(&view), spare(&view)), (Some(5), 1), "it is up, and cannot acknowledge anything");
+    assert_eq!((count_up(&view), spare_voters(&view)), (Some(5), 1), "it is up, and cannot acknowledge anything");
 }
 
 #[test]
@@ -118,30 +121,38 @@ fn stall_duration_comes_from_former_leader() {
     // The followers have not noticed that the leader stepped down.
     assert_eq!(view.nodes[0].leader, Some(NodeId(3)));
     assert_eq!(verdict(&view), Verdict::Stalled { for_us: Some(2_000_000) });
-    assert_eq!(sentence(&view), "writes stalled for 2.0s: no leader, an election is due");
+    assert_eq!(describe_writes(&view), "writes stalled for 2.0s: no leader, an election is due");
 }
 
 /// Generates a view with random failures.
 fn any_view(seed: u64) -> ClusterView {
     let mut rng = Rng::new(seed);
-    let views = [healthy, |_| partitioned(), |_| election(), |_| half_heard(), |_| fresh(), |_| busy(), |_| deaf()];
+    let views = [
+        healthy,
+        |_| partitioned(),
+        |_| election(),
+        |_| partly_unreachable(),
+        |_| fresh(),
+        |_| busy(),
+        |_| leader_without_contact(),
+    ];
     let mut view = views[rng.below(views.len() as u64) as usize](1 + 2 * rng.below(3));
     view.stopped = rng.chance(1, 20);
     for node in &mut view.nodes {
         let age_us = [50_000, 900_000, 1_100_000, 30_000_000][rng.below(4) as usize];
-        if let Some(connection) = &mut node.reach {
+        if let Some(connection) = &mut node.connection {
             connection.age_us = Some(age_us);
         }
         if rng.chance(1, 4) {
             node.run_state = match rng.below(5) {
                 0 => RunState::Crashed { at_us: 1 },
                 1 => RunState::Paused,
-                2 => RunState::Halted { why: String::from("its disk failed") },
+                2 => RunState::Halted { reason: String::from("its disk failed") },
                 3 => RunState::Starting,
-                _ => RunState::Unreachable { since_us: 1, why: String::from("refused") },
+                _ => RunState::Unreachable { since_us: 1, reason: String::from("refused") },
             };
         }
-        if node.own.is_some() {
+        if node.native.is_some() {
             change(node, |report| {
                 report.metrics.uncommitted_us = (rng.below(2) > 0).then(|| rng.below(5_000_000));
                 report.metrics.since_leader_us = rng.below(2_000_000);
@@ -162,11 +173,11 @@ proptest! {
     fn only_unhealthy_writes_have_an_explanation(seed: u64) {
         let view = any_view(seed);
         let verdict = verdict(&view);
-        prop_assert_eq!(verdict.is_good(), explain(&view).is_none(), "{:?}", verdict);
-        prop_assert!(!sentence(&view).contains('\n'));
-        prop_assert!(up(&view).is_none_or(|up| spare(&view) <= up && up <= view.nodes.len()));
-        if verdict.is_good() {
-            let reports = |node: &NodeView| node.reach.as_ref().and_then(|connection| connection.age_us).unwrap_or(0) < 1_000_000;
+        prop_assert_eq!(verdict.is_healthy(), explain(&view).is_none(), "{:?}", verdict);
+        prop_assert!(!describe_writes(&view).contains('\n'));
+        prop_assert!(count_up(&view).is_none_or(|up| spare_voters(&view) <= up && up <= view.nodes.len()));
+        if verdict.is_healthy() {
+            let reports = |node: &NodeView| node.connection.as_ref().and_then(|connection| connection.age_us).unwrap_or(0) < 1_000_000;
             prop_assert!(!view.stopped && view.nodes.iter().any(reports));
             let runs = |voter| view.node(voter).is_some_and(|node| !matches!(node.run_state, RunState::Crashed { .. } | RunState::Paused | RunState::Halted { .. }));
             prop_assert!(view.members.is_majority(runs));
@@ -179,7 +190,15 @@ fn fault(text: &str) -> ActiveFault {
         Ok(Operation::SlowDisk { delay_us, .. }) => ((1..=5).map(NodeId).collect(), Some(delay_us)),
         _ => (Vec::new(), None),
     };
-    ActiveFault { number: 1, text: text.to_owned(), nodes, disk_delay_us, since_us: 1, own: true, ..Default::default() }
+    ActiveFault {
+        number: 1,
+        text: text.to_owned(),
+        nodes,
+        disk_delay_us,
+        since_us: 1,
+        is_ours: true,
+        ..Default::default()
+    }
 }
 
 fn assert_explanation(view: &ClusterView, expected: &str, remedy: Option<Operation>) {
@@ -203,14 +222,18 @@ fn write_stalls_have_message_and_remedy() {
     view.session.hosting = Hosting::Attached;
     assert_explanation(&view, "1 of 3 nodes running, 2 needed: n1 is down, n2 is paused", None);
 
-    let mut view = deaf();
+    let mut view = leader_without_contact();
     for one in 1..=5 {
         view.links.push(LinkState { links: Links::Of(NodeId(one)), rule: LinkRule::Cut { kind: None } });
     }
     view.faults = vec![fault("partition 1/2/3/4/5")];
     assert_explanation(&view, "no 3 nodes are connected: partition 1/2/3/4/5", Some(Operation::Heal));
 
-    assert_explanation(&deaf(), "n3 leads but reaches 1 of 3 needed: n1 n2 n4 n5 silent for 5.0s", None);
+    assert_explanation(
+        &leader_without_contact(),
+        "n3 leads but reaches 1 of 3 needed: n1 n2 n4 n5 silent for 5.0s",
+        None,
+    );
 
     assert_explanation(&election(), "no leader, n4 has 2 of 3 votes, no response from n2 n3 n5", None);
     let mut view = election();
@@ -248,7 +271,7 @@ fn uncommitted_entry_lists_missing_replicas() {
 }
 
 fn explain_topic(view: &ClusterView, topic_text: &str) -> String {
-    answer(view, Topic::parse(topic_text).expect("the topic should parse")).sentence()
+    diagnose_topic(view, Topic::parse(topic_text).expect("the topic should parse")).message()
 }
 
 #[test]
@@ -271,7 +294,7 @@ fn explains_individual_nodes_and_entries() {
     assert_eq!(explain_topic(&view, "4"), "n4 halted; try `restart n4`");
     assert_eq!(
         explain_topic(&election(), "leader"),
-        format!("{}", sentence(&election()).split_once(": ").expect("the message should include a reason").1)
+        format!("{}", describe_writes(&election()).split_once(": ").expect("the message should include a reason").1)
     );
 }
 
@@ -282,7 +305,7 @@ fn remedy_is_offered_only_with_permission() {
     assert!(explain_topic(&view, "").ends_with("; try `heal`"), "{}", explain_topic(&view, ""));
     let offers = |view: &ClusterView| Screen::new(80, 24, view.clone()).keys("w").shows(&["Enter", "heal"]);
     assert!(offers(&view), "armed for a drill");
-    view.session.may = crate::model::Access::Viewer;
+    view.session.max_access = crate::model::Access::Viewer;
     assert!(!offers(&view), "a viewer should not be offered the remedy");
 }
 
@@ -299,7 +322,7 @@ fn stalled_disks() -> ClusterView {
 
 /// Returns a cluster in which every node is isolated.
 fn all_isolated() -> ClusterView {
-    let mut view = deaf();
+    let mut view = leader_without_contact();
     view.links = vec![LinkState { links: Links::All, rule: LinkRule::Cut { kind: None } }];
     view.faults = vec![fault("partition 1/2/3/4/5")];
     view
@@ -325,14 +348,14 @@ fn attached_with(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
 fn header_shows_cause_duration_and_remedy_in_80_columns() {
     let lost = |view: &mut ClusterView| {
         view.nodes.iter_mut().for_each(|node| {
-            node.reach.as_mut().expect("the node should have connection details").age_us = Some(8_000_000);
+            node.connection.as_mut().expect("the node should have connection details").age_us = Some(8_000_000);
         });
-        board::unheard(view, 5, "no reports from any node for 8s");
+        board::mark_unreported(view, 5, "no reports from any node for 8s");
     };
     let hangs = |view: &mut ClusterView| {
-        view.nodes[0].reach.as_mut().expect("the node should have connection details").age_us = Some(4_000_000);
+        view.nodes[0].connection.as_mut().expect("the node should have connection details").age_us = Some(4_000_000);
         change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = 400);
-        board::unheard(view, 1, "no reports from n1 for 4s");
+        board::mark_unreported(view, 1, "no reports from n1 for 4s");
     };
     let others = |view: &mut ClusterView| {
         view.clients = crate::model::ClientsView::default();
@@ -347,9 +370,9 @@ fn header_shows_cause_duration_and_remedy_in_80_columns() {
             noticed_us: None,
             elected_us: None,
             ended_us: None,
-            seen: Arc::new(view.clone()),
+            view: Arc::new(view.clone()),
         };
-        view.past = Arc::new(Past { interruptions: vec![interruption], ..Past::default() });
+        view.history = Arc::new(ClusterHistory { interruptions: vec![interruption], ..ClusterHistory::default() });
         view
     };
     let mut disk = healthy(5);
@@ -376,7 +399,7 @@ fn header_shows_cause_duration_and_remedy_in_80_columns() {
     ];
     let mut text = String::new();
     for (case, view) in situations {
-        let picture = Screen::new(80, 24, view).picture();
+        let picture = Screen::new(80, 24, view).text();
         // The cause is in the notice line, unless the header has a second line for it.
         let all: Vec<_> = picture.lines().map(str::trim_end).collect();
         let lines = [all[0], all[if all[1].contains("Nodes") { 22 } else { 1 }]];
@@ -395,11 +418,11 @@ fn header_shows_cause_duration_and_remedy_in_80_columns() {
 fn w_key_shows_diagnosis_and_enter_applies_remedy() {
     let mut screen = Screen::new(80, 24, all_isolated());
     screen.keys("w");
-    assert!(screen.shows(&["because", "no 3 nodes are connected: partition 1/2/3/4/5"]), "{}", screen.picture());
-    assert!(screen.shows(&["Enter", "heal"]), "{}", screen.picture());
+    assert!(screen.shows(&["because", "no 3 nodes are connected: partition 1/2/3/4/5"]), "{}", screen.text());
+    assert!(screen.shows(&["Enter", "heal"]), "{}", screen.text());
     screen.keys("<enter>");
-    assert_eq!(screen.asked(), [Operation::Heal]);
+    assert_eq!(screen.take_requests(), [Operation::Heal]);
     let mut screen = Screen::new(80, 24, healthy(3));
     screen.keys("w<enter>");
-    assert_eq!(screen.asked(), [], "a healthy cluster should have no remedy");
+    assert_eq!(screen.take_requests(), [], "a healthy cluster should have no remedy");
 }

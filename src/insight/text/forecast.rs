@@ -4,8 +4,8 @@
 use crate::insight::forecast::forecast;
 use crate::model::narrate::safe;
 use crate::model::{
-    AtRisk, ClusterView, ExpectedWrites, Forecast, ForecastClaim, Judgement, NodeView, ObservedOutcome, Operation,
-    PastForecast, RunState, Score, Undecided, grammar,
+    ClusterView, EntriesAtRisk, ExpectedWrites, Forecast, ForecastClaim, ForecastEvaluation, ForecastScore,
+    InconclusiveReason, NodeView, ObservedOutcome, Operation, PastForecast, RunState, grammar,
 };
 use crate::raft::format_node_ids;
 use crate::util::units::duration;
@@ -23,7 +23,7 @@ fn interval(min_us: u64, max_us: u64) -> String {
 pub fn forecast_without_times(forecast: &Forecast) -> String {
     let can_lead = format_node_ids(&forecast.can_lead);
     match (forecast.writes, forecast.can_lead.len()) {
-        (ExpectedWrites::GoOn, _) => format!("{can_lead} stays leader, writes continue"),
+        (ExpectedWrites::Continue, _) => format!("{can_lead} stays leader, writes continue"),
         (ExpectedWrites::Wait { .. }, 1) => format!("{can_lead} takes over"),
         (ExpectedWrites::Wait { .. }, ..=4) => format!("one of {can_lead} takes over"),
         (ExpectedWrites::Wait { .. }, count) => format!("one of {count} nodes takes over"),
@@ -34,15 +34,15 @@ pub fn forecast_without_times(forecast: &Forecast) -> String {
 
 /// Summarizes a forecast, including the length of the write pause, within 80 columns.
 #[must_use]
-pub fn forecast_in_short(forecast: &Forecast) -> String {
+pub fn brief_forecast(forecast: &Forecast) -> String {
     let outcome = forecast_without_times(forecast);
-    let ExpectedWrites::Wait { least_us: min_us, most_us: max_us } = forecast.writes else { return outcome };
+    let ExpectedWrites::Wait { min_us, max_us } = forecast.writes else { return outcome };
     format!("{outcome}, writes pause {}", interval(min_us, max_us))
 }
 
 /// Describes the entries that may be overwritten.
-fn risk(at_risk: &AtRisk) -> String {
-    let AtRisk { node, entries, takes_more: accepts_writes } = at_risk;
+fn risk(at_risk: &EntriesAtRisk) -> String {
+    let EntriesAtRisk { node, entries, accepts_writes } = at_risk;
     let more = format!("writes that {node} accepts before it steps down can be lost");
     match entries {
         None => more,
@@ -60,7 +60,7 @@ fn risk(at_risk: &AtRisk) -> String {
 
 /// Formats a complete forecast as sanitized text.
 #[must_use]
-pub fn forecast_sentence(view: &ClusterView, forecast: &Forecast) -> String {
+pub fn describe_forecast(view: &ClusterView, forecast: &Forecast) -> String {
     let list_nodes = |wanted: &dyn Fn(&NodeView) -> bool| {
         let nodes: Vec<_> = view.nodes.iter().filter(|node| wanted(node)).map(|node| node.id).collect();
         (!nodes.is_empty()).then(|| format_node_ids(&nodes))
@@ -69,7 +69,7 @@ pub fn forecast_sentence(view: &ClusterView, forecast: &Forecast) -> String {
     let behind = list_nodes(&|node| !counts(node)).filter(|_| !forecast.can_commit.is_empty());
     let silent = list_nodes(&|node| counts(node) && matches!(node.run_state, RunState::Unreachable { .. }));
     let parts = [
-        Some(forecast_in_short(forecast)),
+        Some(brief_forecast(forecast)),
         behind.map(|behind| format!("{behind} left behind")),
         silent.map(|silent| format!("possibly down: {silent}")),
         forecast.at_risk.as_ref().map(risk),
@@ -81,8 +81,8 @@ pub fn forecast_sentence(view: &ClusterView, forecast: &Forecast) -> String {
 
 /// Predicts and describes the effect of an operation. The text is empty if nothing would change.
 #[must_use]
-pub fn expected(view: &ClusterView, operation: &Operation) -> String {
-    forecast(view, operation).map(|forecast| forecast_sentence(view, &forecast)).unwrap_or_default()
+pub fn describe_expected_effect(view: &ClusterView, operation: &Operation) -> String {
+    forecast(view, operation).map(|forecast| describe_forecast(view, &forecast)).unwrap_or_default()
 }
 
 fn describe_observation(observed: &ObservedOutcome, forecast: &Forecast) -> String {
@@ -100,20 +100,20 @@ fn describe_observation(observed: &ObservedOutcome, forecast: &Forecast) -> Stri
 
 /// Describes the outcome of a forecast, without naming the operation.
 #[must_use]
-pub fn outcome_in_words(past: &PastForecast) -> String {
+pub fn describe_forecast_result(past: &PastForecast) -> String {
     let forecast = &past.forecast;
-    match &past.judged {
-        None => format!("expected: {}", forecast_in_short(forecast)),
-        Some(Judgement::Right { seen: observed, in_time }) => {
+    match &past.result {
+        None => format!("expected: {}", brief_forecast(forecast)),
+        Some(ForecastResult::Correct { observed, in_time }) => {
             let late = match (in_time, forecast.writes) {
-                (Some(false), ExpectedWrites::Wait { least_us: min_us, most_us: max_us }) => {
+                (Some(false), ExpectedWrites::Wait { min_us, max_us }) => {
                     format!(", expected {}", interval(min_us, max_us))
                 }
                 _ => String::new(),
             };
             format!("as expected, {}{late}", describe_observation(observed, forecast))
         }
-        Some(Judgement::Wrong { seen: observed, claims }) => {
+        Some(ForecastEvaluation::Wrong { observed, claims }) => {
             let of = match claims.as_slice() {
                 [ForecastClaim::Leader] => " for the leader",
                 [ForecastClaim::Writes] => " for writes",
@@ -122,14 +122,14 @@ pub fn outcome_in_words(past: &PastForecast) -> String {
             format!(
                 "the forecast{of} was WRONG: {}; expected: {}",
                 describe_observation(observed, forecast),
-                forecast_in_short(forecast)
+                brief_forecast(forecast)
             )
         }
-        Some(Judgement::Undecided(reason)) => {
+        Some(ForecastResult::Inconclusive(reason)) => {
             let reason = match reason {
-                Undecided::Disturbed => "another event interfered",
-                Undecided::Unseen => "too few nodes reported",
-                Undecided::Unsure => "it depended on a slow or silent node or link",
+                InconclusiveReason::Disturbed => "another event interfered",
+                InconclusiveReason::NotObserved => "too few nodes reported",
+                InconclusiveReason::Unsure => "it depended on a slow or silent node or link",
             };
             format!("the forecast was inconclusive: {reason}")
         }
@@ -138,15 +138,18 @@ pub fn outcome_in_words(past: &PastForecast) -> String {
 
 /// Formats an operation followed by its forecast or its outcome, as sanitized text.
 #[must_use]
-pub fn judged(past: &PastForecast) -> String {
-    format!("{}: {}", safe(&grammar::print(&past.forecast.operation)), outcome_in_words(past))
+pub fn describe_past_forecast(past: &PastForecast) -> String {
+    format!("{}: {}", safe(&grammar::print(&past.forecast.operation)), describe_forecast_result(past))
 }
 
 /// Formats the forecast accuracy statistics.
 #[must_use]
-pub fn score_words(score: &Score) -> String {
-    let Score { right: correct, wrong, undecided: inconclusive, waits, in_time } = score;
-    let pauses =
-        if *waits == 0 { String::new() } else { format!("; {in_time} of {waits} pauses in the expected range") };
+pub fn describe_score(score: &ForecastScore) -> String {
+    let ForecastScore { correct, wrong, inconclusive, pauses: waits, pauses_in_range } = score;
+    let pauses = if *waits == 0 {
+        String::new()
+    } else {
+        format!("; {pauses_in_range} of {waits} pauses in the expected range")
+    };
     format!("{correct} right, {wrong} wrong, {inconclusive} inconclusive{pauses}")
 }

@@ -4,15 +4,15 @@ pub(super) mod forecast;
 pub(super) mod reason;
 
 use super::diagnose::explain;
-use super::evidence::{Evidence, up};
+use super::evidence::{Evidence, count_up};
 use super::verdict::verdict;
-use crate::model::narrate::who_leads;
+use crate::model::narrate::describe_leader;
 use crate::model::{ClusterView, SafetyVerdict};
 use crate::util::units::{counted, or_dash};
 
 /// Formats the membership, such as `3 voters` or `2 voters and 1 learner`.
 #[must_use]
-pub fn membership_words(view: &ClusterView) -> String {
+pub fn describe_membership(view: &ClusterView) -> String {
     let voters = counted(view.members.voters().len(), "voter", "voters");
     match view.members.learners().len() {
         0 => voters,
@@ -24,19 +24,19 @@ pub fn membership_words(view: &ClusterView) -> String {
 #[must_use]
 pub fn summary(view: &ClusterView) -> String {
     let evidence = Evidence::of(view);
-    let count = match up(view) {
+    let count = match count_up(view) {
         Some(up) if view.is_polled() && !view.knows_voters() => format!("{up} up of an unknown number of nodes"),
         Some(up) => format!("{up} of {} nodes up", view.nodes.len()),
         None if evidence.is_known() => {
             format!("the state of {} is unknown", crate::raft::format_node_ids(&evidence.unknown_members()))
         }
-        None => return sentence(view),
+        None => return describe_writes(view),
     };
     let leads = match evidence.leader() {
-        Some(leader) if view.running() == 0 => format!("{} led at its last report", leader.id),
-        Some(_) | None => who_leads(view),
+        Some(leader) if view.running_count() == 0 => format!("{} led at its last report", leader.id),
+        Some(_) | None => describe_leader(view),
     };
-    format!("{leads}, {count}, {}", sentence(view))
+    format!("{leads}, {count}, {}", describe_writes(view))
 }
 
 /// Returns a suffix that states the limits of `safety ok` on a polled cluster. The suffix is empty
@@ -49,19 +49,19 @@ pub fn safety_scope(view: &ClusterView) -> String {
 
 /// Summarizes the cluster without volatile values such as ages, rates and write activity.
 #[must_use]
-pub fn standing(view: &ClusterView) -> String {
+pub fn stable_summary(view: &ClusterView) -> String {
     let verdict = verdict(view);
-    let status = if verdict.is_good() { "good" } else { verdict.name() };
+    let status = if verdict.is_healthy() { "good" } else { verdict.name() };
     let reason = explain(view).map_or("", |explanation| explanation.reason.name());
-    format!("{}, {} up, {status} {reason}", who_leads(view), or_dash(up(view)))
+    format!("{}, {} up, {status} {reason}", describe_leader(view), or_dash(count_up(view)))
 }
 
 /// Formats the write status with its reason, such as `writes stalled for 4.2s: …`.
 #[must_use]
-pub fn sentence(view: &ClusterView) -> String {
+pub fn describe_writes(view: &ClusterView) -> String {
     let verdict = verdict(view);
     match explain(view) {
-        Some(explanation) => format!("writes {verdict}: {}", explanation.sentence()),
+        Some(explanation) => format!("writes {verdict}: {}", explanation.message()),
         None => format!("writes {verdict}"),
     }
 }

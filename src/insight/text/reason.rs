@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::insight::diagnose::reason::{Half, Hold, Reason};
-use crate::insight::maintenance::database_words;
+use crate::insight::diagnose::reason::{NodeProblem, Reason, VoterSet};
+use crate::insight::maintenance::describe_database;
 use crate::model::{AlarmKind, Cause, ConnectFailure, LinkRule};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{NodeId, format_node_ids};
@@ -13,17 +13,17 @@ use crate::util::units::{age, counted, duration, size};
 const LISTED_LINKS_MAX: usize = 4;
 
 /// Describes a group of nodes that have the same problem.
-fn describe_group(group: &[&(NodeId, Hold)]) -> String {
+fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
     let names = format_node_ids(&group.iter().map(|(node, _)| *node).collect::<Vec<_>>());
     let is_singular = group.len() == 1;
     let are = if is_singular { "is" } else { "are" };
-    let longest = || age(group.iter().map(|(_, problem)| problem.for_us()).max().unwrap_or(0));
+    let longest = || age(group.iter().map(|(_, problem)| problem.duration_us()).max().unwrap_or(0));
     let links = |text: &str| {
-        let link = |problem: &Hold| match problem {
-            Hold::Cut { from, to }
-            | Hold::Link { from, to, .. }
-            | Hold::Broken { from, to }
-            | Hold::Blocked { from, to } => format!("{from}>{to}"),
+        let link = |problem: &NodeProblem| match problem {
+            NodeProblem::Cut { from, to }
+            | NodeProblem::Link { from, to, .. }
+            | NodeProblem::Broken { from, to }
+            | NodeProblem::Blocked { from, to } => format!("{from}>{to}"),
             _ => String::new(),
         };
         let links: Vec<_> = group.iter().map(|(_, problem)| link(problem)).collect();
@@ -33,82 +33,91 @@ fn describe_group(group: &[&(NodeId, Hold)]) -> String {
     let entries = |entries: &u64| format!("{entries} {}", if *entries == 1 { "entry" } else { "entries" });
     match group.first().map(|(_, problem)| problem) {
         None => String::new(),
-        Some(Hold::Down) => format!("{names} {are} down"),
-        Some(Hold::NotJoined) => format!("{names} {} added but never joined", if is_singular { "was" } else { "were" }),
-        Some(Hold::Diverged) => format!("the data of {names} differs from the majority's"),
-        Some(Hold::OtherCluster) => format!("another cluster responds at the address of {names}"),
-        Some(Hold::Sealed) => format!("{names} {are} sealed"),
-        Some(Hold::Paused) => format!("{names} {are} paused"),
-        Some(Hold::Halted) => format!("{names} halted"),
-        Some(Hold::Starting) => format!("{names} {are} starting"),
-        Some(Hold::Unheard) => format!("no data from {names}"),
-        Some(Hold::Unknown) => format!("the state of {names} is unknown"),
-        Some(Hold::Lost) => format!("the other members have lost contact with {names}"),
-        Some(Hold::Reported(cause)) => describe_cause(*cause, &names, is_singular),
-        Some(Hold::Cut { .. }) => links("cut"),
-        Some(Hold::Link { rule, .. }) => links(&describe_rule(*rule, is_singular)),
-        Some(Hold::Broken { from, to }) if is_singular => format!("{from} cannot reach {to} (no fault injected)"),
-        Some(Hold::Broken { .. } | Hold::Blocked { .. }) if let Some(nodes) = fully_disconnected_nodes(group) => {
+        Some(NodeProblem::Down) => format!("{names} {are} down"),
+        Some(NodeProblem::NotJoined) => {
+            format!("{names} {} added but never joined", if is_singular { "was" } else { "were" })
+        }
+        Some(NodeProblem::Diverged) => format!("the data of {names} differs from the majority's"),
+        Some(NodeProblem::OtherCluster) => format!("another cluster responds at the address of {names}"),
+        Some(NodeProblem::Sealed) => format!("{names} {are} sealed"),
+        Some(NodeProblem::Paused) => format!("{names} {are} paused"),
+        Some(NodeProblem::Halted) => format!("{names} halted"),
+        Some(NodeProblem::Starting) => format!("{names} {are} starting"),
+        Some(NodeProblem::NoData) => format!("no data from {names}"),
+        Some(NodeProblem::Unknown) => format!("the state of {names} is unknown"),
+        Some(NodeProblem::Lost) => format!("the other members have lost contact with {names}"),
+        Some(NodeProblem::Reported(cause)) => describe_cause(*cause, &names, is_singular),
+        Some(NodeProblem::Cut { .. }) => links("cut"),
+        Some(NodeProblem::Link { rule, .. }) => links(&describe_rule(*rule, is_singular)),
+        Some(NodeProblem::Broken { from, to }) if is_singular => {
+            format!("{from} cannot reach {to} (no fault injected)")
+        }
+        Some(NodeProblem::Broken { .. } | NodeProblem::Blocked { .. })
+            if let Some(nodes) = fully_disconnected_nodes(group) =>
+        {
             format!("all links between {} are blocked", format_node_ids(&nodes))
         }
-        Some(Hold::Blocked { from, to }) if is_singular => format!("traffic from {from} to {to} is blocked"),
-        Some(Hold::Blocked { .. }) => links("are blocked"),
+        Some(NodeProblem::Blocked { from, to }) if is_singular => format!("traffic from {from} to {to} is blocked"),
+        Some(NodeProblem::Blocked { .. }) => links("are blocked"),
         Some(
-            problem @ (Hold::Unreachable { .. }
-            | Hold::Excluded { .. }
-            | Hold::Isolated { .. }
-            | Hold::Leaderless
-            | Hold::NotServing
-            | Hold::DiskStuck { .. }
-            | Hold::SlowSync { .. }
-            | Hold::Restarts { .. }
-            | Hold::Late { .. }),
+            problem @ (NodeProblem::Unreachable { .. }
+            | NodeProblem::Excluded { .. }
+            | NodeProblem::Isolated { .. }
+            | NodeProblem::Leaderless
+            | NodeProblem::NotServing
+            | NodeProblem::DiskStuck { .. }
+            | NodeProblem::SlowSync { .. }
+            | NodeProblem::Restarts { .. }
+            | NodeProblem::Late { .. }),
         ) => describe_symptom(
             problem,
             &names,
             is_singular,
-            group.iter().map(|(_, problem)| problem.for_us()).max().unwrap_or(0),
+            group.iter().map(|(_, problem)| problem.duration_us()).max().unwrap_or(0),
         ),
-        Some(Hold::Broken { .. }) => links("are blocked (no fault injected)"),
-        Some(Hold::Silent { .. }) => format!("{names} silent for {}", longest()),
-        Some(Hold::Quarantined) => format!("{names} {are} in quarantine"),
-        Some(Hold::Disk { is_stalled, .. }) => {
+        Some(NodeProblem::Broken { .. }) => links("are blocked (no fault injected)"),
+        Some(NodeProblem::Silent { .. }) => format!("{names} silent for {}", longest()),
+        Some(NodeProblem::Quarantined) => format!("{names} {are} in quarantine"),
+        Some(NodeProblem::Disk { is_stalled, .. }) => {
             let state = if *is_stalled { "stalled".to_owned() } else { format!("slow ({})", longest()) };
             format!("the {} of {names} {are} {state}", if is_singular { "disk" } else { "disks" })
         }
-        Some(Hold::Snapshot { percent }) => format!("{names} {are} receiving a snapshot ({percent}%)"),
-        Some(Hold::Probing { .. }) => format!("{names}: the leader is probing for a matching entry"),
-        Some(Hold::Window { entries: lacks }) if is_singular => {
+        Some(NodeProblem::Snapshot { percent }) => format!("{names} {are} receiving a snapshot ({percent}%)"),
+        Some(NodeProblem::Probing { .. }) => format!("{names}: the leader is probing for a matching entry"),
+        Some(NodeProblem::WindowFull { entries: lacks }) if is_singular => {
             format!("{names} lacks {} and must acknowledge earlier ones first", entries(lacks))
         }
-        Some(Hold::Window { .. }) => format!("{names} must acknowledge earlier entries first"),
-        Some(Hold::Behind { entries: lacks, left_us }) if is_singular => {
-            let left = left_us.filter(|us| *us >= 100_000).map_or_else(String::new, |us| format!(", {} left", age(us)));
+        Some(NodeProblem::WindowFull { .. }) => format!("{names} must acknowledge earlier entries first"),
+        Some(NodeProblem::Behind { entries: lacks, remaining_us }) if is_singular => {
+            let left =
+                remaining_us.filter(|us| *us >= 100_000).map_or_else(String::new, |us| format!(", {} left", age(us)));
             format!("{names} lacks {}{left}", entries(lacks))
         }
-        Some(Hold::Behind { .. }) => format!("{names} do not have it yet"),
-        Some(Hold::Applying { entries: lacks }) if is_singular => format!("{names} has {} to apply", entries(lacks)),
-        Some(Hold::Applying { .. }) => format!("{names} have entries to apply"),
+        Some(NodeProblem::Behind { .. }) => format!("{names} do not have it yet"),
+        Some(NodeProblem::Applying { entries: lacks }) if is_singular => {
+            format!("{names} has {} to apply", entries(lacks))
+        }
+        Some(NodeProblem::Applying { .. }) => format!("{names} have entries to apply"),
     }
 }
 
 /// Returns the endpoints of the blocked links, if three or more nodes are all mutually
 /// disconnected.
-fn fully_disconnected_nodes(group: &[&(NodeId, Hold)]) -> Option<Vec<NodeId>> {
+fn fully_disconnected_nodes(group: &[&(NodeId, NodeProblem)]) -> Option<Vec<NodeId>> {
     let mut nodes: Vec<_> = group.iter().map(|(to, _)| *to).collect();
     nodes.sort_unstable();
     nodes.dedup();
-    let is_inside = |(_, problem): &&(NodeId, Hold)| matches!(problem, Hold::Broken { from, .. } | Hold::Blocked { from, .. } if nodes.contains(from));
+    let is_inside = |(_, problem): &&(NodeId, NodeProblem)| matches!(problem, NodeProblem::Broken { from, .. } | NodeProblem::Blocked { from, .. } if nodes.contains(from));
     (nodes.len() > 2 && group.len() == nodes.len() * (nodes.len() - 1) && group.iter().all(is_inside)).then_some(nodes)
 }
 
 /// Describes an externally observed problem. `us` is its longest duration among the nodes.
-fn describe_symptom(problem: &Hold, names: &str, is_singular: bool, us: u64) -> String {
+fn describe_symptom(problem: &NodeProblem, names: &str, is_singular: bool, us: u64) -> String {
     let verb = |one: &'static str, many: &'static str| if is_singular { one } else { many };
     let does = verb("does", "do");
     let has = verb("has", "have");
     match problem {
-        Hold::Unreachable { failure, .. } => {
+        NodeProblem::Unreachable { failure, .. } => {
             let how = match failure {
                 ConnectFailure::Refused => "connection refused",
                 ConnectFailure::Timeout => "connection timeout",
@@ -119,21 +128,23 @@ fn describe_symptom(problem: &Hold, names: &str, is_singular: bool, us: u64) -> 
             };
             format!("{names} {does} not respond ({how})")
         }
-        Hold::Excluded { kind: AlarmKind::DataDirectory } => {
+        NodeProblem::Excluded { kind: AlarmKind::DataDirectory } => {
             format!("the peers of {names} refuse {} data directory, which is empty or a copy", verb("its", "their"))
         }
-        Hold::Excluded { kind: AlarmKind::Tls } => format!("TLS fails between {names} and the leader"),
-        Hold::Excluded { kind: AlarmKind::Address } => format!("the leader cannot connect to the address of {names}"),
-        Hold::Excluded { .. } => format!("{names} and the leader reject each other's connections"),
-        Hold::Isolated { leader } => {
+        NodeProblem::Excluded { kind: AlarmKind::Tls } => format!("TLS fails between {names} and the leader"),
+        NodeProblem::Excluded { kind: AlarmKind::Address } => {
+            format!("the leader cannot connect to the address of {names}")
+        }
+        NodeProblem::Excluded { .. } => format!("{names} and the leader reject each other's connections"),
+        NodeProblem::Isolated { leader } => {
             format!("{names} {} running but cut off from {leader} in both directions", verb("is", "are"))
         }
-        Hold::Leaderless => format!("{names} {} running without a leader", verb("is", "are")),
-        Hold::NotServing => format!("{names} {does} not serve clients"),
-        Hold::DiskStuck { .. } => format!("the disk of {names} has completed no sync for {}", age(us)),
-        Hold::SlowSync { .. } => format!("the disk of {names} is slow (a sync takes {})", duration(us)),
-        Hold::Restarts { times } => format!("{names} {has} restarted {times} times in the last minute"),
-        Hold::Late { is_inbound } => {
+        NodeProblem::Leaderless => format!("{names} {} running without a leader", verb("is", "are")),
+        NodeProblem::NotServing => format!("{names} {does} not serve clients"),
+        NodeProblem::DiskStuck { .. } => format!("the disk of {names} has completed no sync for {}", age(us)),
+        NodeProblem::SlowSync { .. } => format!("the disk of {names} is slow (a sync takes {})", duration(us)),
+        NodeProblem::Restarts { times } => format!("{names} {has} restarted {times} times in the last minute"),
+        NodeProblem::Late { is_inbound } => {
             format!(
                 "messages {} {names} are often late (packet loss or overload)",
                 if *is_inbound { "to" } else { "from" }
@@ -160,39 +171,48 @@ fn describe_rule(rule: LinkRule, is_singular: bool) -> String {
 }
 
 /// Whether two problems can be described by one phrase.
-fn is_alike(one: &Hold, other: &Hold) -> bool {
+fn is_alike(one: &NodeProblem, other: &NodeProblem) -> bool {
     match (one, other) {
-        (Hold::Unreachable { failure: one, .. }, Hold::Unreachable { failure: other, .. }) => one == other,
-        (Hold::Disk { is_stalled: one, .. }, Hold::Disk { is_stalled: other, .. }) => one == other,
-        (Hold::Link { rule: one, .. }, Hold::Link { rule: other, .. }) => one == other,
-        (Hold::Reported(_) | Hold::Excluded { .. } | Hold::Restarts { .. } | Hold::Late { .. }, _) => one == other,
+        (NodeProblem::Unreachable { failure: one, .. }, NodeProblem::Unreachable { failure: other, .. }) => {
+            one == other
+        }
+        (NodeProblem::Disk { is_stalled: one, .. }, NodeProblem::Disk { is_stalled: other, .. }) => one == other,
+        (NodeProblem::Link { rule: one, .. }, NodeProblem::Link { rule: other, .. }) => one == other,
+        (
+            NodeProblem::Reported(_)
+            | NodeProblem::Excluded { .. }
+            | NodeProblem::Restarts { .. }
+            | NodeProblem::Late { .. },
+            _,
+        ) => one == other,
         _ => std::mem::discriminant(one) == std::mem::discriminant(other),
     }
 }
 
 /// Describes the problems of several nodes, grouping the nodes that have the same problem.
-pub(crate) fn describe_problems(problems: &[(NodeId, Hold)]) -> String {
-    let mut kinds: Vec<&Hold> = Vec::new();
+pub(crate) fn describe_problems(problems: &[(NodeId, NodeProblem)]) -> String {
+    let mut kinds: Vec<&NodeProblem> = Vec::new();
     for (_, problem) in problems {
         if !kinds.iter().any(|kind| is_alike(kind, problem)) {
             kinds.push(problem);
         }
     }
-    let with_kind = |kind: &Hold| problems.iter().filter(|(_, problem)| is_alike(kind, problem)).collect::<Vec<_>>();
+    let with_kind =
+        |kind: &NodeProblem| problems.iter().filter(|(_, problem)| is_alike(kind, problem)).collect::<Vec<_>>();
     kinds.into_iter().map(|kind| describe_group(&with_kind(kind))).collect::<Vec<_>>().join(", ")
 }
 
 /// Formats node problems as a suffix that starts with a colon, or as an empty string.
-fn problem_suffix(problems: &[(NodeId, Hold)]) -> String {
+fn problem_suffix(problems: &[(NodeId, NodeProblem)]) -> String {
     if problems.is_empty() { String::new() } else { format!(": {}", describe_problems(problems)) }
 }
 
 /// Returns the suffix that names one voter set of a joint configuration.
-const fn voter_set_suffix(voter_set: Half) -> &'static str {
+const fn voter_set_suffix(voter_set: VoterSet) -> &'static str {
     match voter_set {
-        Half::Whole => "",
-        Half::Old => " of the old voters",
-        Half::New => " of the new voters",
+        VoterSet::All => "",
+        VoterSet::Old => " of the old voters",
+        VoterSet::New => " of the new voters",
     }
 }
 
@@ -209,7 +229,7 @@ fn describe_vote_refusal(reason: VoteRefusal) -> String {
 
 /// Describes why a leader stepped down.
 #[must_use]
-pub const fn stepped_down(reason: StepDownReason) -> &'static str {
+pub const fn describe_step_down(reason: StepDownReason) -> &'static str {
     match reason {
         StepDownReason::HigherTerm => "another node was in a newer term",
         StepDownReason::LostQuorum => "no majority responded within an election timeout",
@@ -223,55 +243,60 @@ pub const fn stepped_down(reason: StepDownReason) -> &'static str {
 impl Reason {
     /// Describes the node problems in this diagnosis. The text is empty if there are none.
     #[must_use]
-    pub fn missing_words(&self) -> String {
-        describe_problems(self.missing())
+    pub fn problems_text(&self) -> String {
+        describe_problems(self.problems())
     }
 
     /// Returns a short description that fits beside the write status in 80 columns.
     #[must_use]
     pub fn brief(&self) -> String {
-        let nodes = || format_node_ids(&self.missing().iter().map(|(node, _)| *node).collect::<Vec<_>>());
+        let nodes = || format_node_ids(&self.problems().iter().map(|(node, _)| *node).collect::<Vec<_>>());
         match self {
-            Self::ViewLost { .. } => "no node is reporting".into(),
-            Self::Refuses { .. } => "an alarm blocks writes".into(),
+            Self::NoReports { .. } => "no node is reporting".into(),
+            Self::BlockedByAlarm { .. } => "an alarm blocks writes".into(),
             Self::NotMeasured => "too little data from the members".into(),
-            Self::Alone { .. } => "no leader and no majority".into(),
-            Self::TooFewRun { half: Half::Whole, run: running, of: total, needed, missing: problems }
-                if problems.iter().any(|(_, problem)| matches!(problem, Hold::Unreachable { .. } | Hold::Lost)) =>
+            Self::NoKnownPeers { .. } => "no leader and no majority".into(),
+            Self::TooFewRunning { voter_set: VoterSet::All, running, total, needed, problems }
+                if problems
+                    .iter()
+                    .any(|(_, problem)| matches!(problem, NodeProblem::Unreachable { .. } | NodeProblem::Lost)) =>
             {
                 format!(
                     "{running} of {total} voters {} reachable, {needed} needed",
                     if *running == 1 { "is" } else { "are" }
                 )
             }
-            Self::TooFewRun { run: running, of: total, needed, missing: problems, .. }
-                if problems.iter().any(|(_, problem)| matches!(problem, Hold::Sealed | Hold::Reported(_))) =>
+            Self::TooFewRunning { running, total, needed, problems, .. }
+                if problems
+                    .iter()
+                    .any(|(_, problem)| matches!(problem, NodeProblem::Sealed | NodeProblem::Reported(_))) =>
             {
                 format!("{running} of {total} voters can vote, {needed} needed")
             }
-            Self::TooFewRun { half: voter_set, run: running, of: total, needed, .. } => {
+            Self::TooFewRunning { voter_set, running, total, needed, .. } => {
                 let who = match voter_set {
-                    Half::Whole => "nodes",
-                    Half::Old => "old voters",
-                    Half::New => "new voters",
+                    VoterSet::All => "nodes",
+                    VoterSet::Old => "old voters",
+                    VoterSet::New => "new voters",
                 };
                 format!("{running} of {total} {who} running, {needed} needed")
             }
-            Self::Apart { needed, .. } => format!("no {needed} nodes are connected"),
+            Self::Partitioned { needed, .. } => format!("no {needed} nodes are connected"),
             Self::LeaderCutOff { leader, reaches, needed, .. } => {
                 format!("{leader} leads but reaches {reaches} of {needed} needed")
             }
-            Self::NotReplicated { missing: problems, .. }
-                if !problems.is_empty() && problems.iter().all(|(_, problem)| matches!(problem, Hold::Disk { .. })) =>
+            Self::NotReplicated { problems, .. }
+                if !problems.is_empty()
+                    && problems.iter().all(|(_, problem)| matches!(problem, NodeProblem::Disk { .. })) =>
             {
                 format!("writes wait for the disks of {}", nodes())
             }
             Self::NotReplicated { index, .. } => format!("entry {index} waits for {}", nodes()),
-            Self::EarlierTerm { index, own: term_start, .. } => format!("entry {index} waits for entry {term_start}"),
-            Self::VotesWait { .. } => "no leader, votes wait for slow disks".into(),
+            Self::EarlierTerm { index, term_start, .. } => format!("entry {index} waits for entry {term_start}"),
+            Self::VotesWaitForDisk { .. } => "no leader, votes wait for slow disks".into(),
             Self::VotesLate { .. } => "no leader, votes are late or lost".into(),
-            Self::NobodyCanWin { .. } => format!("no leader, needs one of {}", nodes()),
-            Self::NewestAway { newest, .. } => format!("no leader, {newest} has the newest log"),
+            Self::NoViableCandidate { .. } => format!("no leader, needs one of {}", nodes()),
+            Self::NewestLogCannotLead { newest, .. } => format!("no leader, {newest} has the newest log"),
             Self::LeadersStepDown { times, .. } => format!("{times} leaders in a row stepped down"),
             Self::SplitVotes { elections } => format!("no leader after {elections} split votes"),
             Self::VotesRefused { candidate, by, .. } => {
@@ -302,10 +327,10 @@ impl Reason {
             Self::SplitVotes { elections } => {
                 write!(f, "no leader, votes were split {elections} times in a row; nodes wait longer each time")
             }
-            Self::VotesLate { missing: problems } => {
+            Self::VotesLate { problems } => {
                 write!(f, "no leader, votes are late or lost: {}", describe_problems(problems))
             }
-            Self::NewestAway { newest, last, lack: lagging, missing: problems } => {
+            Self::NewestLogCannotLead { newest, last, lagging, problems } => {
                 let lacks = if lagging.len() == 1 { "lacks" } else { "lack" };
                 let lagging = format_node_ids(lagging);
                 write!(
@@ -314,22 +339,22 @@ impl Reason {
                     problem_suffix(problems)
                 )
             }
-            Self::NobodyCanWin { missing: problems } => {
+            Self::NoViableCandidate { problems } => {
                 write!(f, "no leader, no node can get a majority: {}", describe_problems(problems))
             }
-            Self::LeadersStepDown { leader, term, why: cause, times, missing: problems } => {
-                let cause = stepped_down(*cause);
+            Self::LeadersStepDown { leader, term, cause, times, problems } => {
+                let cause = describe_step_down(*cause);
                 write!(f, "{times} leaders in a row stepped down, the last {leader} in term {term}: {cause}")?;
                 if problems.is_empty() { Ok(()) } else { write!(f, "; {}", describe_problems(problems)) }
             }
-            Self::VotesWait { missing: problems } => {
+            Self::VotesWaitForDisk { problems } => {
                 write!(f, "no leader, votes are delayed: {}", describe_problems(problems))
             }
             Self::NoLeaderUnexplained => f.write_str("no leader although all voters respond; the cause is unknown"),
-            Self::NoLeader { unheard: not_reporting } if not_reporting.is_empty() => {
+            Self::NoLeader { not_reporting } if not_reporting.is_empty() => {
                 f.write_str("no leader, an election is due")
             }
-            Self::NoLeader { unheard: not_reporting } => {
+            Self::NoLeader { not_reporting } => {
                 write!(f, "no leader, and no data from {}", format_node_ids(not_reporting))
             }
             _ => self.fmt_entry(f),
@@ -341,7 +366,7 @@ impl Reason {
         match self {
             Self::Committed { index } => write!(f, "entry {index} is committed"),
             Self::NotWritten { index, last } => write!(f, "there is no entry {index} yet, the last is {last}"),
-            Self::NotReplicated { half: voter_set, index, have, needed, missing: problems } => {
+            Self::NotReplicated { voter_set, index, have, needed, problems } => {
                 write!(
                     f,
                     "entry {index} is on {have} of {needed} disks needed{}{}",
@@ -349,7 +374,7 @@ impl Reason {
                     problem_suffix(problems)
                 )
             }
-            Self::EarlierTerm { index, term, own: term_start, have, needed, missing: problems } => {
+            Self::EarlierTerm { index, term, term_start, have, needed, problems } => {
                 write!(
                     f,
                     "entry {index} of term {term} commits only with entry {term_start}, the first of this term (§5.4.2), "
@@ -388,9 +413,9 @@ impl Reason {
             Self::ReadsNeedCommit { leader, term } => {
                 write!(f, "reads wait until {leader} has committed the first entry of term {term} (§8)")
             }
-            Self::ReadsFlow { waiting: 0 } => f.write_str("reads succeed"),
-            Self::ReadsFlow { waiting } => write!(f, "reads succeed, {waiting} in progress"),
-            Self::Busy { leader, bytes, missing: problems } => {
+            Self::ReadsOk { waiting: 0 } => f.write_str("reads succeed"),
+            Self::ReadsOk { waiting } => write!(f, "reads succeed, {waiting} in progress"),
+            Self::Busy { leader, bytes, problems } => {
                 write!(
                     f,
                     "{leader} refuses commands while {} wait to be committed or applied{}",
@@ -398,37 +423,41 @@ impl Reason {
                     problem_suffix(problems)
                 )
             }
-            Self::HandsOver { leader, to } => write!(f, "commands wait while {leader} transfers leadership to {to}"),
-            Self::MembersChange { index } => {
+            Self::TransferInProgress { leader, to } => {
+                write!(f, "commands wait while {leader} transfers leadership to {to}")
+            }
+            Self::MembershipChanging { index } => {
                 write!(f, "commands are accepted; members can change again when entry {index} is committed")
             }
-            Self::NothingRefused => f.write_str("commands are accepted"),
-            Self::LeadersChange { times, within_us, why: reason, missing: problems } => {
+            Self::CommandsAccepted => f.write_str("commands are accepted"),
+            Self::LeaderFlapping { times, within_us, cause: reason, problems } => {
                 write!(f, "leadership moved {times} times in {}", age(*within_us))?;
-                reason.map_or(Ok(()), |reason| write!(f, ", mostly because {}", stepped_down(reason)))?;
+                reason.map_or(Ok(()), |reason| write!(f, ", mostly because {}", describe_step_down(reason)))?;
                 f.write_str(&problem_suffix(problems))
             }
-            Self::LeaderStays { leader, for_us, at_least, counted: changes } => {
+            Self::LeaderStable { leader, for_us, at_least, counted: changes } => {
                 write!(f, "{leader} has led for {}{}", if *at_least { "at least " } else { "" }, age(*for_us))?;
                 changes.map_or(Ok(()), |(times, within_us)| {
                     let times = counted(times as usize, "change", "changes");
                     write!(f, "; a member has seen {times} of leader in the {} since it started", age(within_us))
                 })
             }
-            Self::MayFail { spare: 0, critical } if critical.is_empty() => f.write_str("writes are already stalled"),
-            Self::MayFail { spare: 0, critical } => {
+            Self::FaultTolerance { spare: 0, critical } if critical.is_empty() => {
+                f.write_str("writes are already stalled")
+            }
+            Self::FaultTolerance { spare: 0, critical } => {
                 write!(f, "writes stop if any of {} fails", format_node_ids(critical))
             }
-            Self::MayFail { spare, .. } => {
+            Self::FaultTolerance { spare, .. } => {
                 write!(f, "{} may fail before writes stop", counted(*spare, "more node", "more nodes"))
             }
-            Self::Interrupted { outage, why: reason } => write!(f, "writes stopped {outage}: {reason}"),
+            Self::Interrupted { outage, cause: reason } => write!(f, "writes stopped {outage}: {reason}"),
             Self::InterruptedEarlier { at_least_us, ended_ago_us, old_leader, cause, new_leader, term } => {
                 let length =
                     if *at_least_us > 0 { format!(" for at least {}", age(*at_least_us)) } else { String::new() };
                 write!(f, "writes stopped{length}, until {new_leader} won term {term} {} ago: ", age(*ended_ago_us))?;
                 match cause {
-                    Some(reason) => write!(f, "{old_leader} stepped down because {}", stepped_down(*reason)),
+                    Some(reason) => write!(f, "{old_leader} stepped down because {}", describe_step_down(*reason)),
                     None => write!(f, "the leader {old_leader} stopped or was unreachable"),
                 }
             }
@@ -443,11 +472,11 @@ impl Reason {
             Self::LinkUnknown { from, to } => {
                 write!(f, "it is unknown whether {from} reaches {to}: no messages were counted on that link")
             }
-            Self::LeaderUnheard { leader: Some(leader) } => {
+            Self::LeaderNotReporting { leader: Some(leader) } => {
                 write!(f, "{leader} leads but does not report to this console")
             }
-            Self::LeaderUnheard { leader: None } => f.write_str("the leader does not report to this console"),
-            _ => f.write_str(&describe_problems(self.missing())),
+            Self::LeaderNotReporting { leader: None } => f.write_str("the leader does not report to this console"),
+            _ => f.write_str(&describe_problems(self.problems())),
         }
     }
 }
@@ -460,40 +489,43 @@ fn describe_election(candidate: NodeId, pre_vote: bool, votes: usize, needed: us
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Good { verdict, missing: problems } if problems.is_empty() => write!(f, "writes {verdict}"),
-            Self::Good { verdict, missing: problems } => {
+            Self::Healthy { verdict, problems } if problems.is_empty() => write!(f, "writes {verdict}"),
+            Self::Healthy { verdict, problems } => {
                 write!(f, "writes {verdict}, but {}", describe_problems(problems))
             }
             Self::EndpointsDisagree { verdict } => {
                 write!(f, "writes {verdict}, but the endpoints may belong to different clusters")
             }
-            Self::InStep { node } => write!(f, "{node} is up and has every entry"),
+            Self::UpToDate { node } => write!(f, "{node} is up and has every entry"),
             Self::NoSuchNode { node } => write!(f, "there is no {node} in this cluster"),
             Self::ClockStopped => f.write_str("the cluster's clock is stopped"),
-            Self::ViewLost { why: None } => f.write_str("no node reports to this console; the cluster may be working"),
-            Self::ViewLost { why: Some(cause) } => {
+            Self::NoReports { cause: None } => {
+                f.write_str("no node reports to this console; the cluster may be working")
+            }
+            Self::NoReports { cause: Some(cause) } => {
                 write!(f, "no node reports to this console ({cause}); the cluster may be working")
             }
-            Self::OnlyHere { node, why: cause } => {
+            Self::UnreachableFromConsole { node, cause } => {
                 write!(f, "{node} is connected to the other nodes, but does not respond to this console")?;
                 cause.as_ref().map_or(Ok(()), |cause| write!(f, " ({cause})"))
             }
-            Self::TooFewRun { missing: problems, .. } => write!(f, "{}{}", self.brief(), problem_suffix(problems)),
+            Self::TooFewRunning { problems, .. } => write!(f, "{}{}", self.brief(), problem_suffix(problems)),
             Self::NotMeasured => {
                 f.write_str("no entry is being committed, and the members do not report whether any is waiting")
             }
-            Self::Refuses { node, text, database, .. } => {
+            Self::BlockedByAlarm { node, text, database, .. } => {
                 f.write_str(text)?;
-                database.map_or(Ok(()), |database| write!(f, "; the database of {node} {}", database_words(&database)))
+                database
+                    .map_or(Ok(()), |database| write!(f, "; the database of {node} {}", describe_database(&database)))
             }
-            Self::Alone { nodes } => {
+            Self::NoKnownPeers { nodes } => {
                 write!(
                     f,
                     "no leader, and no other member is reachable from {}, which may be waiting for a majority",
                     format_node_ids(nodes)
                 )
             }
-            Self::Apart { needed, faults, groups, missing: problems } => {
+            Self::Partitioned { needed, faults, groups, problems } => {
                 let sides = groups.iter().map(format_node_ids).collect::<Vec<_>>().join(" | ");
                 let sides = if sides.is_empty() { sides } else { format!("the network is split into {sides}") };
                 let parts = [faults.join("; "), sides, describe_problems(problems)];
@@ -501,7 +533,7 @@ impl fmt::Display for Reason {
                 let colon = if parts.is_empty() { "" } else { ": " };
                 write!(f, "no {needed} nodes are connected{colon}{}", parts.join(", "))
             }
-            Self::LeaderCutOff { leader, half: voter_set, reaches, needed, missing: problems, .. } => {
+            Self::LeaderCutOff { leader, voter_set, reaches, needed, problems, .. } => {
                 let of = voter_set_suffix(*voter_set);
                 write!(f, "{leader} leads but reaches {reaches} of {needed} needed{of}{}", problem_suffix(problems))
             }

@@ -45,7 +45,7 @@ fn console_parses_and_prints_commands_in_the_state_machines_own_syntax() {
     assert!(grammar.help().any(|(_, meaning)| meaning.contains(": -30;")));
     // The ledger doesn't format its replies, so they are shown as raw bytes.
     let applied = applied_answer(&[2, 0xff], 3_000);
-    assert_eq!(narrate::answer_with(&applied, ledger), "0x02ff (entry 132 of term 7, after 3ms)");
+    assert_eq!(narrate::describe_answer_with(&applied, ledger), "0x02ff (entry 132 of term 7, after 3ms)");
 }
 
 #[test]
@@ -178,8 +178,8 @@ fn oversized_command_is_rejected_immediately() {
             answers.push((ticket, outcome));
         }
     });
-    let why = "a command of 4194305 bytes is too long; the limit is 4194304".into();
-    assert_eq!(answers, [(Ticket(1), ClientOutcome::NotApplied { reason: why })]);
+    let reason = "a command of 4194305 bytes is too long; the limit is 4194304".into();
+    assert_eq!(answers, [(Ticket(1), ClientOutcome::NotApplied { reason })]);
 }
 
 #[test]

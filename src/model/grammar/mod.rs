@@ -16,11 +16,11 @@ use self::vocabulary::{EXAMPLES, HELP, READ, SUBMIT, SUGGESTIONS, VERBS};
 
 use super::address::{self, Purpose};
 use super::operation::{
-    Access, ClockRate, Condition, Level, LinkRule, Links, MemberOperation, Operation, Pace, STALLED_US, StoredFile,
+    Access, ClockRate, Condition, LinkRule, Links, MemberOperation, Operation, Pace, ReadLevel, STALLED_US, StoredFile,
     Target,
 };
 use super::topic::Topic;
-use super::values::{self, ValueError, did_you_mean, print_chance};
+use super::values::{self, ValueError, did_you_mean, print_percent};
 use crate::machine::{self, CommandSet};
 use crate::raft::{Index, MessageKind, NodeId};
 use crate::util::text::sanitize_str;
@@ -30,16 +30,16 @@ use crate::util::units::exact_duration;
 pub const WAIT_TIMEOUT_US: u64 = 30_000_000;
 
 /// How long a console stays armed if no time is given, in microseconds of real time.
-pub const ARM_US: u64 = 15 * 60 * 1_000_000;
+pub const DEFAULT_ARM_US: u64 = 15 * 60 * 1_000_000;
 
 /// A syntax error in an operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{sentence}")]
+#[error("{message}")]
 pub struct GrammarError {
     /// The sanitized error message.
-    pub sentence: String,
+    pub message: String,
     /// The byte offset of the offending word, or the line's length if an argument is missing.
-    pub at: usize,
+    pub offset: usize,
 }
 
 /// Calls [`Grammar::read_line`] for the default state machine.
@@ -100,7 +100,7 @@ impl Grammar {
         if trimmed.starts_with('#') && trimmed.contains('\r') {
             let message =
                 "a carriage return hides commands in this comment: save the file with LF or CRLF line endings";
-            return Err(GrammarError { sentence: message.to_owned(), at: 0 });
+            return Err(GrammarError { message: message.to_owned(), offset: 0 });
         }
         if trimmed.is_empty() || trimmed.starts_with('#') { Ok(None) } else { self.parse(line).map(Some) }
     }
@@ -154,7 +154,7 @@ impl Grammar {
             "skew-clock" => {
                 let node = parser.target("a node, leader or all")?;
                 let Pace { cluster: local, real: cluster } = parser.pace()?;
-                Operation::SkewClock { node, rate: ClockRate { own: local, cluster } }
+                Operation::SkewClock { node, rate: ClockRate { node: local, cluster } }
             }
             "flip-byte" => Operation::FlipByte { node: parser.node("a stopped node")?, file: parser.file()? },
             "transfer" => Operation::Transfer(Some(parser.node("the new leader")?)),
@@ -185,7 +185,8 @@ impl Grammar {
                 format!("submit {}{}", via_prefix(*via), self.commands.describe_command(command))
             }
             Operation::Read { query, via, level } => {
-                let level = if *level == Level::Linearizable { String::new() } else { format!("{} ", level.name()) };
+                let level =
+                    if *level == ReadLevel::Linearizable { String::new() } else { format!("{} ", level.name()) };
                 format!("read {level}{}{}", via_prefix(*via), self.commands.describe_query(query))
             }
             Operation::Crash(target) => format!("crash {target}"),
@@ -220,7 +221,7 @@ impl Grammar {
             Operation::Why(topic) => format!("why {topic}").trim_end().to_owned(),
             Operation::Stop => "stop".into(),
             Operation::Resume => "resume".into(),
-            Operation::SkewClock { node, rate } => format!("skew-clock {node} {}", print_pace(rate.own, rate.cluster)),
+            Operation::SkewClock { node, rate } => format!("skew-clock {node} {}", print_pace(rate.node, rate.cluster)),
             Operation::FlipByte { node, file } => format!("flip-byte {node} {}", file.name()),
             Operation::Pace(Pace { cluster, real }) => format!("pace {}", print_pace(*cluster, *real)),
             Operation::Arm { access, duration_us, reason } => {
@@ -276,10 +277,10 @@ fn print_rule(links: Links, rule: LinkRule) -> String {
         LinkRule::Delay { delay_us, jitter_us } => {
             format!("delay {links} {} jitter {}", exact_duration(delay_us), exact_duration(jitter_us))
         }
-        LinkRule::Loss { per_million } => format!("loss {links} {}", print_chance(per_million)),
-        LinkRule::Duplicate { per_million } => format!("duplicate {links} {}", print_chance(per_million)),
-        LinkRule::Reorder { per_million } => format!("reorder {links} {}", print_chance(per_million)),
-        LinkRule::Corrupt { per_million } => format!("corrupt {links} {}", print_chance(per_million)),
+        LinkRule::Loss { per_million } => format!("loss {links} {}", print_percent(per_million)),
+        LinkRule::Duplicate { per_million } => format!("duplicate {links} {}", print_percent(per_million)),
+        LinkRule::Reorder { per_million } => format!("reorder {links} {}", print_percent(per_million)),
+        LinkRule::Corrupt { per_million } => format!("corrupt {links} {}", print_percent(per_million)),
         LinkRule::Bandwidth { bytes_per_second } => {
             format!("bandwidth {links} {}/s", values::print_size(bytes_per_second))
         }
@@ -330,8 +331,8 @@ impl<'a> Parser<'a> {
         let at = self.line.len() - self.rest.trim_start().len();
         let before = self.line.get(..at).unwrap_or_default().trim();
         Err(GrammarError {
-            sentence: format!("`{}` is unexpected after `{}`", sanitize_str(extra), sanitize_str(before)),
-            at,
+            message: format!("`{}` is unexpected after `{}`", sanitize_str(extra), sanitize_str(before)),
+            offset: at,
         })
     }
 
@@ -344,7 +345,7 @@ impl<'a> Parser<'a> {
             let line = sanitize_str(line);
             format!("missing argument after `{line}`: expected {expected}, for example `{example}`")
         };
-        GrammarError { sentence: message, at: self.line.len() }
+        GrammarError { message, offset: self.line.len() }
     }
 
     /// Builds the error for an unexpected `word` that was just consumed.
@@ -360,11 +361,11 @@ impl<'a> Parser<'a> {
     }
 
     fn error_at(&self, word: &str, message: String) -> GrammarError {
-        GrammarError { sentence: message, at: self.line.len().saturating_sub(self.rest.len() + word.len()) }
+        GrammarError { message, offset: self.line.len().saturating_sub(self.rest.len() + word.len()) }
     }
 
     fn no_such_command(&self, verb: &str, lower: &str) -> GrammarError {
-        let at = self.line.len().saturating_sub(self.rest.len() + verb.len());
+        let offset = self.line.len().saturating_sub(self.rest.len() + verb.len());
         let verb = sanitize_str(verb);
         let names: Vec<_> = VERBS.iter().map(|(name, _)| *name).collect();
         let known_verb = SUGGESTIONS.iter().find(|(word, _)| *word == lower);
@@ -376,7 +377,7 @@ impl<'a> Parser<'a> {
         } else {
             format!("`{verb}` is not a command: expected one of {}", names.join(", "))
         };
-        GrammarError { sentence: message, at }
+        GrammarError { message, offset }
     }
 
     fn via(&mut self) -> Result<Option<NodeId>, GrammarError> {
@@ -395,21 +396,20 @@ impl<'a> Parser<'a> {
 
     fn submit(&mut self) -> Result<Operation, GrammarError> {
         let via = self.via()?;
-        let (text, at) = self.rest_of_line("a state machine command")?;
+        let (text, offset) = self.rest_of_line("a state machine command")?;
         let command = self.grammar.commands.parse_command(text);
-        let command = command.map_err(|message| GrammarError { sentence: message, at })?;
+        let command = command.map_err(|message| GrammarError { message, offset })?;
         Ok(Operation::Submit { command, via })
     }
 
     fn read(&mut self) -> Result<Operation, GrammarError> {
         // `read local` alone reads the key `local`.
         let is_query = values::split_first_word(self.rest.trim_start()).1.trim().is_empty();
-        let named = [Level::Local, Level::Lease].into_iter().find(|level| !is_query && self.take(level.name()));
+        let named = [ReadLevel::Local, ReadLevel::Lease].into_iter().find(|level| !is_query && self.take(level.name()));
         let level = named.unwrap_or_default();
         let via = self.via()?;
-        let (text, at) = self.rest_of_line("a state machine query")?;
-        let query =
-            self.grammar.commands.parse_query(text).map_err(|message| GrammarError { sentence: message, at })?;
+        let (text, offset) = self.rest_of_line("a state machine query")?;
+        let query = self.grammar.commands.parse_query(text).map_err(|message| GrammarError { message, offset })?;
         Ok(Operation::Read { query, via, level })
     }
 
@@ -559,7 +559,7 @@ impl<'a> Parser<'a> {
         let word = self.require(expected)?;
         match address::check(word, Purpose::Advertise) {
             Ok(()) => Ok(word.to_owned()),
-            Err(error) => Err(GrammarError { sentence: error.to_string(), ..self.unexpected(word, expected) }),
+            Err(error) => Err(GrammarError { message: error.to_string(), ..self.unexpected(word, expected) }),
         }
     }
 
@@ -618,7 +618,7 @@ impl<'a> Parser<'a> {
             _ => return Err(self.unexpected(word, expected)),
         };
         let is_time = |word: &str| word.starts_with(|first: char| first.is_ascii_digit());
-        let duration_us = if self.peek().is_some_and(is_time) { self.time("a duration")? } else { ARM_US };
+        let duration_us = if self.peek().is_some_and(is_time) { self.time("a duration")? } else { DEFAULT_ARM_US };
         let reason = self.rest.trim().to_owned();
         self.rest = "";
         Ok(Operation::Arm { access, duration_us, reason })

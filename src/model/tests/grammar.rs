@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use crate::machine::kv;
 use crate::model::grammar::{Grammar, WAIT_TIMEOUT_US, parse, print, read_line};
 use crate::model::{
-    ClockRate, Condition, Level, LinkRule, Links, MemberOperation, Operation, Pace, STALLED_US, StoredFile, Target,
+    ClockRate, Condition, LinkRule, Links, MemberOperation, Operation, Pace, ReadLevel, STALLED_US, StoredFile, Target,
     Topic,
 };
 use crate::raft::{Index, MessageKind, NodeId};
@@ -47,14 +47,17 @@ fn parses_documented_operations() {
         ("why entry 132", Operation::Why(Topic::Entry(Index(132)))),
         ("submit SET k v", Operation::Submit { command: command("SET k v"), via: None }),
         ("submit via n2 SET k 'a b'", Operation::Submit { command: command("SET k 'a b'"), via: Some(N2) }),
-        ("read k", Operation::Read { query: query("GET k"), via: None, level: Level::Linearizable }),
-        ("read GET k", Operation::Read { query: query("GET k"), via: None, level: Level::Linearizable }),
-        ("read LIST p", Operation::Read { query: query("LIST p"), via: None, level: Level::Linearizable }),
-        ("read via 2 k", Operation::Read { query: query("GET k"), via: Some(N2), level: Level::Linearizable }),
-        ("read local", Operation::Read { query: query("GET local"), via: None, level: Level::Linearizable }),
-        ("read local k", Operation::Read { query: query("GET k"), via: None, level: Level::Local }),
-        ("read Local via n2 LIST p", Operation::Read { query: query("LIST p"), via: Some(N2), level: Level::Local }),
-        ("read local local", Operation::Read { query: query("GET local"), via: None, level: Level::Local }),
+        ("read k", Operation::Read { query: query("GET k"), via: None, level: ReadLevel::Linearizable }),
+        ("read GET k", Operation::Read { query: query("GET k"), via: None, level: ReadLevel::Linearizable }),
+        ("read LIST p", Operation::Read { query: query("LIST p"), via: None, level: ReadLevel::Linearizable }),
+        ("read via 2 k", Operation::Read { query: query("GET k"), via: Some(N2), level: ReadLevel::Linearizable }),
+        ("read local", Operation::Read { query: query("GET local"), via: None, level: ReadLevel::Linearizable }),
+        ("read local k", Operation::Read { query: query("GET k"), via: None, level: ReadLevel::Local }),
+        (
+            "read Local via n2 LIST p",
+            Operation::Read { query: query("LIST p"), via: Some(N2), level: ReadLevel::Local },
+        ),
+        ("read local local", Operation::Read { query: query("GET local"), via: None, level: ReadLevel::Local }),
         ("crash leader", Operation::Crash(Target::Leader)),
         ("crash n2", Operation::Crash(Target::Node(N2))),
         ("crash 2", Operation::Crash(Target::Node(N2))),
@@ -111,7 +114,7 @@ fn parses_documented_operations() {
 fn check_errors(table: &[(&str, usize, &str)]) {
     for (line, at, text) in table {
         let error = parse(line).expect_err(line);
-        assert_eq!((error.to_string().as_str(), error.at), (*text, *at), "{line}");
+        assert_eq!((error.to_string().as_str(), error.offset), (*text, *at), "{line}");
     }
 }
 
@@ -232,7 +235,7 @@ fn verbs_from_other_tools_get_suggestions() {
 #[test]
 fn state_machine_errors_include_offset() {
     let error = parse("submit  FROB k v").unwrap_err();
-    assert_eq!(error.at, 8);
+    assert_eq!(error.offset, 8);
     assert!(error.to_string().contains("FROB"), "{error}");
 }
 
@@ -370,7 +373,7 @@ fn operation() -> impl Strategy<Value = Operation> {
         (word(), proptest::bool::ANY, via(), proptest::bool::ANY).prop_map(|(key, list, via, local)| {
             let verb = if list { "LIST" } else { "GET" };
             let line = format!("{verb} {}", kv::print_word(key.as_bytes(), usize::MAX));
-            let level = if local { Level::Local } else { Level::Linearizable };
+            let level = if local { ReadLevel::Local } else { ReadLevel::Linearizable };
             Operation::Read { query: query(&line), via, level }
         }),
         target().prop_map(Operation::Crash),
@@ -412,8 +415,8 @@ proptest! {
     #[test]
     fn arbitrary_input_gives_sanitized_errors(line in "\\PC{0,40}|(cut|delay|loss|wait|load|pace|partition|read|submit)[ -~\u{1b}é]{0,30}") {
         if let Err(error) = parse(&line) {
-            prop_assert!(crate::util::text::is_safe(&error.sentence), "{:?}", error.sentence);
-            prop_assert!(error.at <= line.len());
+            prop_assert!(crate::util::text::is_safe(&error.message), "{:?}", error.message);
+            prop_assert!(error.offset <= line.len());
         }
     }
 }
@@ -464,7 +467,7 @@ fn disk_and_network_faults_round_trip() {
     for (line, operation) in [
         ("stall-disk n2", Operation::SlowDisk { node: Target::Node(N2), delay_us: STALLED_US }),
         ("fill-disk leader", Operation::FillDisk(Target::Leader)),
-        ("skew-clock n2 1/2", Operation::SkewClock { node: Target::Node(N2), rate: ClockRate { own: 1, cluster: 2 } }),
+        ("skew-clock n2 1/2", Operation::SkewClock { node: Target::Node(N2), rate: ClockRate { node: 1, cluster: 2 } }),
         ("skew-clock all real", Operation::SkewClock { node: Target::All, rate: ClockRate::NORMAL }),
         ("flip-byte n2 snapshot", Operation::FlipByte { node: N2, file: StoredFile::Snapshot }),
         (

@@ -25,12 +25,12 @@ fn predicts_loss_of_leader_or_quorum() {
         ("pause leader", true, false),
     ] {
         let operation = grammar::parse(line).expect("the operation should parse");
-        let impact = impact::of(&view, &operation).unwrap_or_else(|| panic!("{line} is a fault"));
-        assert_eq!((impact.leader, impact.quorum), (leader, quorum), "{line}: {impact:?}");
+        let impact = impact::estimate(&view, &operation).unwrap_or_else(|| panic!("{line} is a fault"));
+        assert_eq!((impact.loses_leader, impact.loses_quorum), (leader, quorum), "{line}: {impact:?}");
         assert_eq!(impact.is_mild(), !leader && !quorum, "{line}");
     }
     for line in ["submit SET a 1", "read a", "heal", "restart all", "status", "wait leader"] {
-        assert_eq!(impact::of(&view, &grammar::parse(line).expect("the operation should parse")), None, "{line}");
+        assert_eq!(impact::estimate(&view, &grammar::parse(line).expect("the operation should parse")), None, "{line}");
     }
 }
 
@@ -38,13 +38,13 @@ fn predicts_loss_of_leader_or_quorum() {
 fn forced_removal_without_majority_loses_quorum() {
     let mut view = healthy(3);
     let forced = grammar::parse("member force remove n2").expect("the operation should parse");
-    assert_eq!(impact::of(&view, &forced), None, "two of two run");
-    view.nodes[0].run_state = RunState::Unreachable { since_us: 0, why: "timed out".into() };
-    let impact = impact::of(&view, &forced).expect("losing the majority should have an impact");
-    assert!(impact.quorum && impact.count.contains("only 1 of the 2 voters"), "{impact:?}");
-    assert_eq!(impact.wants, view.name.trim());
+    assert_eq!(impact::estimate(&view, &forced), None, "two of two run");
+    view.nodes[0].run_state = RunState::Unreachable { since_us: 0, reason: "timed out".into() };
+    let impact = impact::estimate(&view, &forced).expect("losing the majority should have an impact");
+    assert!(impact.loses_quorum && impact.count.contains("only 1 of the 2 voters"), "{impact:?}");
+    assert_eq!(impact.confirmation, view.name.trim());
     // Neither a refused change nor one that keeps a majority has an impact.
     for line in ["member remove n2", "member force remove n1"] {
-        assert_eq!(impact::of(&view, &grammar::parse(line).expect("the operation should parse")), None, "{line}");
+        assert_eq!(impact::estimate(&view, &grammar::parse(line).expect("the operation should parse")), None, "{line}");
     }
 }

@@ -1,7 +1,7 @@
 //! Tests for the messages and severities of events.
 
-use crate::model::narrate::{Severity, sentence, severity};
-use crate::model::{ClusterEvent, ClusterEventKind, OutageParts, RunState};
+use crate::model::narrate::{Severity, describe_event, severity};
+use crate::model::{ClusterEvent, ClusterEventKind, OutagePhases, RunState};
 use crate::raft::event::{IgnoreReason, ProgressMode, StepDownReason, VoteRefusal};
 use crate::raft::{Cause, Epoch, Event, EventKind, Index, LogPosition, MessageKind, NodeId, Term, Ticket};
 use Severity::{Error, Info, Notice, Warn};
@@ -11,7 +11,7 @@ const N2: NodeId = NodeId(2);
 const N3: NodeId = NodeId(3);
 
 fn cluster_event(kind: ClusterEventKind) -> ClusterEvent {
-    ClusterEvent { number: 1, at_us: 0, what: kind }
+    ClusterEvent { number: 1, at_us: 0, kind }
 }
 
 /// Creates a Raft event on n1 in term 8.
@@ -26,7 +26,7 @@ fn message(kind: MessageKind) -> Cause {
 fn check(table: Vec<(EventKind, Severity, &str)>) {
     for (kind, expected, text) in table {
         let input = event(Cause::Tick, kind);
-        assert_eq!(sentence(&input).unwrap_or_default(), text);
+        assert_eq!(describe_event(&input).unwrap_or_default(), text);
         assert_eq!(severity(&input), expected, "{text}");
     }
 }
@@ -140,9 +140,9 @@ fn formats_step_down_and_vote_refusal_reasons() {
         (refused(false, VoteRefusal::Quarantined), Info, "n1 refuses n2 its vote: it may have lost part of its log"),
     ]);
     let asked = event(message(MessageKind::RequestVote), EventKind::BecameFollower { leader: None });
-    assert_eq!(sentence(&asked), None, "only the vote should be displayed");
+    assert_eq!(describe_event(&asked), None, "only the vote should be displayed");
     let spoke = event(message(MessageKind::Heartbeat), EventKind::SteppedDown { why: StepDownReason::LeaderExists });
-    assert_eq!(sentence(&spoke).unwrap(), "n1 gives up its election: n3 leads term 8 (§5.2)");
+    assert_eq!(describe_event(&spoke).unwrap(), "n1 gives up its election: n3 leads term 8 (§5.2)");
 }
 
 #[test]
@@ -190,10 +190,10 @@ fn formats_replication_events() {
         ),
     ]);
     for cause in [message(MessageKind::Heartbeat), message(MessageKind::AppendEntries)] {
-        assert_eq!(sentence(&event(cause, EventKind::Committed { index: Index(17) })), None, "{cause}");
+        assert_eq!(describe_event(&event(cause, EventKind::Committed { index: Index(17) })), None, "{cause}");
     }
     for cause in [message(MessageKind::AppendEntriesReply), Cause::Disk { number: 3 }, Cause::Client(Ticket(1))] {
-        assert!(sentence(&event(cause, EventKind::Committed { index: Index(17) })).is_some(), "{cause}");
+        assert!(describe_event(&event(cause, EventKind::Committed { index: Index(17) })).is_some(), "{cause}");
     }
 }
 
@@ -275,21 +275,26 @@ fn formats_cluster_events() {
             "n2 crashed: any data not synced to disk is lost",
         ),
         (
-            ClusterEventKind::RunState { node: N2, run_state: RunState::Halted { why: "no space left".into() } },
+            ClusterEventKind::RunState { node: N2, run_state: RunState::Halted { reason: "no space left".into() } },
             Error,
             "n2 halts: no space left",
         ),
         (ClusterEventKind::Note { node: N2, note: "a torn tail was cut".into() }, Warn, "n2: a torn tail was cut"),
         (
-            ClusterEventKind::Applied { node: N3, index: Index(17), after: Index::ZERO, command: "SET a 1".into() },
+            ClusterEventKind::Applied {
+                node: N3,
+                index: Index(17),
+                previous_index: Index::ZERO,
+                command: "SET a 1".into(),
+            },
             Info,
             "n3 applies entry 17: SET a 1",
         ),
-        (ClusterEventKind::Faults { what: "isolate n3".into() }, Notice, "by the operator: isolate n3"),
-        (ClusterEventKind::Clock { what: "the clock stands still".into() }, Notice, "the clock stands still"),
+        (ClusterEventKind::Faults { message: "isolate n3".into() }, Notice, "by the operator: isolate n3"),
+        (ClusterEventKind::Clock { message: "the clock stands still".into() }, Notice, "the clock stands still"),
         (
-            ClusterEventKind::Outage(OutageParts {
-                for_us: 1_834_000,
+            ClusterEventKind::Outage(OutagePhases {
+                duration_us: 1_834_000,
                 detect_us: Some(1_414_000),
                 elect_us: Some(206_000),
                 commit_us: Some(214_000),
@@ -298,8 +303,8 @@ fn formats_cluster_events() {
             "writes stopped 1.83s = detect 1.41 + elect 0.21 + first commit 0.21",
         ),
         (
-            ClusterEventKind::Outage(OutageParts {
-                for_us: 4_200_000,
+            ClusterEventKind::Outage(OutagePhases {
+                duration_us: 4_200_000,
                 detect_us: None,
                 elect_us: None,
                 commit_us: None,
@@ -312,7 +317,7 @@ fn formats_cluster_events() {
     ];
     for (what, expected, text) in table {
         let input = cluster_event(what);
-        assert_eq!(sentence(&input).unwrap_or_default(), text);
+        assert_eq!(describe_event(&input).unwrap_or_default(), text);
         assert_eq!(severity(&input), expected, "{text}");
     }
 }
@@ -321,25 +326,30 @@ fn formats_cluster_events() {
 fn event_messages_are_sanitized() {
     let nasty = "a\u{1b}]52;c;x\u{7}\r\nb\u{202e}\u{9b}".to_owned();
     for kind in [
-        ClusterEventKind::Applied { node: N1, index: Index(1), after: Index::ZERO, command: nasty.clone() },
+        ClusterEventKind::Applied { node: N1, index: Index(1), previous_index: Index::ZERO, command: nasty.clone() },
         ClusterEventKind::Note { node: N1, note: nasty.clone() },
-        ClusterEventKind::Faults { what: nasty.clone() },
-        ClusterEventKind::Clock { what: nasty.clone() },
-        ClusterEventKind::RunState { node: N1, run_state: RunState::Halted { why: nasty.clone() } },
+        ClusterEventKind::Faults { message: nasty.clone() },
+        ClusterEventKind::Clock { message: nasty.clone() },
+        ClusterEventKind::RunState { node: N1, run_state: RunState::Halted { reason: nasty.clone() } },
         ClusterEventKind::Node {
             node: N1,
             event: Event { term: Term(1), cause: Cause::Tick, kind: EventKind::Violated { evidence: nasty.clone() } },
         },
     ] {
-        let text = sentence(&cluster_event(kind)).unwrap();
+        let text = describe_event(&cluster_event(kind)).unwrap();
         assert!(!text.contains(|c: char| c.is_control() || c == '\u{202e}'), "{text:?}");
     }
 }
 
 #[test]
 fn long_command_is_truncated_and_shows_size() {
-    let kind = ClusterEventKind::Applied { node: N1, index: Index(1), after: Index::ZERO, command: "x".repeat(5_000) };
-    let text = sentence(&cluster_event(kind)).unwrap();
+    let kind = ClusterEventKind::Applied {
+        node: N1,
+        index: Index(1),
+        previous_index: Index::ZERO,
+        command: "x".repeat(5_000),
+    };
+    let text = describe_event(&cluster_event(kind)).unwrap();
     assert!(text.ends_with("xxx… (5000 bytes)"), "{text}");
     assert!(text.chars().count() < 160, "{text}");
 }

@@ -9,7 +9,7 @@ use crate::model::grammar::Grammar;
 use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, EntryContent, LogEntry, Pace, RunState};
 use crate::raft::{LogPosition, NodeId};
 use crate::recording::file::{FORMAT, RecordingError};
-use crate::recording::{Record, Recorded, Recording, SessionRecorder};
+use crate::recording::{Record, Recording, SessionRecorder, TimedRecord};
 use crate::support::screen::Screen;
 use crate::support::views;
 use crate::tui::TuiOptions;
@@ -35,7 +35,7 @@ fn at(tenth: u64) -> ClusterView {
 
 fn crash(node: u64) -> ClusterEvent {
     let kind = ClusterEventKind::Note { node: NodeId(node), note: format!("n{node} goes") };
-    ClusterEvent { number: node, at_us: node * 1_000_000, what: kind }
+    ClusterEvent { number: node, at_us: node * 1_000_000, kind }
 }
 
 /// Records `tenths` views, with an event just before each of the first five full seconds.
@@ -50,7 +50,7 @@ fn recorder(max_bytes: usize, tenths: u64) -> SessionRecorder {
     recorder
 }
 
-fn records(recording: &Recording) -> Vec<Recorded> {
+fn records(recording: &Recording) -> Vec<TimedRecord> {
     recording.blocks.iter().flat_map(|block| block.records().expect("the block should decode")).collect()
 }
 
@@ -87,7 +87,7 @@ fn size_limit_drops_oldest_blocks() {
 fn invalid_file_and_newer_format_are_rejected() {
     let read =
         |bytes: &[u8]| Recording::read(Path::new("x.rtd"), bytes).map(|_| ()).expect_err("the file should be rejected");
-    assert!(matches!(read(b"hello"), RecordingError::NoRecording { .. }));
+    assert!(matches!(read(b"hello"), RecordingError::NotARecording { .. }));
     let mut newer = bytes(&recorder(1 << 20, 20).recording());
     let index = "raft-tui recording\n".len();
     newer[index] = newer[index].wrapping_add(1);
@@ -147,7 +147,7 @@ fn shown(replay: &Replay) -> State {
 
 #[test]
 fn seek_restores_recorded_state() {
-    let mut replay = Replay::of_file(recorder(1 << 20, 300).recording(), Grammar::default());
+    let mut replay = Replay::from_recording(recorder(1 << 20, 300).recording(), Grammar::default());
     for tenth in [0_u64, 7, 10, 25, 59, 60, 123, 299, 3, 298, 11] {
         replay.seek(Seek::First);
         replay.seek(Seek::By((tenth * 100).cast_signed()));
@@ -155,7 +155,7 @@ fn seek_restores_recorded_state() {
         assert_eq!(state.view.nodes, at(tenth).nodes, "{tenth}");
         let event_count = state.events.lines.iter().filter(|line| line.text.contains("goes")).count() as u64;
         assert_eq!(event_count, (tenth / 10).min(5), "{tenth}: only what had happened");
-        assert!(state.view.past.moments.iter().all(|moment| moment.at_us <= tenth * 100_000), "{tenth}");
+        assert!(state.view.history.samples.iter().all(|moment| moment.at_us <= tenth * 100_000), "{tenth}");
         replay.seek(Seek::At(tenth * 100_000));
         assert_eq!(shown(&replay).view.nodes, at(tenth).nodes, "{tenth}, by cluster time");
     }
@@ -163,7 +163,7 @@ fn seek_restores_recorded_state() {
 
 #[test]
 fn step_moves_between_events() {
-    let mut replay = Replay::of_file(recorder(1 << 20, 300).recording(), Grammar::default());
+    let mut replay = Replay::from_recording(recorder(1 << 20, 300).recording(), Grammar::default());
     let mut versions = Vec::new();
     while replay.seek(Seek::Step { forward: true }) && versions.len() < 9 {
         versions.push(replay.view().version);
@@ -177,7 +177,7 @@ fn step_moves_between_events() {
 
 #[test]
 fn playback_follows_speed_and_stops_at_end() {
-    let mut replay = Replay::of_file(recorder(1 << 20, 300).recording(), Grammar::default());
+    let mut replay = Replay::from_recording(recorder(1 << 20, 300).recording(), Grammar::default());
     replay.seek(Seek::Play);
     assert!(replay.play(1_000));
     assert_eq!(replay.view().version, 10);
@@ -192,23 +192,23 @@ fn playback_follows_speed_and_stops_at_end() {
 
 #[test]
 fn replay_sends_no_operations() {
-    let replay = Replay::of_file(recorder(1 << 20, 60).recording(), Grammar::default());
+    let replay = Replay::from_recording(recorder(1 << 20, 60).recording(), Grammar::default());
     let mut screen = Screen::new(120, 40, views::healthy(5));
     replay.show(&mut screen.state);
     for keys in ["c", "H", "ssSET a 1<enter>", ":crash n1<enter>", "D", "i", "T"] {
         screen.keys(keys);
-        assert_eq!(screen.asked(), [], "{keys}");
+        assert_eq!(screen.take_requests(), [], "{keys}");
     }
-    assert!(screen.shows(&["RECORDING 00:00 of 00:05"]), "{}", screen.picture());
+    assert!(screen.shows(&["RECORDING 00:00 of 00:05"]), "{}", screen.text());
 }
 
 #[test]
 fn recorder_continues_after_truncation() {
     for moment in [0, 1, 99, 100, 101, 250, 299, 400] {
         let mut recorder = recorder(1 << 20, 300);
-        recorder.forget_after(moment * 100_000 + 50_000);
+        recorder.truncate_after(moment * 100_000 + 50_000);
         let seen = |recorder: &SessionRecorder| {
-            let of = |one: Recorded| if let Record::View(view) = one.record { Some(view.version) } else { None };
+            let of = |one: TimedRecord| if let Record::View(view) = one.record { Some(view.version) } else { None };
             records(&recorder.recording()).into_iter().filter_map(of).collect::<Vec<_>>()
         };
         let left: Vec<_> = (0..=moment.min(299)).collect();
@@ -222,7 +222,7 @@ fn recorder_continues_after_truncation() {
 fn each_simulation_branch_keeps_its_events() {
     let mut recorder = recorder(1 << 20, 60);
     let mut branches = Branches::default();
-    let mut state = Screen::new(120, 40, views::healthy(5)).story().state;
+    let mut state = Screen::new(120, 40, views::healthy(5)).with_sample_events().state;
     let branch = |state: &mut State, name: &str| {
         let view = ClusterView { branch: name.into(), ..ClusterView::clone(&state.view) };
         state.view = Arc::new(view);
@@ -232,7 +232,7 @@ fn each_simulation_branch_keeps_its_events() {
     let last = recorder.recording().span_ms().1;
     let middle_us = state.events.lines[all / 2].at_us;
     assert!(branches.accept("main"));
-    branches.go_to("other".into(), middle_us, &mut state, &mut recorder);
+    branches.switch_to("other".into(), middle_us, &mut state, &mut recorder);
     assert!(branches.accept("other") && !branches.accept("main"), "late views of the old branch should be ignored");
     branch(&mut state, "other");
     assert!((1..all).contains(&state.events.lines.len()));
@@ -241,7 +241,7 @@ fn each_simulation_branch_keeps_its_events() {
     let line = state.events.lines[0].clone();
     state.events.push(EventLine { routine: None, ..line });
     assert!(state.events.lines.iter().all(|line| state.events.line(line.serial) == Some(line)));
-    branches.go_to("main".into(), 0, &mut state, &mut recorder);
+    branches.switch_to("main".into(), 0, &mut state, &mut recorder);
     assert_eq!((state.events.lines.len(), recorder.recording().span_ms().1), (all, last));
 }
 
@@ -254,7 +254,7 @@ fn cast(seconds: u64) -> Vec<(u64, String)> {
         let view = at(if second < seconds { 0 } else { 10 });
         recorder.record(second * 1_000, Record::View(Box::new(ClusterView { now_us, real_us: now_us, ..view })));
     }
-    let mut replay = Replay::of_file(recorder.recording(), Grammar::default());
+    let mut replay = Replay::from_recording(recorder.recording(), Grammar::default());
     Canvas::new(&TuiOptions::default(), (120, 24)).expect("the default theme should load").play(&mut replay, 100)
 }
 
@@ -282,7 +282,7 @@ fn only_idle_real_time_views_are_rate_limited() {
     assert!(is_worth_recording(&later(&idle, 990_000), &later(&idle, 1_040_000)));
     let crashed = ClusterView { nodes: at(10).nodes, ..idle.clone() };
     let stopped = ClusterView { stopped: true, ..idle.clone() };
-    let slow = ClusterView { pace: Pace::PEOPLE, ..idle.clone() };
+    let slow = ClusterView { pace: Pace::INTERACTIVE, ..idle.clone() };
     for view in [crashed, stopped, slow] {
         assert!(is_worth_recording(&idle, &view) && is_worth_recording(&view, &later(&view, 50_000)));
     }
@@ -298,7 +298,7 @@ fn loaded_log_entries_are_truncated_and_sanitized() {
         let content = EntryContent::Command { label: label.into(), text: "SET".into() };
         view.nodes[0].tail = [LogEntry { position: LogPosition::new(1, 1), content }].into();
         recorder.record(0, Record::View(Box::new(view)));
-        let view = Replay::of_file(recorder.recording(), Grammar::default()).view();
+        let view = Replay::from_recording(recorder.recording(), Grammar::default()).view();
         assert_eq!(view.nodes[0].tail[0].content.value(), Some(shown));
     }
 }
@@ -321,7 +321,7 @@ fn exported_script_does_not_wait_while_clock_is_stopped() {
     let mut recorder = recorder(1 << 20, 2);
     for operation in ["stop", "crash n1", "resume", "heal"] {
         let line = format!("$ {operation}: done");
-        recorder.record(200, Record::Answer { at_us: 200_000, line, is_good: true, is_milestone: false });
+        recorder.record(200, Record::Answer { at_us: 200_000, line, is_ok: true, is_milestone: false });
     }
     let script = crate::cli::export::script::script(recorder.recording(), Grammar::default());
     let lines: Vec<_> = script.lines().filter(|line| !line.starts_with('#')).collect();

@@ -12,7 +12,7 @@ use crate::tui::seek::Seek;
 use crate::util::sweep::sweep;
 
 fn screen(traces: Traces) -> (Replay, Screen) {
-    let mut replay = Replay::of_file(traces.recording(), Grammar::default());
+    let mut replay = Replay::from_recording(traces.into_recording(), Grammar::default());
     replay.seek(Seek::Last);
     let mut screen = Screen::new(120, 40, views::healthy(3));
     replay.show(&mut screen.state);
@@ -40,7 +40,7 @@ const FOREIGN: &str = r#"
 fn third_party_trace_is_shown_in_dashboard() {
     let mut traces = Traces::default();
     for line in FOREIGN.lines().filter(|line| !line.is_empty()) {
-        traces.line(line).unwrap_or_else(|why| panic!("{line}: {why}"));
+        traces.add_line(line).unwrap_or_else(|why| panic!("{line}: {why}"));
     }
     let (replay, mut screen) = screen(traces);
     let view = replay.view();
@@ -48,13 +48,13 @@ fn third_party_trace_is_shown_in_dashboard() {
     assert_eq!((node(2).role, node(2).term, node(2).commit), (Some(Role::Leader), Some(Term(1)), Some(Index(1))));
     assert_eq!((node(1).leader, node(1).last.map(|last| last.index)), (Some(NodeId(2)), Some(Index(1))));
     assert!(!node(3).is_running(), "{:?}", node(3).run_state);
-    assert!(screen.keys("E").shows(&["n2 starts an election for term 1"]), "{}", screen.picture());
+    assert!(screen.keys("E").shows(&["n2 starts an election for term 1"]), "{}", screen.text());
     screen.keys("gm");
-    assert!(screen.shows(&["RequestVote, lost"]) && screen.shows(&["Messages"]), "{}", screen.picture());
+    assert!(screen.shows(&["RequestVote, lost"]) && screen.shows(&["Messages"]), "{}", screen.text());
     for wrong in ["", "{}", r#"{"ev":"boot","node":"server-1"}"#, "[1]"] {
-        assert!(Traces::default().line(wrong).is_err(), "{wrong}");
+        assert!(Traces::default().add_line(wrong).is_err(), "{wrong}");
     }
-    assert!(Traces::default().recording().blocks.is_empty());
+    assert!(Traces::default().into_recording().blocks.is_empty());
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn simulator_trace_replays_to_final_state() {
         let mut applied = Vec::new();
         let mut take = |line: &crate::check::trace::TraceLine| {
             let json = serde_json::to_string(&line.json()).expect("the trace line should serialize");
-            traces.line(&json).unwrap_or_else(|why| panic!("{json}: {why}"));
+            traces.add_line(&json).unwrap_or_else(|why| panic!("{json}: {why}"));
             if let crate::check::trace::TraceRecord::Apply { at, .. } = line.record {
                 applied.push((line.node, at.index));
             }
@@ -80,6 +80,6 @@ fn simulator_trace_replays_to_final_state() {
             assert!(node.applied >= last, "seed {seed}: {:?} {last:?}", node.applied);
         }
         assert!(view.nodes.iter().any(|node| !node.sent.is_empty()), "seed {seed}: messages are seen");
-        assert!(screen.shows(&["RECORDING"]), "{}", screen.picture());
+        assert!(screen.shows(&["RECORDING"]), "{}", screen.text());
     }
 }

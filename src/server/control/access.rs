@@ -2,7 +2,7 @@
 
 use super::protocol::ControlRequest;
 use crate::model::operation::Access;
-use crate::model::policy::{Armed, ChaosKeys, Forbidden};
+use crate::model::policy::{Armed, ChaosFlags, Forbidden};
 use crate::util::mutants::mutant;
 
 /// Returns the access level that a request requires.
@@ -71,12 +71,12 @@ pub(crate) const fn is_audited(request: &ControlRequest) -> bool {
 pub(crate) fn check(
     request: &ControlRequest,
     has: Access,
-    keys: ChaosKeys,
+    keys: ChaosFlags,
     armed: Option<&Armed>,
     now_ms: u64,
 ) -> Result<(), Forbidden> {
     let needed = required_access(request);
-    if needed == Access::Chaos && !mutant!("one_key_allows_faults", keys.both(), keys.cluster || keys.node) {
+    if needed == Access::Chaos && !mutant!("one_key_allows_faults", keys.is_enabled(), keys.cluster || keys.node) {
         return Err(Forbidden::ChaosDisabled);
     }
     if has < needed {

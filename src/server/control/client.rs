@@ -19,7 +19,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 
 use super::connection::ConnectionTask;
-use super::protocol::{ControlReply, ControlRequest, FollowDetail, NodeState, Precondition, Welcome};
+use super::protocol::{ControlReply, ControlRequest, NodeState, Precondition, SubscriptionLevel, Welcome};
 use super::tokens::Token;
 pub use crate::model::exchange::{ConnectionState, NodeEvent, RequestError};
 use crate::model::operation::Access;
@@ -61,7 +61,7 @@ pub struct ConnectionSpec {
     /// The TLS configuration. Without it, the connection is unencrypted.
     pub tls: Option<Arc<Tls>>,
     /// The initial level of detail to subscribe to.
-    pub detail: FollowDetail,
+    pub detail: SubscriptionLevel,
 }
 
 impl fmt::Debug for ConnectionSpec {
@@ -131,12 +131,12 @@ impl PendingReply {
         if let Ok(reply) = self.reply_rx.try_recv() {
             return reply;
         }
-        let why = match &self.snapshot.borrow().connection {
-            ConnectionState::Lost { why, .. } => why.clone(),
+        let message = match &self.snapshot.borrow().connection {
+            ConnectionState::Lost { message, .. } => message.clone(),
             ConnectionState::Connecting => "timed out connecting to the node".into(),
             ConnectionState::Live => "the node did not respond in time".into(),
         };
-        Err(RequestError { maybe_acted: self.sent.load(Ordering::SeqCst), why })
+        Err(RequestError { was_sent: self.sent.load(Ordering::SeqCst), message })
     }
 }
 
@@ -157,9 +157,9 @@ impl NodeClient {
         if let Err(error) =
             self.requests.try_send(Outgoing { request, if_unchanged, sent: Arc::clone(&sent), reply_tx })
         {
-            let why = "too many requests are waiting for this node".into();
+            let message = "too many requests are waiting for this node".into();
             // This send cannot fail, because `reply_rx` is still in scope.
-            let _ = error.into_inner().reply_tx.send(Err(RequestError { maybe_acted: false, why }));
+            let _ = error.into_inner().reply_tx.send(Err(RequestError { was_sent: false, message }));
         }
         PendingReply { reply_rx, sent, snapshot: self.snapshot.clone() }
     }
@@ -185,7 +185,7 @@ impl NodeClient {
 pub struct Connection {
     client: NodeClient,
     events: mpsc::Receiver<NodeEvent>,
-    detail: watch::Sender<FollowDetail>,
+    detail: watch::Sender<SubscriptionLevel>,
     changed: Arc<Notify>,
     task: AbortHandle,
 }
@@ -237,7 +237,7 @@ impl Connection {
     }
 
     /// Changes the subscription's level of detail. The setting persists across reconnections.
-    pub(crate) fn follow(&self, detail: FollowDetail) {
+    pub(crate) fn follow(&self, detail: SubscriptionLevel) {
         self.detail.send_if_modified(|followed| std::mem::replace(followed, detail) != detail);
     }
 

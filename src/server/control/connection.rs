@@ -20,8 +20,8 @@ use super::client::{
     RequestError, SILENCE_TIMEOUT,
 };
 use super::protocol::{
-    Admission, Challenge, ControlReply, FRAME_BYTES_MAX, FollowDetail, FromConsole, FromNode, HELLO_BYTES_MAX, Hello,
-    MAGIC, NodeState, Proof, Rejection, VERSIONS, Welcome,
+    Admission, Challenge, ControlReply, FRAME_BYTES_MAX, FromConsole, FromNode, HELLO_BYTES_MAX, Hello, MAGIC,
+    NodeState, Proof, Rejection, SubscriptionLevel, VERSIONS, Welcome,
 };
 use super::tokens::{Claim, Tokens, proof, random_bytes};
 use super::{state_parts, validate};
@@ -81,7 +81,7 @@ pub(super) struct ConnectionTask {
     /// The protocol version negotiated in the last handshake.
     version: u16,
     /// The level of detail to subscribe to.
-    detail: watch::Receiver<FollowDetail>,
+    detail: watch::Receiver<SubscriptionLevel>,
     snapshot: watch::Sender<NodeSnapshot>,
     event_tx: mpsc::Sender<NodeEvent>,
     /// Notified when an event is queued or the connection is lost.
@@ -148,7 +148,7 @@ impl From<validate::ListTooLong> for ConnectError {
 impl ConnectionTask {
     pub(super) fn new(
         spec: ConnectionSpec,
-        detail: watch::Receiver<FollowDetail>,
+        detail: watch::Receiver<SubscriptionLevel>,
         snapshot: watch::Sender<NodeSnapshot>,
         event_tx: mpsc::Sender<NodeEvent>,
         requests: mpsc::Receiver<Outgoing>,
@@ -189,7 +189,7 @@ impl ConnectionTask {
                     ConnectionState::Lost { since, .. } => since,
                     ConnectionState::Connecting | ConnectionState::Live => Instant::now(),
                 };
-                snapshot.connection = ConnectionState::Lost { why, failure, since, refused };
+                snapshot.connection = ConnectionState::Lost { message: why, failure, since, refused };
             });
             self.changed.notify_waiters();
             let jitter = f64::from(random_bytes::<1>()[0]) / 510.0;
@@ -267,9 +267,9 @@ impl ConnectionTask {
     /// restarted node cannot answer them.
     fn fail_sent_requests(&mut self) {
         for (_, pending) in self.pending.extract_if(.., |_, pending| pending.sent_to.is_some()) {
-            let why = "the connection to the node was lost before it responded".into();
+            let message = "the connection to the node was lost before it responded".into();
             // Ignore a failed send, because the caller may have stopped waiting.
-            let _ = pending.outgoing.reply_tx.send(Err(RequestError { maybe_acted: true, why }));
+            let _ = pending.outgoing.reply_tx.send(Err(RequestError { was_sent: true, message }));
         }
     }
 
@@ -407,9 +407,9 @@ impl ConnectionTask {
         let sent_to_other =
             |_: &u64, pending: &mut PendingRequest| pending.sent_to.is_some_and(|sent_to| sent_to != incarnation);
         for (_, pending) in self.pending.extract_if(.., sent_to_other) {
-            let why = "the node restarted before it responded".into();
+            let message = "the node restarted before it responded".into();
             // Ignore a failed send, because the caller may have stopped waiting.
-            let _ = pending.outgoing.reply_tx.send(Err(RequestError { maybe_acted: true, why }));
+            let _ = pending.outgoing.reply_tx.send(Err(RequestError { was_sent: true, message }));
         }
         let numbers: Vec<_> = self.pending.keys().copied().collect();
         for number in numbers {
@@ -465,10 +465,12 @@ impl ConnectionTask {
         }
         if request.min_version() > self.version {
             if let Some(pending) = self.pending.remove(&number) {
-                let why =
+                let message =
                     String::from("this node runs an older version of raft-tui that does not support this request");
-                let _ =
-                    pending.outgoing.reply_tx.send(Ok(ControlReply::Refused { code: RefusalCode::Unsupported, why }));
+                let _ = pending
+                    .outgoing
+                    .reply_tx
+                    .send(Ok(ControlReply::Refused { code: RefusalCode::Unsupported, message }));
             }
             return Ok(());
         }
@@ -483,8 +485,8 @@ impl ConnectionTask {
         match fed {
             Ok(Err(FrameError::TooLong { bytes, max })) => {
                 if let Some(pending) = self.pending.remove(&number) {
-                    let why = format!("the request is {bytes} bytes; the limit is {max}");
-                    let _ = pending.outgoing.reply_tx.send(Err(RequestError { maybe_acted: false, why }));
+                    let message = format!("the request is {bytes} bytes; the limit is {max}");
+                    let _ = pending.outgoing.reply_tx.send(Err(RequestError { was_sent: false, message }));
                 }
                 Ok(())
             }

@@ -192,7 +192,7 @@ impl Writer {
         // The entry marked `last` is not always the final one, because more events can be written
         // during shutdown. So search all entries back to the most recent `Started` event.
         let starts = |entry: &JournalEntry| {
-            matches!(&entry.what, ClusterEventKind::Node { event: Event { kind: EventKind::Started { .. }, .. }, .. })
+            matches!(&entry.kind, ClusterEventKind::Node { event: Event { kind: EventKind::Started { .. }, .. }, .. })
         };
         let entries = self.paths.iter().flat_map(|path| newest_first(path)).map(|(entry, _)| entry);
         let mut run = Vec::new();
@@ -203,20 +203,20 @@ impl Writer {
                 break;
             }
         }
-        let Some(last) = run.first().filter(|_| !run.iter().any(|entry| entry.last)) else { return };
+        let Some(last) = run.first().filter(|_| !run.iter().any(|entry| entry.is_last)) else { return };
         let since = utc(Duration::from_micros(last.unix_us));
         let note =
             format!("its previous run stopped unexpectedly some time after {since}: it was killed or lost power");
         self.write(SystemTime::now(), 0, ClusterEventKind::Note { node: self.node, note }, false);
     }
 
-    fn write(&mut self, at: SystemTime, at_us: u64, what: ClusterEventKind, last: bool) {
-        let event = ClusterEvent { number: 0, at_us, what };
-        let text = narrate::sentence(&event).unwrap_or_default();
+    fn write(&mut self, at: SystemTime, at_us: u64, kind: ClusterEventKind, last: bool) {
+        let event = ClusterEvent { number: 0, at_us, kind };
+        let text = narrate::describe_event(&event).unwrap_or_default();
         tracing::info!("{text}");
         let missing = self.missing.swap(0, Ordering::Relaxed);
         // Encoding only fails for oversized values, and events are small.
-        let event = base64(&codec::encode(&event.what).unwrap_or_default());
+        let event = base64(&codec::encode(&event.kind).unwrap_or_default());
         let line = Line { version: VERSION, unix_us: unix_us(at), at_us, missing, last, text, event };
         if self.retry_at.is_some_and(|until| Instant::now() < until) {
             self.missing.fetch_add(missing + 1, Ordering::Relaxed);
@@ -303,8 +303,8 @@ fn parse(line: &str) -> Option<(JournalEntry, u64)> {
     if line.version > VERSION {
         return None;
     }
-    let what = codec::decode(&codec::from_base64(&event)?).ok()?;
-    Some((JournalEntry { unix_us, at_us, last, what }, missing))
+    let kind = codec::decode(&codec::from_base64(&event)?).ok()?;
+    Some((JournalEntry { unix_us, at_us, is_last: last, kind }, missing))
 }
 
 /// Reads a journal file, treating a missing file as empty. Invalid UTF-8 is replaced, which

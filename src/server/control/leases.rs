@@ -148,9 +148,9 @@ impl Leases {
         if disk_delay_us.is_some_and(|us| us > DELAY_US_MAX && us != STALLED_US) {
             return Err(LeaseError::OutOfRange);
         }
-        let is_in_range = |ClockRate { own, cluster }: &ClockRate| {
+        let is_in_range = |ClockRate { node, cluster }: &ClockRate| {
             let max_rate = |one: u32| one.saturating_mul(CLOCK_RATE_MAX);
-            *own > 0 && *cluster > 0 && *own <= max_rate(*cluster) && *cluster <= max_rate(*own)
+            *node > 0 && *cluster > 0 && *node <= max_rate(*cluster) && *cluster <= max_rate(*node)
         };
         if !clock_rate.iter().all(is_in_range) {
             return Err(LeaseError::OutOfRange);
@@ -290,13 +290,13 @@ impl Leases {
         let mut views: Vec<_> = self.live.iter().collect();
         views.sort_by_key(|(_, lease)| lease.sequence);
         let view = |((session, number), lease): (&LeaseId, &Lease)| FaultView {
-            by: lease.owner.clone(),
+            injected_by: lease.owner.clone(),
             session: *session,
             number: *number,
             text: lease.text.clone(),
             disk_delay_us: lease.disk_delay_us,
             disk_full: lease.disk_full,
-            left_ms: lease.until_ms.saturating_sub(now_ms),
+            remaining_ms: lease.until_ms.saturating_sub(now_ms),
         };
         views.into_iter().map(view).collect()
     }

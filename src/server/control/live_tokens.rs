@@ -90,14 +90,14 @@ impl LiveTokens {
 
     fn replace(&self, new: &TokenState, audit: &Audit) {
         let old = self.0.send_replace(new.clone());
-        let record = |what: String, result: &str| {
+        let record = |action: String, result: &str| {
             let result = result.to_owned();
             audit.record(AuditEntry {
                 actor: "node".to_owned(),
                 address: String::new(),
                 access: String::new(),
                 session: 0,
-                action: what,
+                action,
                 result,
             });
         };

@@ -30,11 +30,11 @@ use crate::model::LogEntry;
 use crate::model::cluster_view::LinkState;
 use crate::model::event::ClusterEvent;
 pub use crate::model::exchange::{
-    BackupPart, Fault, FaultView, FollowDetail, Member, NodeReply as ControlReply, Precondition,
+    BackupPart, Fault, FaultView, Member, NodeReply as ControlReply, Precondition, SubscriptionLevel,
 };
-use crate::model::native_report::{OwnReport, RunState, Surroundings};
+use crate::model::native_report::{NativeReport, NodeEnvironment, RunState};
 use crate::model::operation::Access;
-pub use crate::model::operation::Level;
+pub use crate::model::operation::ReadLevel;
 pub use crate::model::request::ControlRequest;
 use crate::model::sent::SentMessage;
 use crate::raft::status::Status;
@@ -162,7 +162,7 @@ pub enum Admission {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FromConsole {
     /// Subscribes to the node's state and events, replacing any previous subscription.
-    Follow(FollowDetail),
+    Follow(SubscriptionLevel),
     Request {
         /// The request number, which is unique and increasing within the console's session.
         id: u64,
@@ -201,7 +201,7 @@ pub struct NodeState {
     pub id: NodeId,
     pub run_state: RunState,
     /// The node's report on its Raft state and metrics, or `None` until its store is open.
-    pub own: Option<OwnReport>,
+    pub own: Option<NativeReport>,
     /// The node's cluster time in microseconds. Each node counts from its own start.
     pub now_us: u64,
     /// The node's uptime, in microseconds of real time.
@@ -227,7 +227,7 @@ pub struct NodeState {
     /// The node's measurements of its links, disk and certificate. Control protocol version 3 has
     /// no such field, so serde skips it and it is sent separately (see `state_parts`).
     #[serde(skip)]
-    pub environment: Surroundings,
+    pub environment: NodeEnvironment,
     /// The messages that the node has just sent. They are available only if the node runs in the
     /// console's process. On a real network, messages travel too fast to display.
     #[serde(skip)]

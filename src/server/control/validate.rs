@@ -8,7 +8,7 @@ use super::protocol::{BackupPart, ControlReply, Member, NodeState, Welcome};
 use crate::model::LogEntry;
 use crate::model::cluster_view::MEMBERS_MAX;
 use crate::model::event::{ClusterEvent, ClusterEventKind};
-use crate::model::native_report::{OwnReport, RunState};
+use crate::model::native_report::{NativeReport, RunState};
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::EventKind;
 use crate::util::text::{Untrusted, is_safe};
@@ -77,7 +77,7 @@ pub(crate) fn node_state(state: &mut NodeState) -> Result<(), ListTooLong> {
     at_most(&state.tail, LIST_MAX, "entries")?;
     LogEntry::sanitize_all(&mut state.tail);
     for fault in &mut state.faults {
-        sanitize(&mut fault.by, NAME_CELLS);
+        sanitize(&mut fault.injected_by, NAME_CELLS);
         sanitize_message(&mut fault.text);
     }
     for alarm in &mut state.alarms {
@@ -87,7 +87,7 @@ pub(crate) fn node_state(state: &mut NodeState) -> Result<(), ListTooLong> {
     members(&mut state.members)
 }
 
-fn own_report(own: &mut OwnReport) -> Result<(), ListTooLong> {
+fn own_report(own: &mut NativeReport) -> Result<(), ListTooLong> {
     at_most(&own.status.votes, MEMBERS_MAX, "votes")?;
     at_most(&own.status.refusals, MEMBERS_MAX, "votes")?;
     at_most(&own.status.peers, MEMBERS_MAX, "followers")?;
@@ -106,7 +106,7 @@ fn own_report(own: &mut OwnReport) -> Result<(), ListTooLong> {
 
 fn run_state(state: &mut RunState) {
     match state {
-        RunState::Halted { why } | RunState::Unreachable { why, .. } => sanitize_message(why),
+        RunState::Halted { reason } | RunState::Unreachable { reason, .. } => sanitize_message(reason),
         RunState::Connecting
         | RunState::Starting
         | RunState::Running
@@ -118,7 +118,7 @@ fn run_state(state: &mut RunState) {
 
 /// Sanitizes the text in an event from a node.
 pub(crate) fn event(event: &mut ClusterEvent) {
-    event_kind(&mut event.what);
+    event_kind(&mut event.kind);
 }
 
 fn event_kind(what: &mut ClusterEventKind) {
@@ -130,9 +130,9 @@ fn event_kind(what: &mut ClusterEventKind) {
         }
         ClusterEventKind::RunState { run_state: state, .. } => run_state(state),
         ClusterEventKind::Note { note: text, .. }
-        | ClusterEventKind::Faults { what: text }
-        | ClusterEventKind::Forecast { what: text, .. }
-        | ClusterEventKind::Clock { what: text } => sanitize_message(text),
+        | ClusterEventKind::Faults { message: text }
+        | ClusterEventKind::Forecast { message: text, .. }
+        | ClusterEventKind::Clock { message: text } => sanitize_message(text),
         ClusterEventKind::Applied { command, .. } => sanitize_message(command),
         ClusterEventKind::Polled { change, .. } => sanitize_message(change),
         ClusterEventKind::Dropped { .. } | ClusterEventKind::Outage(_) => {}
@@ -143,13 +143,13 @@ fn event_kind(what: &mut ClusterEventKind) {
 /// later, when it is formatted for display.
 pub(crate) fn reply(reply: &mut ControlReply) {
     match reply {
-        ControlReply::Done(text) | ControlReply::Refused { why: text, .. } => sanitize_message(text),
+        ControlReply::Done(text) | ControlReply::Refused { message: text, .. } => sanitize_message(text),
         ControlReply::Client(
-            ClientOutcome::NotApplied { reason: why }
-            | ClientOutcome::Unknown { reason: why }
-            | ClientOutcome::ReadFailed { reason: why },
+            ClientOutcome::NotApplied { reason }
+            | ClientOutcome::Unknown { reason }
+            | ClientOutcome::ReadFailed { reason },
         ) => {
-            if let FailureReason::Other(message) = why {
+            if let FailureReason::Other(message) = reason {
                 sanitize_message(message.to_mut());
             }
         }
@@ -164,7 +164,7 @@ pub(crate) fn reply(reply: &mut ControlReply) {
         ControlReply::Backup(BackupPart::Begun { summary, .. }) => sanitize(summary, NAME_CELLS),
         ControlReply::Journal(part) => {
             part.entries.truncate(ENTRIES_MAX);
-            part.entries.iter_mut().for_each(|entry| event_kind(&mut entry.what));
+            part.entries.iter_mut().for_each(|entry| event_kind(&mut entry.kind));
         }
     }
 }

@@ -34,7 +34,7 @@ use super::control::port::{ControlConfig, ControlServer, EventBus, TlsAcceptor};
 use super::control::tokens::{TokenError, Tokens};
 use super::{NodeConfig, Timing};
 use crate::machine::CommandSet;
-use crate::model::policy::ChaosKeys;
+use crate::model::policy::ChaosFlags;
 use crate::model::{ClusterEventKind, RunState};
 use crate::node::driver::{self, Observed, Stop};
 pub use crate::node::driver::{Ended, HaltReason};
@@ -126,7 +126,7 @@ pub(crate) async fn start_on(net: Arc<dyn Net>, config: NodeConfig) -> Result<Ho
     let tokens = config.token_file.as_deref().map(Tokens::read).transpose()?.map(LiveTokens::from);
     let tls = config.tls.as_ref().map(|files| files.load(config.id)).transpose()?;
     let (cluster, configuration) = bootstrap::resolve_cluster(&*net, tls.as_deref(), &config).await?;
-    let keys = ChaosKeys { cluster: cluster_id::allows_faults(cluster), node: config.enable_chaos };
+    let keys = ChaosFlags { cluster: cluster_id::allows_faults(cluster), node: config.enable_chaos };
     let base_rules = Rules::new(config.peers.keys().copied(), config.link_delay_us);
     let clock = ClusterClock::new(config.pace.cluster, config.pace.real);
     let renewal = tls.as_ref().map(|tls| Arc::new(Renewal::new(Arc::clone(tls), config.id)));
@@ -488,7 +488,7 @@ async fn report_halt(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &
         preflight::record_violation(data_dir, why);
     }
     tracing::error!(node = %id, %why, "the node halted");
-    let run_state = RunState::Halted { why: why.clone() };
+    let run_state = RunState::Halted { reason: why.clone() };
     node.set_run_state(run_state.clone());
     node.emit(ClusterEventKind::RunState { node: id, run_state });
     if *reason != HaltReason::Removed {

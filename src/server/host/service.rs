@@ -16,8 +16,8 @@ use super::disk_space::SpaceMeter;
 use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
 use crate::model::{
-    ClockRate, ClusterEventKind, LinkMeasurements, LinkState, LogEntry, OwnReport, PeerTraffic, RefusalCode, Refused,
-    RunState, STALLED_US, SentMessage, Surroundings, Traffic, journal, narrate,
+    ClockRate, ClusterEventKind, LinkMeasurements, LinkState, LogEntry, NativeReport, NodeEnvironment, PeerTraffic,
+    RefusalCode, Refused, RunState, STALLED_US, SentMessage, Traffic, journal, narrate,
 };
 use crate::node::driver::{
     ClientRequest, FAILED_ASSERTION, Handle, Observed, PendingRequest, PendingTransfer, Report, Responder,
@@ -27,7 +27,7 @@ use crate::raft::{Entry, Index, LogVersion, MemberChange, NodeId, Role, SESSIONS
 use crate::server::Timing;
 use crate::server::control::live_tokens::LiveTokens;
 use crate::server::control::port::{EventBus, LeasedDisk, NodeService, ReplyTo};
-use crate::server::control::protocol::{AlarmText, ControlReply, Level, Member, NodeState, Precondition};
+use crate::server::control::protocol::{AlarmText, ControlReply, Member, NodeState, Precondition, ReadLevel};
 use crate::storage::faults::{DiskRules, Failure, Kind, Stall, When};
 use crate::storage::faulty::FaultHandle;
 use crate::transport::alarm::{AlarmKind, Problem};
@@ -114,7 +114,7 @@ impl Network for Peers {
         let listener = self.listener();
         Traffic {
             peers: self.view().into_iter().map(peer_traffic).collect(),
-            turned_away: listener.evicted,
+            rejected: listener.evicted,
             malformed: listener.malformed,
         }
     }
@@ -291,20 +291,20 @@ impl HostedNode {
         }
         let is_journaled = match &observed {
             Observed::Applied { .. } => false,
-            Observed::Event { event, .. } => journal::marks(&event.kind),
+            Observed::Event { event, .. } => journal::is_raft_milestone(&event.kind),
             Observed::SlowWrite { .. } => true,
         };
         if !is_journaled && !self.events.has_subscribers() {
             return;
         }
         match observed {
-            Observed::Event { node, at, event } if narrate::is_told(&event) => {
+            Observed::Event { node, at, event } if narrate::is_displayed(&event) => {
                 self.events.emit(at, ClusterEventKind::Node { node, event });
             }
             Observed::Applied { node, at, index, after, command } if self.events.wants_commands() => {
                 let after = after.unwrap_or_else(|| Index(index.0.saturating_sub(1)));
                 let command = self.spec.commands.describe_command(&command);
-                self.events.emit(at, ClusterEventKind::Applied { node, index, after, command });
+                self.events.emit(at, ClusterEventKind::Applied { node, index, previous_index: after, command });
             }
             Observed::SlowWrite { node, at, elapsed } => {
                 let note = format!("a disk write took {}", duration(elapsed.as_micros() as u64));
@@ -326,8 +326,8 @@ impl HostedNode {
         self.events.write_journal(self.spec.clock.now(), what, true);
     }
 
-    fn environment(&self) -> Surroundings {
-        Surroundings {
+    fn environment(&self) -> NodeEnvironment {
+        NodeEnvironment {
             links: self.network.get().map(|network| network.link_measurements()).unwrap_or_default(),
             disk: self.space.as_ref().and_then(SpaceMeter::space),
             certificate_days: self.spec.renewal.as_ref().and_then(|renewal| renewal.days_left()),
@@ -359,8 +359,8 @@ impl HostedNode {
         while is_leader() {
             match self.transfer(None).await {
                 Ok(leader) => return tracing::info!(node = %self.spec.id, %leader, "leadership was transferred"),
-                Err(Refused { code: RefusalCode::NotReady | RefusalCode::TimedOut, why }) => {
-                    tracing::warn!(node = %self.spec.id, "{why}");
+                Err(Refused { code: RefusalCode::NotReady | RefusalCode::TimedOut, message }) => {
+                    tracing::warn!(node = %self.spec.id, "{message}");
                     return;
                 }
                 // Another transfer is probably in progress, so wait and check again.
@@ -389,8 +389,8 @@ impl HostedNode {
             }));
         }
         let member = waits_for.map_or_else(|| "a member".to_owned(), |node| node.to_string());
-        let why = format!("{member} is not connected, or runs an older version without client sessions");
-        Some(ControlReply::Refused { code: RefusalCode::Unsupported, why })
+        let message = format!("{member} is not connected, or runs an older version without client sessions");
+        Some(ControlReply::Refused { code: RefusalCode::Unsupported, message })
     }
 
     /// Sends a request to the node. The channel closes without a reply if the node stops.
@@ -460,7 +460,7 @@ impl NodeService for HostedNode {
             if run_state != RunState::Running {
                 (metrics.in_per_second, metrics.out_per_second) = (0.0, 0.0);
             }
-            OwnReport {
+            NativeReport {
                 status,
                 heartbeat_ticks: self.spec.timing.heartbeat_ticks,
                 election_timeout_ticks: self.spec.timing.election_timeout_ticks,
@@ -541,20 +541,20 @@ impl NodeService for HostedNode {
         Box::pin(async move { ControlReply::Client(reply_rx.await.unwrap_or_else(|_| gone())) })
     }
 
-    fn read(&self, query: Bytes, level: Level, to: ReplyTo) {
+    fn read(&self, query: Bytes, level: ReadLevel, to: ReplyTo) {
         if let Some(why) = self.network.get().and_then(|network| network.exclusion()) {
             return to.reply(ControlReply::Client(ClientOutcome::ReadFailed { reason: why.into() }));
         }
         let request = match level {
-            Level::Linearizable => ClientRequest::Read { query, by_lease: false },
-            Level::Lease => {
+            ReadLevel::Linearizable => ClientRequest::Read { query, by_lease: false },
+            ReadLevel::Lease => {
                 // A lease relies on the followers not voting for one election timeout. A member
                 // with a different timeout, or with leases disabled, might vote sooner. So use the
                 // lease only if all members have the same settings.
                 let by_lease = self.network.get().is_some_and(|network| network.settings_agree());
                 ClientRequest::Read { query, by_lease }
             }
-            Level::Local => ClientRequest::ReadLocal(query),
+            ReadLevel::Local => ClientRequest::ReadLocal(query),
         };
         self.send(request, Caller::Client(to));
     }
@@ -575,8 +575,8 @@ impl NodeService for HostedNode {
                 sent.map_err(|_| Refused::new(RefusalCode::NotReady, "the node is busy or not running"))?;
                 match reply_rx.await.map_err(|_| gone())? {
                     ClientOutcome::Value { .. } => {}
-                    ClientOutcome::ReadFailed { reason: why } => {
-                        return Err(Refused::new(RefusalCode::NotReady, why.to_string()));
+                    ClientOutcome::ReadFailed { reason } => {
+                        return Err(Refused::new(RefusalCode::NotReady, reason.to_string()));
                     }
                     _ => return Err(Refused::new(RefusalCode::NoLeader, "no leader is known to this node")),
                 }

@@ -74,7 +74,7 @@ async fn request_is_not_resent_after_node_restart() {
     let messages = console.until_alive().await;
     assert!(!messages.iter().any(|message| matches!(message, FromConsole::Request { .. })), "{messages:?}");
     let lost = with_timeout(reply).await.unwrap().unwrap_err();
-    assert!(lost.maybe_acted, "{lost:?}");
+    assert!(lost.was_sent, "{lost:?}");
 }
 
 #[tokio::test]
@@ -87,7 +87,7 @@ async fn pending_request_fails_before_timeout_when_node_is_gone() {
     console.next_request_id().await;
     drop((console, node));
     let lost = with_timeout(reply).await.unwrap().unwrap_err();
-    assert!(lost.maybe_acted, "{lost:?}");
+    assert!(lost.was_sent, "{lost:?}");
 }
 
 #[tokio::test]
@@ -97,7 +97,7 @@ async fn error_for_unsent_request_says_it_had_no_effect() {
     drop(node);
     let connection = Connection::open(spec(address));
     let lost = connection.request(submit(), None, Duration::from_millis(300)).await.unwrap_err();
-    assert!(!lost.maybe_acted, "{lost:?}");
+    assert!(!lost.was_sent, "{lost:?}");
 }
 
 #[tokio::test]
@@ -107,7 +107,7 @@ async fn timeout_error_says_request_may_have_taken_effect() {
     let _talk = node.accept(&welcome(1)).await;
     wait_for_snapshot(&connection, is_live).await;
     let lost = connection.request(submit(), None, Duration::from_millis(500)).await.unwrap_err();
-    assert!(lost.maybe_acted, "{lost:?}");
+    assert!(lost.was_sent, "{lost:?}");
 }
 
 #[tokio::test]
@@ -168,7 +168,7 @@ async fn client_recovers_from_malformed_messages_sent_by_node() {
     let (mut wire, _) = with_timeout(node.listener.accept()).await.unwrap();
     wire.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n\x1b]0;x\x07").await.unwrap();
     let safe = |snapshot: &NodeSnapshot| match &snapshot.connection {
-        ConnectionState::Lost { why, .. } => is_safe(why),
+        ConnectionState::Lost { message, .. } => is_safe(message),
         _ => false,
     };
     wait_for_snapshot(&connection, safe).await;
@@ -179,7 +179,7 @@ async fn client_recovers_from_malformed_messages_sent_by_node() {
     let _many = node.accept(&many).await;
     wait_for_snapshot(
         &connection,
-        |snapshot| matches!(&snapshot.connection, ConnectionState::Lost { why, .. } if why.contains("members")),
+        |snapshot| matches!(&snapshot.connection, ConnectionState::Lost { message, .. } if message.contains("members")),
     )
     .await;
     assert!(connection.snapshot().borrow().welcome.is_none());
@@ -190,7 +190,7 @@ async fn client_recovers_from_malformed_messages_sent_by_node() {
     console.send(FromNode::State { number: 1, state: Box::new(long) }).await;
     wait_for_snapshot(
         &connection,
-        |snapshot| matches!(&snapshot.connection, ConnectionState::Lost { why, .. } if why.contains("votes")),
+        |snapshot| matches!(&snapshot.connection, ConnectionState::Lost { message, .. } if message.contains("votes")),
     )
     .await;
     // If a state delta cannot be decoded, the client requests the full state.
@@ -225,16 +225,16 @@ async fn client_escapes_control_characters_in_strings_from_a_node() {
     let mut console = node.accept(&welcome).await;
     let mut picture = sample_state(1, 1);
     picture.own.as_mut().unwrap().notes = vec![evil()];
-    picture.run_state = RunState::Halted { why: evil() };
+    picture.run_state = RunState::Halted { reason: evil() };
     picture.alarms = vec![crate::server::control::protocol::AlarmText { node: NodeId(1), text: evil() }];
     picture.faults = vec![FaultView {
-        by: evil(),
+        injected_by: evil(),
         session: 1,
         number: 1,
         text: evil(),
         disk_delay_us: None,
         disk_full: false,
-        left_ms: 1,
+        remaining_ms: 1,
     }];
     picture.members[0].peer_address = evil();
     console.send(FromNode::State { number: 1, state: Box::new(picture) }).await;
@@ -245,14 +245,14 @@ async fn client_escapes_control_characters_in_strings_from_a_node() {
         ClusterEventKind::Applied {
             node: NodeId(1),
             index: crate::raft::Index(1),
-            after: crate::raft::Index(0),
+            previous_index: crate::raft::Index(0),
             command: evil(),
         },
-        ClusterEventKind::Faults { what: evil() },
+        ClusterEventKind::Faults { message: evil() },
     ];
     let count = kinds.len();
     for what in kinds {
-        console.send(FromNode::Event(ClusterEvent { number: 1, at_us: 1, what })).await;
+        console.send(FromNode::Event(ClusterEvent { number: 1, at_us: 1, kind: what })).await;
     }
     let seen = wait_for_snapshot(&connection, |snapshot| snapshot.node_state.is_some()).await;
     let mut shown = vec![format!("{seen:?}")];
@@ -265,7 +265,7 @@ async fn client_escapes_control_characters_in_strings_from_a_node() {
     let reply = tokio::spawn(async move { client.request(submit(), None, TIMEOUT).await });
     let id = console.next_request_id().await;
     console
-        .send(FromNode::Reply { id, reply: ControlReply::Refused { code: RefusalCode::Invalid, why: evil() } })
+        .send(FromNode::Reply { id, reply: ControlReply::Refused { code: RefusalCode::Invalid, message: evil() } })
         .await;
     shown.push(format!("{:?}", with_timeout(reply).await.unwrap()));
     for shown in shown {
@@ -286,7 +286,7 @@ async fn client_reconnects_when_node_stops_responding() {
     wait_for_snapshot(&connection, is_live).await;
     wait_for_snapshot(
         &connection,
-        |snapshot| matches!(&snapshot.connection, ConnectionState::Lost { why, .. } if why.contains("nothing received")),
+        |snapshot| matches!(&snapshot.connection, ConnectionState::Lost { message, .. } if message.contains("nothing received")),
     )
     .await;
     let _talk = node.accept(&welcome(1)).await;

@@ -2,8 +2,8 @@
 
 use crate::node::ClientOutcome;
 use crate::server::control::protocol::{
-    BackupPart, ControlReply, ControlRequest, ENVIRONMENT_SINCE, FollowDetail, FromConsole, FromNode, Precondition,
-    Rejection, VERSIONS,
+    BackupPart, ControlReply, ControlRequest, ENVIRONMENT_SINCE, FromConsole, FromNode, Precondition, Rejection,
+    SubscriptionLevel, VERSIONS,
 };
 use crate::server::control::state_parts::FIRST_EXTENSION_PART;
 use crate::transport::time::ClusterTime;
@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::model::operation::Access;
-use crate::model::policy::ChaosKeys;
+use crate::model::policy::ChaosFlags;
 use crate::model::{ClusterEventKind, RefusalCode};
 use crate::raft::{Digest, Epoch, Index, NodeId, Role, Term};
 use crate::server::control::audit::{self, Audit};
@@ -34,7 +34,7 @@ use crate::support::mutants;
 /// The number of events emitted while a console is not reading.
 const EVENT_COUNT: u64 = 20_000;
 
-const NO_KEYS: ChaosKeys = ChaosKeys { cluster: false, node: false };
+const NO_KEYS: ChaosFlags = ChaosFlags { cluster: false, node: false };
 
 fn viewer() -> Greeting {
     Greeting::new(Access::Viewer, None)
@@ -164,7 +164,7 @@ async fn operator_can_submit_commands_but_not_inject_faults() {
 #[tokio::test(start_paused = true)]
 async fn fault_injection_requires_opt_in_token_and_unlocked_session() {
     for (cluster, node) in [(false, false), (true, false), (false, true)] {
-        let fixture = ServerFixture::new(ChaosKeys { cluster, node }, Some(tokens()));
+        let fixture = ServerFixture::new(ChaosFlags { cluster, node }, Some(tokens()));
         let refused = fixture.connect(Greeting::new(Access::Chaos, Some(token(3)))).await.err();
         assert_eq!(refused, Some(LoginError::Rejected(Rejection::ChaosDisabled)), "keys {cluster} {node}");
     }
@@ -340,12 +340,15 @@ async fn request_is_refused_if_node_has_since_lost_leadership_or_restarted() {
     let mut console = fixture.connect(operator()).await.unwrap();
     let led = Precondition { term: Term(7), role: Role::Leader, ..follower_precondition() };
     let refused = console.request_with_id(1, Some(led), set("SET a 1")).await;
-    let why = "n3 no longer leads: it follows n1 in term 8".to_owned();
-    assert_eq!(refused, ControlReply::Refused { code: RefusalCode::Changed, why });
+    let message = "n3 no longer leads: it follows n1 in term 8".to_owned();
+    assert_eq!(refused, ControlReply::Refused { code: RefusalCode::Changed, message });
     assert!(lock(&fixture.node.submitted).is_empty());
     let other_incarnation = Precondition { epoch: Epoch(9), ..follower_precondition() };
     let refused = console.request_with_id(2, Some(other_incarnation), set("SET a 1")).await;
-    assert!(matches!(&refused, ControlReply::Refused { why, .. } if why.contains("has restarted")), "{refused:?}");
+    assert!(
+        matches!(&refused, ControlReply::Refused { message, .. } if message.contains("has restarted")),
+        "{refused:?}"
+    );
     assert!(lock(&fixture.node.submitted).is_empty());
     // If the precondition names a role other than leader, it only requires that the node is not the
     // leader. The exact role and term are ignored.
@@ -409,7 +412,7 @@ async fn older_console_is_not_sent_newer_state_fields() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let known = async |versions| {
         let mut console = fixture.connect(Greeting { versions, ..viewer() }).await.unwrap();
-        console.send(&FromConsole::Follow(FollowDetail::States { every_ms: 50 })).await;
+        console.send(&FromConsole::Follow(SubscriptionLevel::States { interval_ms: 50 })).await;
         console.next_state().await;
         let state = console.next_state().await;
         let is_newer = |message: &FromNode| match message {
@@ -427,7 +430,7 @@ async fn older_console_is_not_sent_newer_state_fields() {
 async fn subscriber_gets_full_state_then_deltas_showing_injected_faults() {
     let fixture = ServerFixture::new(BOTH_KEYS, Some(tokens()));
     let mut console = fixture.chaos_console(1).await;
-    console.send(&FromConsole::Follow(FollowDetail::States { every_ms: 50 })).await;
+    console.send(&FromConsole::Follow(SubscriptionLevel::States { interval_ms: 50 })).await;
     let first = console.next_state().await;
     assert_eq!((first.consoles, first.members.len(), first.faults.len()), (1, 3, 0));
     console.request(cut(4, 60_000)).await;
@@ -435,7 +438,7 @@ async fn subscriber_gets_full_state_then_deltas_showing_injected_faults() {
     while then.faults.is_empty() {
         then = console.next_state().await;
     }
-    assert_eq!((then.faults[0].number, then.faults[0].by.as_str()), (4, "cora"));
+    assert_eq!((then.faults[0].number, then.faults[0].injected_by.as_str()), (4, "cora"));
     let numbers: Vec<_> = console
         .received
         .iter()
@@ -455,7 +458,7 @@ async fn subscriber_gets_full_state_then_deltas_showing_injected_faults() {
 async fn leadership_change_is_sent_to_consoles_immediately() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let mut console = fixture.connect(viewer()).await.unwrap();
-    console.send(&FromConsole::Follow(FollowDetail::States { every_ms: 30_000 })).await;
+    console.send(&FromConsole::Follow(SubscriptionLevel::States { interval_ms: 30_000 })).await;
     console.next_state().await;
     let mut others = Vec::new();
     for consoles in 2..4 {
@@ -474,28 +477,32 @@ async fn applied_command_events_go_only_to_consoles_requesting_them() {
     let enter = async |fixture: &ServerFixture| fixture.connect(viewer()).await.unwrap();
     let mut all = enter(&fixture).await;
     let mut some = enter(&fixture).await;
-    some.send(&FromConsole::Follow(FollowDetail::Events { every_ms: 20 })).await;
+    some.send(&FromConsole::Follow(SubscriptionLevel::Events { interval_ms: 20 })).await;
     some.next_state().await;
     assert!(fixture.events.has_subscribers() && !fixture.events.wants_commands());
-    all.send(&FromConsole::Follow(FollowDetail::Everything { every_ms: 20 })).await;
+    all.send(&FromConsole::Follow(SubscriptionLevel::Everything { interval_ms: 20 })).await;
     all.next_state().await;
     assert!(fixture.events.wants_commands());
-    let command =
-        ClusterEventKind::Applied { node: NodeId(3), index: Index(2), after: Index(1), command: "SET a 1".into() };
+    let command = ClusterEventKind::Applied {
+        node: NodeId(3),
+        index: Index(2),
+        previous_index: Index(1),
+        command: "SET a 1".into(),
+    };
     fixture.events.emit(ClusterTime::from_micros(1), command);
-    fixture.events.emit(ClusterTime::from_micros(2), ClusterEventKind::Faults { what: "news".into() });
+    fixture.events.emit(ClusterTime::from_micros(2), ClusterEventKind::Faults { message: "news".into() });
     for (console, expected) in [(&mut all, 2), (&mut some, 1)] {
         let mut received = 0;
         loop {
             match console.receive().await.unwrap() {
-                FromNode::Event(event) if matches!(event.what, ClusterEventKind::Faults { .. }) => break,
+                FromNode::Event(event) if matches!(event.kind, ClusterEventKind::Faults { .. }) => break,
                 FromNode::Event(_) => received += 1,
                 _ => {}
             }
         }
         assert_eq!(received + 1, expected);
     }
-    all.send(&FromConsole::Follow(FollowDetail::Events { every_ms: 20 })).await;
+    all.send(&FromConsole::Follow(SubscriptionLevel::Events { interval_ms: 20 })).await;
     all.next_state().await;
     assert!(fixture.events.has_subscribers() && !fixture.events.wants_commands());
 }
@@ -504,12 +511,12 @@ async fn applied_command_events_go_only_to_consoles_requesting_them() {
 async fn slow_console_misses_events_without_blocking_others() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let mut slow = fixture.connect(viewer()).await.unwrap();
-    slow.send(&FromConsole::Follow(FollowDetail::Everything { every_ms: 20 })).await;
+    slow.send(&FromConsole::Follow(SubscriptionLevel::Everything { interval_ms: 20 })).await;
     slow.next_state().await;
     for number in 0..EVENT_COUNT {
         fixture
             .events
-            .emit(ClusterTime::from_micros(number), ClusterEventKind::Faults { what: format!("news {number}") });
+            .emit(ClusterTime::from_micros(number), ClusterEventKind::Faults { message: format!("news {number}") });
         if number % 100 == 0 {
             tokio::task::yield_now().await;
         }
@@ -534,11 +541,11 @@ async fn slow_console_misses_events_without_blocking_others() {
 async fn stalled_and_idle_consoles_are_disconnected() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let mut stalled = fixture.connect(viewer()).await.unwrap();
-    stalled.send(&FromConsole::Follow(FollowDetail::Everything { every_ms: 20 })).await;
+    stalled.send(&FromConsole::Follow(SubscriptionLevel::Everything { interval_ms: 20 })).await;
     for number in 0..5_000 {
         fixture.events.emit(
             ClusterTime::from_micros(number),
-            ClusterEventKind::Faults { what: "something that takes some room in the pipe".into() },
+            ClusterEventKind::Faults { message: "something that takes some room in the pipe".into() },
         );
     }
     sleep(Duration::from_secs(8)).await;
@@ -680,7 +687,7 @@ async fn flooding_console_does_not_starve_other_tasks() {
     let Console { mut reader, mut writer, .. } = Console::connect(wire, viewer()).await.unwrap();
     let flood = tokio::spawn(async move {
         for _ in 0..FLOOD {
-            writer.feed(&FromConsole::Follow(FollowDetail::States { every_ms: 60_000 })).await.unwrap();
+            writer.feed(&FromConsole::Follow(SubscriptionLevel::States { interval_ms: 60_000 })).await.unwrap();
         }
         writer.send(&FromConsole::Alive { echo: 7 }).await.unwrap();
         while !matches!(reader.next().await.unwrap().unwrap(), FromNode::Alive { .. }) {}

@@ -10,14 +10,14 @@ use crate::engine::native::{Disks, Spec};
 use crate::engine::{AttachSpec, attach};
 use crate::machine::kv::KvStore;
 use crate::model::journal::JournalPart;
-use crate::model::narrate::sentence;
+use crate::model::narrate::describe_event;
 use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, RefusalCode, RunState};
 use crate::raft::{Cause, Configuration, Epoch, Event, EventKind, Index, LogPosition, NodeId, Term};
 use crate::server::control::journal::{BYTES_MAX, ENTRIES_MAX, FILES, Journal, read_recent};
 use crate::server::control::port::EventBus;
 use crate::server::control::protocol::{ControlReply, ControlRequest};
 use crate::support::scripted::{ScriptedNode, welcome};
-use crate::support::session::Driven;
+use crate::support::session::TestSession;
 use crate::support::wait::{TIMEOUT, with_timeout};
 use crate::transport::net::Tcp;
 use crate::transport::time::ClusterTime;
@@ -51,8 +51,8 @@ fn run(dir: &Path, kind: impl IntoIterator<Item = ClusterEventKind>, ends: bool)
 }
 
 fn descriptions(part: &JournalPart) -> Vec<String> {
-    let event = |kind: &ClusterEventKind| ClusterEvent { number: 0, at_us: 0, what: kind.clone() };
-    part.entries.iter().filter_map(|entry| sentence(&event(&entry.what))).collect()
+    let event = |kind: &ClusterEventKind| ClusterEvent { number: 0, at_us: 0, kind: kind.clone() };
+    part.entries.iter().filter_map(|entry| describe_event(&event(&entry.kind))).collect()
 }
 
 #[test]
@@ -175,13 +175,17 @@ fn journal_omits_client_commands() {
     let dir = tempfile::tempdir().expect("a temporary directory should be created");
     let events = EventBus::default();
     events.open_journal(N1, dir.path());
-    let command =
-        ClusterEventKind::Applied { node: N1, index: Index(8), after: Index(7), command: "SET secret 1".into() };
+    let command = ClusterEventKind::Applied {
+        node: N1,
+        index: Index(8),
+        previous_index: Index(7),
+        command: "SET secret 1".into(),
+    };
     events.emit(ClusterTime::from_micros(1), command);
     events.emit(ClusterTime::from_micros(2), node_event(4, EventKind::Committed { index: Index(8) }));
     events.emit(
         ClusterTime::from_micros(3),
-        ClusterEventKind::RunState { node: N1, run_state: RunState::Halted { why: "its disk failed".into() } },
+        ClusterEventKind::RunState { node: N1, run_state: RunState::Halted { reason: "its disk failed".into() } },
     );
     events.close_journal();
     let text = fs::read_to_string(dir.path().join(FILES[0])).expect("the journal should be accessible");
@@ -190,23 +194,30 @@ fn journal_omits_client_commands() {
 }
 
 fn earlier_events(view: &ClusterView) -> Vec<String> {
-    view.past.before.events.iter().filter_map(|event| sentence(&event.happened)).collect()
+    view.history.journals.events.iter().filter_map(|event| describe_event(&event.event)).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restarted_console_shows_earlier_events() {
     let dir = tempfile::tempdir().expect("a temporary directory should be created");
-    let disks = Disks::Folder(dir.path().join("data"));
+    let disks = Disks::Directory(dir.path().join("data"));
     let spec = Spec { seed: 7, disks, ..Spec::new(3).real_time() };
-    let mut cluster = Driven::start(spec.clone());
+    let mut cluster = TestSession::start(spec.clone());
     cluster
-        .all_good(&["wait leader", "submit SET a 1", "delay n1>n2 1ms", "crash n3", "restart n3", "wait converged"])
+        .request_all_ok(&[
+            "wait leader",
+            "submit SET a 1",
+            "delay n1>n2 1ms",
+            "crash n3",
+            "restart n3",
+            "wait converged",
+        ])
         .await;
-    assert_eq!(cluster.view().past.before.events, [], "the first session should have no earlier events");
-    cluster.end().await;
+    assert_eq!(cluster.view().history.journals.events, [], "the first session should have no earlier events");
+    cluster.finish().await;
 
-    let mut cluster = Driven::start(spec);
-    let view = cluster.until("all journals", |view| view.past.before.known.len() == 3).await;
+    let mut cluster = TestSession::start(spec);
+    let view = cluster.until("all journals", |view| view.history.journals.known.len() == 3).await;
     let messages = earlier_events(&view);
     assert!(messages.iter().any(|text| text.contains("leads term")), "{messages:#?}");
     for wanted in ["n3 crashed", "delay n1>n2 1ms", "n2: it is shutting down on request"] {
@@ -216,8 +227,8 @@ async fn restarted_console_shows_earlier_events() {
         !messages.iter().any(|text| text.contains("SET a") || text.contains("stopped unexpectedly")),
         "{messages:#?}"
     );
-    assert!(view.past.before.events.windows(2).all(|pair| pair[0].unix_us <= pair[1].unix_us));
-    cluster.end().await;
+    assert!(view.history.journals.events.windows(2).all(|pair| pair[0].unix_us <= pair[1].unix_us));
+    cluster.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -234,14 +245,14 @@ async fn attached_console_reads_remote_journal() {
     let running = tokio::spawn(server.run_until(async { _ = stopped.await }));
     let attach = || attach(AttachSpec::new(Arc::new(Tcp), vec![control_address.clone()]));
     // Wait for an election, so that the journal has an event for the second console to read.
-    let mut first = Driven::over(attach().await.expect("attaching should succeed"));
-    first.good("wait leader").await;
-    first.end().await;
-    let mut second = Driven::over(attach().await.expect("attaching should succeed"));
-    let view = second.until("the journal", |view| view.past.before.known == [N1]).await;
+    let mut first = TestSession::new(attach().await.expect("attaching should succeed"));
+    first.request_ok("wait leader").await;
+    first.finish().await;
+    let mut second = TestSession::new(attach().await.expect("attaching should succeed"));
+    let view = second.until("the journal", |view| view.history.journals.known == [N1]).await;
     assert!(earlier_events(&view).iter().any(|text| text.contains("n1 leads term 1")), "{:#?}", earlier_events(&view));
-    second.end().await;
+    second.finish().await;
     stop.send(()).expect("the server should be running");
     running.await.expect("the server should not panic").expect("the server should stop cleanly");
-    assert!(read_recent(&data).entries.last().is_some_and(|entry| entry.last), "the shutdown should be recorded");
+    assert!(read_recent(&data).entries.last().is_some_and(|entry| entry.is_last), "the shutdown should be recorded");
 }

@@ -72,14 +72,14 @@ fn injected_disk_stall_and_disk_full_each_end_at_their_own_ttl() {
 fn newest_clock_fault_determines_the_clock_rate() {
     let mut leases = Leases::new([1, 2].map(NodeId));
     let clock = |number, own, cluster, ttl_ms| {
-        let clock_rate = Some(ClockRate { own, cluster });
+        let clock_rate = Some(ClockRate { node: own, cluster });
         Fault { disk_delay_us: None, clock_rate, ..disk(number, 0, ttl_ms) }
     };
     leases.activate(7, "ann", &clock(1, 2, 1, 3_000), 0).unwrap();
     leases.activate(7, "ann", &clock(2, 1, 2, 2_000), 0).unwrap();
-    assert_eq!(leases.clock_rate(), ClockRate { own: 1, cluster: 2 });
+    assert_eq!(leases.clock_rate(), ClockRate { node: 1, cluster: 2 });
     leases.expire(2_000);
-    assert_eq!(leases.clock_rate(), ClockRate { own: 2, cluster: 1 });
+    assert_eq!(leases.clock_rate(), ClockRate { node: 2, cluster: 1 });
     leases.expire(3_000);
     assert_eq!(leases.clock_rate(), ClockRate::NORMAL);
     for (own, cluster) in [(0, 1), (1, 0), (11, 1), (1, 11)] {

@@ -2,7 +2,7 @@
 
 use crate::model::grammar::Grammar;
 use crate::model::operation::Access;
-use crate::model::policy::{self, ARM_MS_MAX, Armed, ChaosKeys, Forbidden};
+use crate::model::policy::{self, ARM_MS_MAX, Armed, ChaosFlags, Forbidden};
 use crate::model::{Operation, RefusalCode};
 use crate::server::control::access;
 use crate::server::control::protocol::ControlRequest;
@@ -33,7 +33,7 @@ fn higher_access_level_permits_all_requests_of_lower_levels() {
 fn faults_require_opt_in_by_both_cluster_and_node() {
     mutants::activate_from_env();
     for keys in [(false, false), (true, false), (false, true)] {
-        let keys = ChaosKeys { cluster: keys.0, node: keys.1 };
+        let keys = ChaosFlags { cluster: keys.0, node: keys.1 };
         for request in sample_requests() {
             let result = access::check(&request, Access::Chaos, keys, Some(&armed(Access::Chaos)), 0);
             let expected =
@@ -105,7 +105,7 @@ fn authentication_proof_depends_on_token_nonces_session_and_access() {
 #[test]
 fn docs_list_every_refusal_code() {
     let text = include_str!("../../../docs/reference/formats.md");
-    let rows = RefusalCode::ALL.map(|code| format!("| `{code}` | {} |\n", code.meaning()));
+    let rows = RefusalCode::ALL.map(|code| format!("| `{code}` | {} |\n", code.description()));
     let table = format!("| `code` | meaning |\n| --- | --- |\n{}\n", rows.concat());
     assert!(text.contains(&table), "docs/reference/formats.md should have this table:\n{table}");
 }
@@ -207,7 +207,7 @@ fn documented_access_table_matches_policy() {
     let missing: Vec<_> = grammar.help().map(|(usage, _)| first(usage)).filter(|word| !listed(word)).collect();
     assert!(missing.is_empty(), "the list above lacks {missing:?}");
 
-    let of = |line: &str| policy::of(&grammar.parse(line).unwrap());
+    let of = |line: &str| policy::required_for(&grammar.parse(line).unwrap());
     let mut table = String::from("| access | operations | must be armed |\n| --- | --- | --- |\n");
     for (access, armed) in ALL.into_iter().flat_map(|access| [(access, false), (access, true)]) {
         let allowed = |line: &&&str| (of(line).access, of(line).armed) == (access, armed);

@@ -1,8 +1,8 @@
 //! Tests of the delta encoding of node states.
 
 use crate::model::{
-    Dropped, Latency, LinkRule, LinkState, Links, LogFacts, Metrics, OwnReport, PeerTraffic, Recent, RunState,
-    Surroundings, Traffic,
+    Dropped, Latency, LinkRule, LinkState, Links, LogFacts, Metrics, NativeReport, NodeEnvironment, PeerTraffic,
+    RecentActivity, RunState, Traffic,
 };
 use crate::raft::rng::Rng;
 use crate::raft::status::Status;
@@ -43,7 +43,7 @@ fn status(few: &mut impl FnMut() -> u64) -> Status {
         election_timeout: few(),
         heartbeat_in: few(),
         digest: Digest(u128::from(few())),
-        terms: views::runs(&[(1, 1), (4, 2), (9, 3)][..few() as usize]),
+        terms: views::term_runs(&[(1, 1), (4, 2), (9, 3)][..few() as usize]),
         quarantined: few() == 0,
         receiving: (few() == 0).then(|| (1, few())),
         halted: (few() == 0).then(|| text(few())),
@@ -54,7 +54,7 @@ fn status(few: &mut impl FnMut() -> u64) -> Status {
 }
 
 /// Returns a random node report. Each field is drawn from a small set of values.
-fn report(few: &mut impl FnMut() -> u64) -> OwnReport {
+fn report(few: &mut impl FnMut() -> u64) -> NativeReport {
     let status = status(few);
     let mut latency = || Latency { p50_us: Some(few()), p99_us: None };
     let [sync, durable_latency, commit_latency, apply_latency] = [latency(), latency(), latency(), latency()];
@@ -73,7 +73,7 @@ fn report(few: &mut impl FnMut() -> u64) -> OwnReport {
         applied_per_second: few() as f32,
         uncommitted_us: (few() > 0).then(&mut *few),
         since_leader_us: few(),
-        recent: Recent { campaigns: few() as u32, is_busy: few() == 0, ..Recent::default() },
+        recent: RecentActivity { campaigns: few() as u32, is_busy: few() == 0, ..RecentActivity::default() },
     };
     let traffic = Traffic {
         peers: vec![PeerTraffic {
@@ -82,11 +82,11 @@ fn report(few: &mut impl FnMut() -> u64) -> OwnReport {
             received: few(),
             dropped: Dropped::default(),
         }],
-        turned_away: few(),
+        rejected: few(),
         malformed: few(),
     };
     let notes = (0..few()).map(text).collect();
-    OwnReport {
+    NativeReport {
         status,
         heartbeat_ticks: few(),
         election_timeout_ticks: few(),
@@ -110,20 +110,20 @@ fn random_state(seed: u64) -> NodeState {
         data_bytes: None,
         alarm_kinds: (0..few()).map(|_| (text(few()).into(), NodeId(2))).collect(),
         id: NodeId(1 + few()),
-        run_state: if few() == 0 { RunState::Running } else { RunState::Halted { why: text(few()) } },
+        run_state: if few() == 0 { RunState::Running } else { RunState::Halted { reason: text(few()) } },
         own: Some(own),
         now_us: few(),
         up_us: few(),
         links: vec![LinkState { links, rule: LinkRule::Cut { kind: None } }; few() as usize],
         faults: (0..few())
             .map(|number| FaultView {
-                by: text(few()),
+                injected_by: text(few()),
                 session: 1,
                 number,
                 text: text(few()),
                 disk_delay_us: Some(few()),
                 disk_full: few() == 1,
-                left_ms: few(),
+                remaining_ms: few(),
             })
             .collect(),
         alarms: (0..few()).map(|_| AlarmText { node: NodeId(1), text: text(few()) }).collect(),
@@ -133,10 +133,10 @@ fn random_state(seed: u64) -> NodeState {
         consoles: few() as u32,
         console_bytes: few(),
         dropped_details: few(),
-        environment: Surroundings {
+        environment: NodeEnvironment {
             certificate_days: (few() > 0).then_some(30),
             lease_reads: few() == 0,
-            ..Surroundings::default()
+            ..NodeEnvironment::default()
         },
         sent: Vec::new(),
         tail: [].into(),

@@ -30,13 +30,13 @@ fn is_same_kind(one: &Alarm, other: &Alarm) -> bool {
 /// Shows an unreachable node as halted if it gave its peers a reason before it exited.
 pub(super) fn mark_halted(nodes: &mut [NodeView], alarms: &[Alarm]) {
     for alarm in alarms {
-        let (AlarmKind::Halted { why: reason } | AlarmKind::Violation { evidence: reason }) = &alarm.kind else {
+        let (AlarmKind::Halted { reason } | AlarmKind::Violation { evidence: reason }) = &alarm.kind else {
             continue;
         };
         let is_gone =
             |node: &&mut NodeView| node.id == alarm.about && matches!(node.run_state, RunState::Unreachable { .. });
         if let Some(node) = nodes.iter_mut().find(is_gone) {
-            node.run_state = RunState::Halted { why: reason.clone() };
+            node.run_state = RunState::Halted { reason: reason.clone() };
         }
     }
 }

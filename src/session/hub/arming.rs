@@ -13,7 +13,7 @@ use super::operations::{Progress, StartResult};
 use super::requests::{Replies, combine_errors, refusals};
 use super::{Hub, REQUEST_TIMEOUT};
 use crate::model::request::ControlRequest;
-use crate::model::{Access, Answer, Can, OperationId, RefusalCode, Refused, SessionMode};
+use crate::model::{Access, Answer, OperationId, RefusalCode, Refused, SessionMode, Supported};
 use crate::raft::{Epoch, NodeId};
 use crate::util::text::Untrusted;
 use crate::util::units;
@@ -44,7 +44,7 @@ impl Arming {
 
 impl Hub {
     pub(super) fn arm(&mut self, id: OperationId, access: Access, duration_us: u64, reason: String) -> StartResult {
-        if let Can::No(message) = self.capabilities.arm {
+        if let Supported::No(message) = self.capabilities.arm {
             return Ok(Progress::Done(message.into()));
         }
         if access > self.config.access {
@@ -83,7 +83,7 @@ impl Hub {
     }
 
     pub(super) fn disarm(&mut self, id: OperationId) -> Progress {
-        if let Can::No(message) = self.capabilities.arm {
+        if let Supported::No(message) = self.capabilities.arm {
             return Progress::Done(message.into());
         }
         self.stop_load();
@@ -107,7 +107,7 @@ impl Hub {
         if self.arming.current.as_ref().is_some_and(|armed| armed.until <= now) {
             self.arming.current = None;
         }
-        let is_local = self.capabilities.is_own;
+        let is_local = self.capabilities.owns_cluster;
         let request = match &self.arming.current {
             _ if is_local => ControlRequest::Arm {
                 access: Access::Chaos,
@@ -143,12 +143,12 @@ impl Hub {
 
     pub(super) fn mode(&self) -> SessionMode {
         match &self.arming.current {
-            _ if self.capabilities.is_own => SessionMode::Own,
+            _ if self.capabilities.owns_cluster => SessionMode::Owner,
             Some(armed) => {
                 let left = armed.until.saturating_duration_since(self.clock.now());
                 let access = armed.access;
                 let reason = armed.reason.clone();
-                SessionMode::Armed { access, left_us: left.as_micros() as u64, reason }
+                SessionMode::Armed { access, remaining_us: left.as_micros() as u64, reason }
             }
             None => SessionMode::Observe,
         }

@@ -13,7 +13,7 @@ const GONE_AFTER_US: u64 = 1_000_000;
 /// repair.
 #[must_use]
 pub(super) fn cannot_lead(view: &ClusterView) -> Option<String> {
-    if view.session.mode != SessionMode::Own {
+    if view.session.mode != SessionMode::Owner {
         return None;
     }
     if view.stopped {
@@ -51,7 +51,7 @@ pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
     match &view.node(node)?.run_state {
         state if is_down(state) => Some(format!("{node} is down: restart it first")),
         RunState::Paused => Some(format!("{node} is paused: unpause it first")),
-        RunState::Unreachable { since_us, why: reason } if view.real_us.saturating_sub(*since_us) >= GONE_AFTER_US => {
+        RunState::Unreachable { since_us, reason } if view.real_us.saturating_sub(*since_us) >= GONE_AFTER_US => {
             Some(format!("{node} cannot be reached: {reason}"))
         }
         _ => None,
@@ -60,8 +60,8 @@ pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
 
 /// Returns a message if a rejected token or data directory may explain why no leader is found.
 pub(super) fn refusal(view: &ClusterView) -> Option<String> {
-    let denied = view.nodes.iter().find_map(|node| match (&node.run_state, node.reach.as_ref()?.failure?) {
-        (RunState::Unreachable { why: reason, .. }, ConnectFailure::Denied) => {
+    let denied = view.nodes.iter().find_map(|node| match (&node.run_state, node.connection.as_ref()?.failure?) {
+        (RunState::Unreachable { reason, .. }, ConnectFailure::Denied) => {
             Some(format!("{} refuses this client: {reason}", node.id))
         }
         _ => None,

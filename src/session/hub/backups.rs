@@ -41,11 +41,11 @@ pub struct BackupSpec<'a> {
     /// The file to write.
     pub file: &'a Path,
     /// Whether an existing file may be overwritten.
-    pub replaces: bool,
+    pub overwrite: bool,
     /// The node to take the backup from, or `None` for the leader.
     pub via: Option<NodeId>,
     /// The timeout for starting the backup, and for downloading each piece.
-    pub within: Duration,
+    pub timeout: Duration,
     /// The timestamp to record in the backup, in seconds since the Unix epoch.
     pub taken_at_s: u64,
 }
@@ -85,14 +85,15 @@ impl Backups {
             let reason = "a backup contains all values, but this session masks them: use mask_values=false";
             return Err(Refused::new(RefusalCode::AccessDenied, reason).into());
         }
-        if !spec.replaces && spec.file.symlink_metadata().is_ok() {
+        if !spec.overwrite && spec.file.symlink_metadata().is_ok() {
             return up_to_date(clients, &spec).await.ok_or(BackupError::Exists);
         }
         let mut file = BackupWriter::new(spec.file)?;
         let (node, handle, begun) = begin(clients, &spec).await?;
-        let BackupPart::Begun { mut covers, summary } = begun else { return Err(unexpected(node).into()) };
+        let BackupPart::Begun { meta: mut covers, summary } = begun else { return Err(unexpected(node).into()) };
         for piece in 0.. {
-            match part(node, handle.send_with_timeout(ControlRequest::ReadBackup { piece }, None, spec.within).await)? {
+            match part(node, handle.send_with_timeout(ControlRequest::ReadBackup { piece }, None, spec.timeout).await)?
+            {
                 BackupPart::Piece(bytes) => file.write(&bytes)?,
                 BackupPart::End { size_bytes, checksum } => {
                     covers.size_bytes = size_bytes;
@@ -113,7 +114,7 @@ impl Backups {
             program: identity.version.clone(),
             taken_at_s: spec.taken_at_s,
         };
-        Ok(file.finish(label, *covers, spec.replaces)?)
+        Ok(file.finish(label, *covers, spec.overwrite)?)
     }
 }
 
@@ -121,8 +122,8 @@ impl Backups {
 /// backup command idempotent.
 async fn up_to_date(clients: &Clients, spec: &BackupSpec<'_>) -> Option<Backup> {
     let existing = spec.file.is_file().then(|| Backup::open(spec.file).ok()).flatten()?;
-    let (_, handle, BackupPart::Begun { covers, .. }) = begin(clients, spec).await.ok()? else { return None };
-    let current = (handle.snapshot().identity?.cluster.as_ref()?.0, covers.last, covers.chain);
+    let (_, handle, BackupPart::Begun { meta, .. }) = begin(clients, spec).await.ok()? else { return None };
+    let current = (handle.snapshot().identity?.cluster.as_ref()?.0, meta.last, meta.chain);
     (current == (existing.label.cluster, existing.snapshot.last, existing.snapshot.chain)).then_some(existing)
 }
 
@@ -132,7 +133,7 @@ async fn begin(clients: &Clients, spec: &BackupSpec<'_>) -> Result<(NodeId, Arc<
         return Err(Refused::new(RefusalCode::Unsupported, READ_ONLY));
     }
     let clock = clients.clock();
-    let deadline = clock.now() + spec.within;
+    let deadline = clock.now() + spec.timeout;
     let mut reason = match spec.via {
         Some(node) => {
             Refused::new(RefusalCode::Unreachable, format!("{node} is not responding; run `status` for details"))
@@ -160,12 +161,12 @@ async fn begin(clients: &Clients, spec: &BackupSpec<'_>) -> Result<(NodeId, Arc<
 fn part(node: NodeId, answered: ReplyResult) -> Result<BackupPart, Refused> {
     match answered {
         Ok(NodeReply::Backup(part)) => Ok(part),
-        Ok(NodeReply::Refused { code, why: reason }) => Err(Refused::new(code, format!("{node}: {reason}"))),
+        Ok(NodeReply::Refused { code, message: reason }) => Err(Refused::new(code, format!("{node}: {reason}"))),
         Ok(NodeReply::Client(ClientOutcome::Busy { .. })) => {
             Err(Refused::new(RefusalCode::NotReady, format!("{node} is busy: try again")))
         }
         Ok(_) => Err(unexpected(node)),
-        Err(error) => Err(Refused::new(RefusalCode::Unreachable, format!("{node}: {}", error.why))),
+        Err(error) => Err(Refused::new(RefusalCode::Unreachable, format!("{node}: {}", error.message))),
     }
 }
 

@@ -26,7 +26,7 @@ use crate::machine::Translation;
 use crate::machine::sessions::SessionRequest;
 use crate::model::exchange::{NodeReply, RequestError};
 use crate::model::request::ControlRequest;
-use crate::model::{Answer, ClientsView, ClusterView, Level, Operation, RefusalCode, narrate, policy};
+use crate::model::{Answer, ClientsView, ClusterView, Operation, ReadLevel, RefusalCode, narrate, policy};
 use crate::node::meters::{Rate, Samples};
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::{Index, MemberChange, NodeId, SESSIONS_SINCE, Ticks};
@@ -292,13 +292,13 @@ impl Clients {
         &self,
         query: Bytes,
         via: Option<NodeId>,
-        level: Level,
+        level: ReadLevel,
         timeout: Option<Duration>,
     ) -> Answer {
         let read =
             async |query, timer| self.send_with_retries(&ControlRequest::Read { query, level }, via, timer).await;
         // A local read may be stale, so it is not checked for linearizability.
-        let is_checked = level != Level::Local;
+        let is_checked = level != ReadLevel::Local;
         let invoked = is_checked.then(|| lock(&self.shared.checker).invoked(&EncodedCall::Query(query.clone())));
         let answer = self.with_translation(query, via, timeout, read).await;
         if let Some(invoked) = invoked {
@@ -333,8 +333,8 @@ impl Clients {
                             () = timer.deadline.sleep_past_grace(&*self.shared.clock) => {
                                 let reason = "no session could be opened in time; check the nodes with `status`".into();
             let outcome = ClientOutcome::NotApplied { reason };
-            let took_us = self.now_us() - timer.at_us;
-                                return Err(Answer::Client { outcome, node: None, took_us });
+            let elapsed_us = self.now_us() - timer.at_us;
+                                return Err(Answer::Client { outcome, node: None, elapsed_us });
                             }
                         };
             if !matches!(sessions.assign(self.now_us()), Assignment::NotOpen) {
@@ -348,11 +348,11 @@ impl Clients {
                 Answer::Client {
                     outcome: ClientOutcome::NotApplied { reason: FailureReason::Unconfirmed },
                     node,
-                    took_us,
+                    elapsed_us,
                 } => {
                     let reason =
                         "no majority confirmed the client's new session in time, so the write was not sent".into();
-                    return Err(Answer::Client { outcome: ClientOutcome::NotApplied { reason }, node, took_us });
+                    return Err(Answer::Client { outcome: ClientOutcome::NotApplied { reason }, node, elapsed_us });
                 }
                 answer => return Err(answer),
             }
@@ -376,9 +376,9 @@ impl Clients {
         let mut hint = None;
         let mut last = None;
         let is_local =
-            matches!(request, ControlRequest::Read { level: Level::Local, .. } | ControlRequest::Translate(_));
+            matches!(request, ControlRequest::Read { level: ReadLevel::Local, .. } | ControlRequest::Translate(_));
         let mut state = RequestState::new(request);
-        let answer = |outcome, node| Answer::Client { outcome, node, took_us: self.now_us() - timer.at_us };
+        let answer = |outcome, node| Answer::Client { outcome, node, elapsed_us: self.now_us() - timer.at_us };
         loop {
             let leads = self.leader();
             let node =
@@ -387,10 +387,10 @@ impl Clients {
             last = node;
             if let Some((node, handle)) = node.and_then(|node| Some((node, self.node(node)?))) {
                 let answered = self.send_once(node, &*handle, request, via.is_none(), leads, deadline).await;
-                if let Ok(NodeReply::Refused { code, why: reason }) = &answered
+                if let Ok(NodeReply::Refused { code, message: reason }) = &answered
                     && state.final_refusal == Some(*code)
                 {
-                    return Answer::Refused { code: *code, why: reason.clone() };
+                    return Answer::Refused { code: *code, message: reason.clone() };
                 }
                 match state.next(answered, node) {
                     Next::Answer(outcome) => return answer(outcome, Some(node)),
@@ -439,7 +439,7 @@ impl Clients {
         let is_repeatable = matches!(request, ControlRequest::Read { .. } | ControlRequest::InSession(_));
         let is_new = |leader: NodeId| leader != node && Some(leader) != before;
         let interval = clock.to_real(ClusterDuration::from_micros(RETRY_DELAY_US));
-        let silent = |reason: String| Err(RequestError { maybe_acted: true, why: reason });
+        let silent = |reason: String| Err(RequestError { was_sent: true, message: reason });
         let mut pending = handle.send(request.clone(), None);
         loop {
             // One timer covers all the checks below, because most replies arrive before it fires.
@@ -513,9 +513,9 @@ impl<'a> InFlightWrite<'a> {
         let mut stats = lock(&shared.stats);
         stats.waiting -= 1;
         match answer {
-            Answer::Client { outcome: ClientOutcome::Applied { .. }, took_us, .. } => {
+            Answer::Client { outcome: ClientOutcome::Applied { .. }, elapsed_us, .. } => {
                 stats.applied.add(1);
-                stats.latency.add(*took_us);
+                stats.latency.add(*elapsed_us);
             }
             Answer::Client { outcome: ClientOutcome::Unknown { .. }, .. } => stats.unknown += 1,
             _ => stats.not_applied += 1,
@@ -527,7 +527,7 @@ impl<'a> InFlightWrite<'a> {
 impl Drop for InFlightWrite<'_> {
     fn drop(&mut self) {
         let outcome = ClientOutcome::Unknown { reason: "the request was canceled before a response arrived".into() };
-        self.count(&Answer::Client { outcome, node: None, took_us: 0 });
+        self.count(&Answer::Client { outcome, node: None, elapsed_us: 0 });
     }
 }
 
@@ -538,7 +538,7 @@ impl Clients {
         let view = self.shared.view.borrow();
         self.can_serve()
             && via.is_none_or(|node| view.node(node).is_some())
-            && view.session.mode.allows(policy::of(operation).armed_for())
+            && view.session.mode.allows(policy::required_for(operation).armed_for())
     }
 
     /// Executes a write or a read. Returns `None` for any other operation.
@@ -609,7 +609,7 @@ impl RequestState {
     fn outcome(&self, answered: ReplyResult) -> ClientOutcome {
         match answered {
             Ok(NodeReply::Client(outcome)) => outcome,
-            Ok(NodeReply::Refused { why: reason, .. }) => ClientOutcome::NotApplied { reason: reason.into() },
+            Ok(NodeReply::Refused { message: reason, .. }) => ClientOutcome::NotApplied { reason: reason.into() },
             // `Done` is not a valid reply to a client request, so the outcome is unknown.
             Ok(NodeReply::Done(text)) => {
                 ClientOutcome::Unknown { reason: format!("the node responded without a result: {text}").into() }
@@ -617,10 +617,10 @@ impl RequestState {
             Ok(NodeReply::Backup(_) | NodeReply::Journal(_)) => {
                 ClientOutcome::Unknown { reason: "the node sent an unexpected response".into() }
             }
-            Err(error) if error.maybe_acted && !self.is_read => ClientOutcome::Unknown { reason: error.why.into() },
+            Err(error) if error.was_sent && !self.is_read => ClientOutcome::Unknown { reason: error.message.into() },
             // The request definitely had no effect, so even a write can be retried like a failed
             // read.
-            Err(error) => ClientOutcome::ReadFailed { reason: error.why.into() },
+            Err(error) => ClientOutcome::ReadFailed { reason: error.message.into() },
         }
     }
 

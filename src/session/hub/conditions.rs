@@ -32,9 +32,9 @@ pub(super) fn resolve(
     waits.retain(|wait| {
         let answer = match evaluate(wait, view, &fresh) {
             Ok(text) => Answer::Done(text),
-            Err(reason) if now.saturating_duration_since(wait.started) >= wait.timeout => {
-                Answer::TimedOut { why: format!("condition not met within {} s: {reason}", wait.timeout.as_secs_f32()) }
-            }
+            Err(reason) if now.saturating_duration_since(wait.started) >= wait.timeout => Answer::TimedOut {
+                message: format!("condition not met within {} s: {reason}", wait.timeout.as_secs_f32()),
+            },
             // New reports may show that the condition can no longer be met.
             Err(_) => match impossible(wait.condition, view).or_else(|| entry_unreachable(wait, view, &fresh)) {
                 Some(refused) => refused.into(),
@@ -61,7 +61,7 @@ pub(super) fn impossible(condition: Condition, view: &ClusterView) -> Option<Ref
         Condition::Applied { node, index } => is_member(node).or_else(|| {
             // A remote node may be restarted externally, so fail early only in a cluster that the
             // console started.
-            let is_local = view.session.mode == SessionMode::Own;
+            let is_local = view.session.mode == SessionMode::Owner;
             let has = view.node(node).and_then(|node| node.applied);
             let stands = view.stopped && has < Some(index);
             let stopped = || stands.then(|| "the cluster's clock is stopped: resume it first".to_owned());
@@ -156,11 +156,11 @@ fn evaluate(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) ->
         }
         Condition::Down(node) => match view.node(node).map(|node| &node.run_state) {
             Some(RunState::Crashed { .. }) => Ok(format!("{node} is down")),
-            Some(RunState::Halted { why: reason }) => Ok(format!("{node} halted: {reason}")),
+            Some(RunState::Halted { reason }) => Ok(format!("{node} halted: {reason}")),
             Some(
                 RunState::Running | RunState::Starting | RunState::Connecting | RunState::Paused | RunState::Sealed,
             ) => Err(format!("{node} is running")),
-            Some(RunState::Unreachable { why: reason, .. }) => {
+            Some(RunState::Unreachable { reason, .. }) => {
                 Err(format!("it is unknown whether {node} is running: {reason}"))
             }
             None => Err(format!("there is no {node}")),

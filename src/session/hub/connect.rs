@@ -49,21 +49,21 @@ impl Hub {
             let states: Vec<_> =
                 self.nodes.all().iter().map(|node| (&node.address, &node.snapshot.connection)).collect();
             let refused = states.iter().all(|(_, state)| matches!(state, ConnectionState::Lost { refused: true, .. }));
-            let no_listener = states.iter().all(|(_, state)| state.finds_nobody());
+            let no_listener = states.iter().all(|(_, state)| state.has_failed());
             let waited = self.clock.now().saturating_duration_since(self.started);
             if refused || (no_listener && waited > NO_LISTENER_TIMEOUT) || waited > FIRST_RESPONSE_TIMEOUT {
                 let reason = requests::group_by_message(states.iter().filter_map(|(address, state)| match state {
-                    ConnectionState::Lost { why: reason, .. } => Some(((*address).clone(), reason.clone())),
+                    ConnectionState::Lost { message: reason, .. } => Some(((*address).clone(), reason.clone())),
                     ConnectionState::Connecting => Some(((*address).clone(), "no response".to_owned())),
                     ConnectionState::Live => None,
                 }));
                 if refused {
-                    return Err(ClusterError::NotLetIn { why: reason });
+                    return Err(ClusterError::AccessDenied { reason });
                 }
                 if states.iter().any(|(_, state)| matches!(state.failure(), Some(ConnectFailure::Reported(_)))) {
-                    return Err(ClusterError::NoState { why: reason });
+                    return Err(ClusterError::NoRaftState { reason });
                 }
-                return Err(ClusterError::NoAnswer { why: reason });
+                return Err(ClusterError::Unreachable { reason });
             }
             self.clock.sleep_until(self.clock.now() + Duration::from_millis(20)).await;
         }
@@ -101,7 +101,7 @@ impl Hub {
             self.nodes.poll(self.clock.now());
         }
         if let Some(alarm) = other_clusters::too_small(self.nodes.all(), &given) {
-            return Err(ClusterError::UncertainCluster { why: alarm.text });
+            return Err(ClusterError::UncertainCluster { reason: alarm.text });
         }
         let foreign = self.nodes.foreign_among(&given);
         if foreign.is_empty() {

@@ -7,8 +7,8 @@ use crate::model::{Alarm, AlarmKind, Cause, ConnectFailure, EngineInfo, NodeView
 /// Annotates an unreachable member with its peers' reports about it, and with whether the console
 /// should be able to reach it at all.
 pub(super) fn add_indirect_evidence(member: &mut NodeView, open: &[Node], listed: &[String]) {
-    let (RunState::Unreachable { why: reason, .. }, Some(reach), Some(_)) =
-        (&mut member.run_state, &mut member.reach, &member.label)
+    let (RunState::Unreachable { reason, .. }, Some(reach), Some(_)) =
+        (&mut member.run_state, &mut member.connection, &member.label)
     else {
         return;
     };
@@ -39,7 +39,7 @@ pub(super) fn alarms(open: &[Node], listed: &[String], leader: Option<&Node>, en
     }
     let any_member = open.iter().find_map(|node| Some(node.snapshot.identity.as_ref()?.node));
     let reported = |endpoint: &Node| match &endpoint.snapshot.connection {
-        ConnectionState::Lost { failure: Some(ConnectFailure::Reported(cause)), why: reason, .. }
+        ConnectionState::Lost { failure: Some(ConnectFailure::Reported(cause)), message: reason, .. }
             if cause.can_disable() =>
         {
             let kind = AlarmKind::Endpoint { address: endpoint.address.clone(), cause: *cause };
@@ -73,10 +73,10 @@ fn outside(endpoint: &Node, leader: &Node, open: &[Node], engine: &EngineInfo) -
         ConnectionState::Live => {
             (Cause::NotMember, format!("{} at {address} is running, but is not a member", endpoint.id()?))
         }
-        ConnectionState::Lost { failure: Some(ConnectFailure::Reported(cause)), why: reason, .. } => {
+        ConnectionState::Lost { failure: Some(ConnectFailure::Reported(cause)), message: reason, .. } => {
             (*cause, format!("{address}: {reason}"))
         }
-        ConnectionState::Lost { why: reason, .. } if all_respond => {
+        ConnectionState::Lost { message: reason, .. } if all_respond => {
             (Cause::Dropped, format!("{address} is not a member, and does not respond ({reason})"))
         }
         ConnectionState::Lost { .. } | ConnectionState::Connecting => return None,

@@ -12,7 +12,8 @@ use tokio::sync::mpsc::error::TrySendError;
 use super::Hub;
 use crate::insight;
 use crate::model::{
-    Answer, ClusterEvent, ClusterEventKind, ClusterView, Judgement, Observation, OperationId, PastForecast, RunState,
+    Answer, ClusterEvent, ClusterEventKind, ClusterView, ForecastEvaluation, Observation, OperationId, PastForecast,
+    RunState,
 };
 use crate::raft::{Index, NodeId};
 
@@ -101,10 +102,10 @@ impl Responder {
 impl Hub {
     pub(super) fn on_event(&mut self, event: ClusterEvent) {
         self.safety.record_event(&event);
-        let ClusterEvent { at_us, what: mut kind, .. } = event;
+        let ClusterEvent { at_us, kind: mut kind, .. } = event;
         let masks = self.masks_values();
         let commands = self.commands();
-        if let ClusterEventKind::Applied { index, after, command, .. } = &mut kind {
+        if let ClusterEventKind::Applied { index, previous_index, command, .. } = &mut kind {
             // Skip commands that another node has already reported.
             if *index <= self.events.last_applied {
                 return;
@@ -112,7 +113,7 @@ impl Hub {
             let previous = std::mem::replace(&mut self.events.last_applied, *index);
             if previous > Index::ZERO {
                 // Count the commands that were applied while no node was reporting to the console.
-                self.events.record_missed(after.0.saturating_sub(previous.0));
+                self.events.record_missed(previous_index.0.saturating_sub(previous.0));
             }
             if masks {
                 // Mask values at the source, so that no screen or log can leak them.
@@ -128,18 +129,18 @@ impl Hub {
 
     /// Emits an event with the forecast for an operation, or with whether the forecast was right.
     pub(super) fn emit_forecast(&mut self, past: &PastForecast) {
-        let was_right = match past.judged {
-            Some(Judgement::Right { .. }) => Some(true),
-            Some(Judgement::Wrong { .. }) => Some(false),
-            Some(Judgement::Undecided(_)) | None => None,
+        let was_correct = match past.result {
+            Some(ForecastResult::Correct { .. }) => Some(true),
+            Some(ForecastEvaluation::Wrong { .. }) => Some(false),
+            Some(ForecastResult::Inconclusive(_)) | None => None,
         };
-        self.emit(ClusterEventKind::Forecast { what: insight::judged(past), was_right });
+        self.emit(ClusterEventKind::Forecast { message: insight::describe_past_forecast(past), was_correct });
     }
 
     pub(super) fn emit_at(&mut self, at_us: u64, kind: ClusterEventKind) {
         self.events.last_number += 1;
         self.busy_at = self.clock.now();
-        let event = Arc::new(ClusterEvent { number: self.events.last_number, at_us, what: kind });
+        let event = Arc::new(ClusterEvent { number: self.events.last_number, at_us, kind });
         self.publisher.record_event(&event);
         self.record_early_event(&event);
         self.events.send_event(event);

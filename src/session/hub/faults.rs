@@ -401,7 +401,7 @@ impl ReportedFaults {
                 self.last_number += 1;
                 (self.last_number, now_us)
             });
-            let left_us = fault.left_ms.saturating_mul(1_000);
+            let left_us = fault.remaining_ms.saturating_mul(1_000);
             let active = merged.entry(key).or_insert_with(|| ActiveFault {
                 number,
                 text: fault.text.clone(),
@@ -409,12 +409,12 @@ impl ReportedFaults {
                 disk_delay_us: fault.disk_delay_us,
                 disk_full: fault.disk_full,
                 since_us,
-                left_us: None,
-                by: Some(fault.by.clone()),
-                own: fault.session == session,
+                remaining_us: None,
+                injected_by: Some(fault.injected_by.clone()),
+                is_ours: fault.session == session,
             });
             active.nodes.push(node);
-            active.left_us = active.left_us.max(Some(left_us));
+            active.remaining_us = active.remaining_us.max(Some(left_us));
         }
         self.seen.retain(|key, _| merged.contains_key(key));
         let mut faults: Vec<_> = merged.into_values().collect();

@@ -11,7 +11,7 @@ use super::faults::{FaultSpec, FaultUpdates, affected_nodes, directed_links, for
 use super::operations::{Progress, StartResult};
 use super::requests::{AddressedRequest, Replies, combine_errors, refusals};
 use super::targets::PartitionGroups;
-use super::{FaultsLast, Hub, REQUEST_TIMEOUT};
+use super::{FaultDuration, Hub, REQUEST_TIMEOUT};
 use crate::model::exchange::NodeReply;
 use crate::model::request::ControlRequest;
 use crate::model::{
@@ -84,7 +84,7 @@ impl Hub {
     /// In a cluster that the console started, only this session adds rules. Rules that the session
     /// has healed are therefore filtered out of stale reports.
     pub(super) fn links(&self, states: &[Arc<MemberState>]) -> Vec<LinkState> {
-        let healed_at = self.faults.healed_at().filter(|_| self.capabilities.is_own);
+        let healed_at = self.faults.healed_at().filter(|_| self.capabilities.owns_cluster);
         let mut links = Vec::new();
         for state in states {
             let is_current = healed_at.is_none_or(|at| self.nodes.is_current(state.id, at));
@@ -265,16 +265,16 @@ impl Hub {
         };
         let default_ttl = if breaks_quorum { QUORUM_FAULT_TTL } else { FAULT_TTL };
         // In a cluster that the console started, a fault lasts until it is healed.
-        let (ttl, duration_suffix) = match self.config.faults_last {
-            _ if self.capabilities.is_own => (None, String::new()),
-            FaultsLast::For(ttl) => (Some(ttl), format!(", for {} s", ttl.as_secs())),
-            FaultsLast::Usual => (Some(default_ttl), format!(", for {} s", default_ttl.as_secs())),
-            FaultsLast::WithCommand => (Some(default_ttl), ", until this command exits".to_owned()),
+        let (ttl, duration_suffix) = match self.config.fault_duration {
+            _ if self.capabilities.owns_cluster => (None, String::new()),
+            FaultDuration::Fixed(ttl) => (Some(ttl), format!(", for {} s", ttl.as_secs())),
+            FaultDuration::Default => (Some(default_ttl), format!(", for {} s", default_ttl.as_secs())),
+            FaultDuration::UntilExit => (Some(default_ttl), ", until this command exits".to_owned()),
         };
         let nodes: Vec<_> = spec.nodes.iter().copied().collect();
         let (connected, mut disconnected): (Vec<_>, Vec<_>) =
             nodes.iter().copied().partition(|node| self.nodes.live(*node).is_some());
-        if connected.is_empty() && !self.capabilities.is_own {
+        if connected.is_empty() && !self.capabilities.owns_cluster {
             let reason = format!("no response from {}", format_node_ids(&nodes));
             return Err(Refused::new(RefusalCode::Unreachable, reason));
         }
@@ -286,7 +286,7 @@ impl Hub {
         let requests = connected.into_iter().map(|node| (node, request.clone(), preconditions.get(&node).copied()));
         let sent = self.send_all(requests.collect(), REQUEST_TIMEOUT);
         self.spawn_then(sent, move |hub, replies: Replies| {
-            let is_local = hub.capabilities.is_own;
+            let is_local = hub.capabilities.owns_cluster;
             let (early, replies): (Replies, Replies) =
                 replies.into_iter().partition(|answer| is_local && is_not_armed(answer));
             disconnected.extend(early.iter().map(|(node, _)| *node));
@@ -341,7 +341,7 @@ impl Hub {
     fn roll_back(&mut self, id: OperationId, number: u64, refused: &Refused, others_accepted: bool) {
         let healed = self.heal_injected(&[number]);
         let others = if others_accepted { "; the fault was undone on the other nodes" } else { "" };
-        let refused = Refused::new(refused.code, format!("{}{others}", refused.why));
+        let refused = Refused::new(refused.code, format!("{}{others}", refused.message));
         self.spawn_then(healed, move |hub, _| {
             hub.publish_healed();
             hub.answer(id, refused.into());

@@ -79,7 +79,7 @@ impl Hub {
     /// Records an event from the start of the session, so that it is not repeated from a journal.
     pub(super) fn record_early_event(&mut self, event: &Arc<ClusterEvent>) {
         let is_early = self.real_us() < STARTUP_WINDOW_US;
-        if is_early && self.config.follow_events && is_milestone(&event.what) {
+        if is_early && self.config.follow_events && is_milestone(&event.kind) {
             self.journals.early_events.push(Arc::clone(event));
         } else if !is_early {
             self.journals.early_events = Vec::new();
@@ -96,12 +96,12 @@ impl Hub {
         }
         let (now_us, _) = self.clock.cluster_now();
         let is_new = |entry: &&JournalEntry| {
-            matches!(entry.what, ClusterEventKind::Node { .. })
-                && !self.journals.early_events.iter().any(|event| event.what == entry.what)
+            matches!(entry.kind, ClusterEventKind::Node { .. })
+                && !self.journals.early_events.iter().any(|event| event.kind == entry.kind)
         };
         let when = |entry: &JournalEntry| {
             let ago_us = part.now_unix_us.saturating_sub(entry.unix_us);
-            Some((now_us.checked_sub(ago_us)?, entry.what.clone()))
+            Some((now_us.checked_sub(ago_us)?, entry.kind.clone()))
         };
         part.entries.iter().filter(is_new).filter_map(when).collect()
     }
@@ -115,10 +115,10 @@ impl Hub {
                 // The node read its clock between the request and now. Any time in that range is
                 // consistent with synchronized clocks.
                 let read_unix_us = part.now_unix_us.max(requested_unix_us).min(self.clock.unix_us());
-                self.publisher.history_mut().journal(node, *part, read_unix_us, self.journals.began_unix_us);
+                self.publisher.history_mut().add_journal(node, *part, read_unix_us, self.journals.began_unix_us);
             }
             Ok(NodeReply::Refused { code: RefusalCode::Unsupported, .. }) => {
-                self.publisher.history_mut().no_journal(node);
+                self.publisher.history_mut().mark_journal_missing(node);
             }
             // The node is down or busy, so retry later.
             Ok(_) | Err(_) => {

@@ -94,8 +94,8 @@ impl Load {
     }
 
     pub(super) fn view(&self, now_us: u64) -> Option<LoadView> {
-        let left_us = self.until_us.map(|until_us| until_us.saturating_sub(now_us));
-        (!self.task.is_finished()).then_some(LoadView { per_second: self.per_second, left_us })
+        let remaining_us = self.until_us.map(|until_us| until_us.saturating_sub(now_us));
+        (!self.task.is_finished()).then_some(LoadView { per_second: self.per_second, remaining_us })
     }
 }
 

@@ -38,7 +38,7 @@ const IN_PROGRESS_RETRY_DELAY: Duration = Duration::from_secs(5);
 impl Hub {
     pub(super) fn change_members(&mut self, id: OperationId, operation: &MemberOperation) -> StartResult {
         if self.publisher.latest().is_polled() {
-            let reason = if self.capabilities.is_own {
+            let reason = if self.capabilities.owns_cluster {
                 "the members of this cluster are fixed: choose their number with --nodes"
             } else {
                 crate::session::member::USE_CTL_MEMBER
@@ -47,12 +47,12 @@ impl Hub {
         }
         let moves = |operation: &MemberOperation| matches!(operation, MemberOperation::Move { .. });
         let is_move = moves(operation) || matches!(operation, MemberOperation::Forced(forced) if moves(forced));
-        if is_move && self.capabilities.is_own {
+        if is_move && self.capabilities.owns_cluster {
             let reason = "this console starts the nodes and assigns their addresses, so you cannot set one";
             return Err(Refused::new(RefusalCode::Unsupported, reason));
         }
         let mut plan = MemberPlan::of(&self.publisher.latest(), operation)?;
-        if !self.capabilities.is_own {
+        if !self.capabilities.owns_cluster {
             self.check_address(operation, &plan.before)?;
         }
         if let (Some(new), [first, ..]) = (plan.added, plan.steps.as_mut_slice()) {
@@ -164,7 +164,7 @@ async fn execute_plan(
         let advice =
             if number == 0 { "" } else { "; the new node is a learner: run the same command again to continue" };
         let taken = step.execute(&clients, views.clone(), &clock).await;
-        now = taken.map_err(|refused| Refused::new(refused.code, refused.why + advice))?;
+        now = taken.map_err(|refused| Refused::new(refused.code, refused.message + advice))?;
     }
     Ok(())
 }
@@ -217,14 +217,14 @@ impl Step {
                 Answer::Client { outcome: ClientOutcome::Applied { .. }, .. } => {
                     let reached = self.wait_for_change(&mut views, clock, until).await;
                     let reached = reached.unwrap_or_else(|| Err(self.timeout_error(&views.borrow())));
-                    return reached.map_err(|refused| Refused::unknown(refused.why));
+                    return reached.map_err(|refused| Refused::unknown(refused.message));
                 }
                 Answer::Client { outcome: ClientOutcome::NotApplied { reason }, .. } => reason,
                 Answer::Client { outcome: ClientOutcome::Unknown { reason }, .. } => {
                     maybe_applied = true;
                     reason
                 }
-                other => return Err(failure(narrate::answer(&other), maybe_applied)),
+                other => return Err(failure(narrate::describe_answer(&other), maybe_applied)),
             };
             let is_in_progress = reason == FailureReason::ChangeInProgress;
             let reason = reason.to_string();
@@ -242,7 +242,8 @@ impl Step {
             }
             let retry_at = clock.now() + if is_ours { IN_PROGRESS_RETRY_DELAY } else { RETRY_DELAY };
             if let Some(reached) = self.wait_for_change(&mut views, clock, retry_at).await {
-                return reached.map_err(|refused| if maybe_applied { Refused::unknown(refused.why) } else { refused });
+                return reached
+                    .map_err(|refused| if maybe_applied { Refused::unknown(refused.message) } else { refused });
             }
             if clock.now() >= progress_deadline {
                 return Err(if is_ours { self.timeout_error(&views.borrow()) } else { failure(reason, maybe_applied) });

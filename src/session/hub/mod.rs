@@ -44,7 +44,7 @@ use super::Guard;
 use super::clock::SessionClock;
 use super::launcher::{Launcher, ProcessControl};
 use crate::machine::{self, CommandSet};
-use crate::model::exchange::FollowDetail;
+use crate::model::exchange::SubscriptionLevel;
 use crate::model::request::ControlRequest;
 use crate::model::{
     Access, Answer, Capabilities, ClusterEventKind, EngineInfo, Hosting, Operation, OperationId, Request,
@@ -81,14 +81,14 @@ const HEAL_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// How long injected faults last in a remote cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum FaultsLast {
+pub enum FaultDuration {
     /// Faults last one minute, or 30 seconds if they leave the cluster without a quorum.
     #[default]
-    Usual,
+    Default,
     /// Faults last for the given duration.
-    For(Duration),
+    Fixed(Duration),
     /// Faults are healed when the CLI command exits. The default duration is an upper limit.
-    WithCommand,
+    UntilExit,
 }
 
 /// The configuration of a session.
@@ -98,7 +98,7 @@ pub(crate) struct HubConfig {
     pub(crate) session: u128,
     /// The highest access level that the session may request.
     pub(crate) access: Access,
-    pub(crate) faults_last: FaultsLast,
+    pub(crate) fault_duration: FaultDuration,
     /// The timeout for client requests, in ticks of 10 ms.
     pub(crate) client_timeout_ticks: Ticks,
     /// Whether to subscribe to node events. One node, preferably the leader, also reports every
@@ -149,9 +149,12 @@ impl Hub {
         let started = clock.now();
         let journals = Journals::new(&*clock);
         let addresses = launcher.addresses();
-        let every_ms = VIEW_INTERVAL.as_millis() as u32;
-        let detail =
-            if config.follow_events { FollowDetail::Events { every_ms } } else { FollowDetail::States { every_ms } };
+        let interval_ms = VIEW_INTERVAL.as_millis() as u32;
+        let detail = if config.follow_events {
+            SubscriptionLevel::Events { interval_ms }
+        } else {
+            SubscriptionLevel::States { interval_ms }
+        };
         let publisher = Publisher::new(started);
         let safety = SafetyMonitor::default();
         let nodes = Nodes::new(launcher.dial(), detail, &addresses, started);

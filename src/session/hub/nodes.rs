@@ -10,9 +10,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{endpoints, other_clusters};
-use crate::model::exchange::{ConnectionState, FollowDetail, Member, NodeEvent, Precondition};
+use crate::model::exchange::{ConnectionState, Member, NodeEvent, Precondition, SubscriptionLevel};
 use crate::model::{
-    Alarm, AlarmKind, ClusterEvent, ClusterEventKind, EngineInfo, MemberLabel, NodeView, Reach, RunState, cluster_view,
+    Alarm, AlarmKind, ClusterEvent, ClusterEventKind, ConnectionInfo, EngineInfo, MemberLabel, NodeView, RunState,
+    cluster_view,
 };
 use crate::node::meters::Rate;
 use crate::raft::{Configuration, Epoch, NodeId, Role};
@@ -70,7 +71,7 @@ impl Node {
 /// The connections to all known members.
 pub(super) struct Nodes {
     dial: Dial,
-    detail: FollowDetail,
+    detail: SubscriptionLevel,
     started: Instant,
     /// The addresses that the user listed.
     listed: Vec<String>,
@@ -99,7 +100,7 @@ pub(super) struct Nodes {
 
 impl Nodes {
     /// Connects to the given addresses.
-    pub(super) fn new(dial: Dial, detail: FollowDetail, addresses: &[String], started: Instant) -> Self {
+    pub(super) fn new(dial: Dial, detail: SubscriptionLevel, addresses: &[String], started: Instant) -> Self {
         let mut nodes = Self {
             dial,
             detail,
@@ -280,21 +281,21 @@ impl Nodes {
     /// Chooses the one node that reports applied commands. The leader is preferred because it
     /// applies them first, followed by the previous choice and then any node.
     fn choose_reporter(&mut self) {
-        let FollowDetail::Events { every_ms } = self.detail else { return };
+        let SubscriptionLevel::Events { interval_ms } = self.detail else { return };
         let any = || self.open.iter().filter(|node| node.is_live()).find_map(Node::id);
         let before = self.reporter.filter(|node| self.live(*node).is_some());
         self.reporter = self.leader().or(before).or_else(any);
         for node in &self.open {
             let reports = self.reporter.is_some() && node.id() == self.reporter;
-            node.handle.follow(if reports { FollowDetail::Everything { every_ms } } else { self.detail });
+            node.handle.follow(if reports { SubscriptionLevel::Everything { interval_ms } } else { self.detail });
         }
     }
 
     /// Sets the interval at which nodes report their state, if the session subscribes to events.
     pub(super) fn set_report_interval(&mut self, interval: Duration) {
         let wanted_ms = interval.as_millis() as u32;
-        if let FollowDetail::Events { every_ms } = &mut self.detail
-            && std::mem::replace(every_ms, wanted_ms) != wanted_ms
+        if let SubscriptionLevel::Events { interval_ms } = &mut self.detail
+            && std::mem::replace(interval_ms, wanted_ms) != wanted_ms
         {
             self.choose_reporter();
         }
@@ -400,7 +401,7 @@ impl Nodes {
         }
         events.retain(|event| {
             matches!(
-                event.what,
+                event.kind,
                 ClusterEventKind::Node { .. }
                     | ClusterEventKind::Note { .. }
                     | ClusterEventKind::Applied { .. }
@@ -481,27 +482,27 @@ impl Nodes {
         let is_present = snapshot.report().is_some_and(|report| Some(report.epoch) == epoch);
         let run_state = state.map_or(RunState::Starting, |state| state.run_state.clone());
         // Use the node ID from the handshake, even if the report contains a different one.
-        let mut view = NodeView::reported(id, run_state, snapshot.report().cloned().unwrap_or_default());
-        view.own = state.and_then(|state| state.own.clone()).map(Box::new);
+        let mut view = NodeView::from_report(id, run_state, snapshot.report().cloned().unwrap_or_default());
+        view.native = state.and_then(|state| state.native.clone()).map(Box::new);
         let failure = snapshot.connection.failure();
         view.run_state = match snapshot.connection {
             ConnectionState::Live if is_present => view.run_state,
             ConnectionState::Live | ConnectionState::Connecting => RunState::Starting,
-            ConnectionState::Lost { why: reason, since, .. } => match (&view.run_state, self.crashed.get(&id)) {
+            ConnectionState::Lost { message: reason, since, .. } => match (&view.run_state, self.crashed.get(&id)) {
                 // The node reported why it halted before it disconnected.
                 (RunState::Halted { .. }, _) if is_present => view.run_state,
                 (_, Some((of, at_us))) if Some(*of) == epoch => RunState::Crashed { at_us: *at_us },
-                _ => RunState::Unreachable { since_us: self.since_us(since), why: reason },
+                _ => RunState::Unreachable { since_us: self.since_us(since), reason },
             },
         };
         let age = |at: Instant| now.saturating_duration_since(at).as_micros() as u64;
         if let Some(state) = state {
-            view.surroundings = state.surroundings.clone();
+            view.environment = state.environment.clone();
             view.reported_us = state.now_us;
             view.sent.clone_from(&state.sent);
             view.tail = Arc::clone(&state.tail);
         }
-        view.reach = snapshot.is_remote.then(|| Reach {
+        view.connection = snapshot.is_remote.then(|| ConnectionInfo {
             peer_address: self.peer_address(view.id).unwrap_or_default().to_owned(),
             address,
             age_us: snapshot.last_seen_at.map(age),
@@ -509,7 +510,7 @@ impl Nodes {
             version: identity.map(|identity| identity.version.clone()).unwrap_or_default(),
             chaos: identity.map(|identity| identity.chaos),
             failure,
-            ..Reach::default()
+            ..ConnectionInfo::default()
         });
         view
     }
@@ -524,10 +525,10 @@ impl Nodes {
         let run_state = match (tried.map(|node| &node.snapshot.connection), &address) {
             _ if let Some(reason) = foreign => {
                 let since = *self.unreached_since.entry(id).or_insert(now);
-                RunState::Unreachable { since_us: self.since_us(since), why: reason }
+                RunState::Unreachable { since_us: self.since_us(since), reason }
             }
-            (Some(ConnectionState::Lost { why: reason, since, .. }), _) => {
-                RunState::Unreachable { since_us: self.since_us(*since), why: reason.clone() }
+            (Some(ConnectionState::Lost { message: reason, since, .. }), _) => {
+                RunState::Unreachable { since_us: self.since_us(*since), reason: reason.clone() }
             }
             _ if let Some(other) =
                 tried.filter(|node| node.polled().is_some() && !node.is_shared()).and_then(Node::id) =>
@@ -535,28 +536,28 @@ impl Nodes {
                 let since = *self.unreached_since.entry(id).or_insert(now);
                 RunState::Unreachable {
                     since_us: self.since_us(since),
-                    why: format!("{other} responds at its address"),
+                    reason: format!("{other} responds at its address"),
                 }
             }
             (Some(ConnectionState::Connecting | ConnectionState::Live), _) | (None, Some(_)) => RunState::Connecting,
             (None, None) if self.labels.contains_key(&id) && self.is_connecting(&self.listed) => RunState::Connecting,
             (None, None) => {
                 let since = *self.unreached_since.entry(id).or_insert(now);
-                let reason = match self.labels.get(&id).and_then(|label| label.awaited_at.as_ref()) {
+                let reason = match self.labels.get(&id).and_then(|label| label.pending_address.as_ref()) {
                     Some(address) => format!("it was added with the peer address {address}, and has not joined"),
                     None if self.labels.contains_key(&id) => "no endpoint is known to lead to it".to_owned(),
                     None => "its address is unknown: add it to --endpoints".to_owned(),
                 };
-                RunState::Unreachable { since_us: self.since_us(since), why: reason }
+                RunState::Unreachable { since_us: self.since_us(since), reason }
             }
         };
-        let reach = Reach {
+        let reach = ConnectionInfo {
             peer_address: self.peer_address(id).unwrap_or_default().to_owned(),
             address: address.unwrap_or_default(),
             failure,
-            ..Reach::default()
+            ..ConnectionInfo::default()
         };
-        NodeView { reach: Some(reach), ..NodeView::new(id, run_state, None) }
+        NodeView { connection: Some(reach), ..NodeView::new(id, run_state, None) }
     }
 
     /// Returns whether a node's latest report was made after `moment`.

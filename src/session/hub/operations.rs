@@ -16,8 +16,8 @@ use crate::model::grammar::Grammar;
 use crate::model::narrate::{CLOCK_PACE, CLOCK_RUNS, CLOCK_STOPPED};
 use crate::model::request::ControlRequest;
 use crate::model::{
-    Access, Answer, Can, ClusterEventKind, Operation, OperationId, Pace, RefusalCode, Refused, Request,
-    SimulationOperation, Target, policy,
+    Access, Answer, ClusterEventKind, Operation, OperationId, Pace, RefusalCode, Refused, Request, SimulationOperation,
+    Supported, Target, policy,
 };
 use crate::raft::{NodeId, format_node_ids};
 use crate::session::member::ReplyResult;
@@ -42,7 +42,7 @@ pub(super) type StartResult = Result<Progress, Refused>;
 
 impl Hub {
     pub(super) fn execute(&mut self, request: Request) {
-        let Request { id, operation, within: timeout } = request;
+        let Request { id, operation, timeout } = request;
         let is_client = matches!(operation, Operation::Submit { .. } | Operation::Read { .. });
         if !is_client || tracing::enabled!(tracing::Level::DEBUG) {
             tracing::info!(operation = %Grammar::new(self.commands()).print(&operation), "asked");
@@ -67,10 +67,10 @@ impl Hub {
     }
 
     fn check_allowed(&self, operation: &Operation) -> Result<(), Refused> {
-        if let Can::No(reason) = policy::can(operation, &self.capabilities) {
+        if let Supported::No(reason) = policy::support_for(operation, &self.capabilities) {
             return Err(Refused::new(RefusalCode::Unsupported, reason));
         }
-        let needed = policy::of(operation).armed_for();
+        let needed = policy::required_for(operation).armed_for();
         if self.mode().allows(needed) {
             return Ok(());
         }
@@ -149,7 +149,7 @@ impl Hub {
     /// Returns preconditions on the current state of the target nodes. None are needed for the
     /// target `all`, or in a cluster that only this console changes.
     pub(super) fn preconditions(&self, target: Target, nodes: &[NodeId]) -> BTreeMap<NodeId, Precondition> {
-        let nodes = if target == Target::All || self.capabilities.is_own { &[] } else { nodes };
+        let nodes = if target == Target::All || self.capabilities.owns_cluster { &[] } else { nodes };
         nodes.iter().filter_map(|node| Some((*node, self.nodes.precondition(*node)?))).collect()
     }
 
@@ -179,7 +179,7 @@ impl Hub {
             // A node may crash before it can send its reply.
             let crashed = |answer: &ReplyResult| match answer {
                 Ok(reply) => matches!(reply, NodeReply::Done(_)),
-                Err(error) => error.maybe_acted,
+                Err(error) => error.was_sent,
             };
             let now = hub.clock.now();
             let (gone, failed): (Replies, Replies) = replies.into_iter().partition(|(_, answer)| crashed(answer));
@@ -273,7 +273,7 @@ impl Hub {
     fn set_stopped(&mut self, stopped: bool) -> Progress {
         self.stop_clock(stopped);
         let text = if stopped { CLOCK_STOPPED } else { CLOCK_RUNS };
-        self.emit(ClusterEventKind::Clock { what: text.into() });
+        self.emit(ClusterEventKind::Clock { message: text.into() });
         Progress::Done(text.into())
     }
 
@@ -292,7 +292,7 @@ impl Hub {
             clock.set_pace(pace).map_err(|reason| Refused::new(RefusalCode::OutOfBounds, reason))?;
         }
         let text = format!("{CLOCK_PACE} {pace}");
-        self.emit(ClusterEventKind::Clock { what: text.clone() });
+        self.emit(ClusterEventKind::Clock { message: text.clone() });
         Ok(Progress::Done(text))
     }
 }

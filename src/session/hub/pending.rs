@@ -119,9 +119,9 @@ impl Hub {
             let answer = match topic {
                 None => Answer::Status(view),
                 Some(topic) => {
-                    let diagnosis = insight::answer(&view, topic);
+                    let diagnosis = insight::diagnose_topic(&view, topic);
                     match diagnosis.refusal() {
-                        Some(code) => Answer::Refused { code, why: diagnosis.sentence() },
+                        Some(code) => Answer::Refused { code, message: diagnosis.message() },
                         None => Answer::Done(diagnosis.with_next_step()),
                     }
                 }
@@ -171,13 +171,15 @@ impl Hub {
                 Goal::Down(until) if now >= until && pending.nodes.iter().all(|node| !launcher.is_alive(*node)) => {
                     Answer::Done(format!("{names} crashed"))
                 }
-                Goal::Down(until) if now >= until => Answer::TimedOut { why: format!("{names} has not exited yet") },
+                Goal::Down(until) if now >= until => {
+                    Answer::TimedOut { message: format!("{names} has not exited yet") }
+                }
                 Goal::Down(_) | Goal::Disconnected(_) => return true,
                 Goal::Transferred(until) | Goal::MaybeTransferred(until) => match nodes.leader() {
                     Some(leader) if !pending.nodes.contains(&leader) => Answer::Done(format!("{leader} leads now")),
                     _ if now < until => return true,
                     _ if pending.goal == Goal::MaybeTransferred(until) => Answer::TimedOut {
-                        why: format!(
+                        message: format!(
                             "no node has taken over from {names} yet, but the transfer may still complete; see `status`"
                         ),
                     },
@@ -186,7 +188,7 @@ impl Hub {
                 Goal::Up(until) => {
                     let failed = states().filter(|(node, _)| !launcher.is_alive(*node));
                     let failed = failed.filter_map(|(node, state)| match state {
-                        Some(RunState::Halted { why: reason }) => Some((node, reason.clone())),
+                        Some(RunState::Halted { reason }) => Some((node, reason.clone())),
                         Some(RunState::Crashed { .. }) => Some((node, "its process exited immediately".to_owned())),
                         _ => None,
                     });
@@ -199,7 +201,7 @@ impl Hub {
                         let slow = states().filter(|(_, state)| *state != Some(&RunState::Running));
                         let slow: Vec<_> = slow.map(|(node, _)| node).collect();
                         Answer::TimedOut {
-                            why: format!("no response from {} yet: see its log", format_node_ids(&slow)),
+                            message: format!("no response from {} yet: see its log", format_node_ids(&slow)),
                         }
                     } else {
                         return true;
@@ -234,7 +236,7 @@ impl Hub {
 
     /// Returns whether a step is in progress and any of the events would be shown to the user.
     pub(super) fn ends_step(&self, events: &[ClusterEvent]) -> bool {
-        !self.pending.steps.is_empty() && events.iter().any(|event| narrate::sentence(event).is_some())
+        !self.pending.steps.is_empty() && events.iter().any(|event| narrate::describe_event(event).is_some())
     }
 
     /// Completes all steps if an event occurred, a message was sent, or the time limit was reached.

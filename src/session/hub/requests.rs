@@ -64,7 +64,7 @@ impl Hub {
             let answer =
                 self.nodes.live(node).map(|live| live.handle.send_with_timeout(request, if_unchanged, timeout));
             async move {
-                let gone = || RequestError { maybe_acted: false, why: "it is not responding".into() };
+                let gone = || RequestError { was_sent: false, message: "it is not responding".into() };
                 let answer = match answer {
                     Some(answer) => answer.await,
                     None => Err(gone()),
@@ -110,7 +110,7 @@ impl Hub {
             for node in ids {
                 if !replies.iter().any(|(answered, _)| *answered == node) {
                     let message = "it has not responded yet, and will be updated when it does".into();
-                    replies.push((node, Err(RequestError { maybe_acted: true, why: message })));
+                    replies.push((node, Err(RequestError { was_sent: true, message })));
                 }
             }
             replies
@@ -153,14 +153,14 @@ pub(super) fn refusals(replies: &Replies) -> Vec<(NodeId, Refused)> {
     let refusal = |(node, answer): &(NodeId, ReplyResult)| {
         let refused = match answer {
             Ok(NodeReply::Done(_)) => return None,
-            Ok(NodeReply::Refused { code, why: message }) => Refused::new(*code, message.clone()),
+            Ok(NodeReply::Refused { code, message }) => Refused::new(*code, message.clone()),
             Ok(NodeReply::Client(ClientOutcome::NotApplied { reason: message })) => {
                 Refused::new(RefusalCode::Unreachable, message.to_string())
             }
             Ok(NodeReply::Client(ClientOutcome::Unknown { reason: message })) => Refused::unknown(message.to_string()),
             Ok(_) => Refused::new(RefusalCode::Invalid, "it sent an unexpected response"),
-            Err(error) if error.maybe_acted => Refused::unknown(error.why.clone()),
-            Err(error) => Refused::new(RefusalCode::Unreachable, error.why.clone()),
+            Err(error) if error.was_sent => Refused::unknown(error.message.clone()),
+            Err(error) => Refused::new(RefusalCode::Unreachable, error.message.clone()),
         };
         Some((*node, refused))
     };
@@ -184,15 +184,18 @@ pub(super) fn group_by_message(messages: impl IntoIterator<Item = (String, Strin
 pub(super) fn combine_errors(refusals: &[(NodeId, Refused)]) -> Refused {
     let decisive = refusals.iter().find(|(_, refused)| refused.may_take_effect()).or_else(|| refusals.first());
     let code = decisive.map_or(RefusalCode::Unreachable, |(_, refused)| refused.code);
-    Refused::new(code, group_by_message(refusals.iter().map(|(node, refused)| (node.to_string(), refused.why.clone()))))
+    Refused::new(
+        code,
+        group_by_message(refusals.iter().map(|(node, refused)| (node.to_string(), refused.message.clone()))),
+    )
 }
 
 impl From<Refused> for Answer {
     fn from(refused: Refused) -> Self {
         if refused.may_take_effect() {
-            Self::TimedOut { why: refused.why }
+            Self::TimedOut { message: refused.message }
         } else {
-            Self::Refused { code: refused.code, why: refused.why }
+            Self::Refused { code: refused.code, message: refused.message }
         }
     }
 }

@@ -61,7 +61,7 @@ impl SafetyMonitor {
                     checker.record_halt(alarm.about, evidence);
                 }
             }
-            if let Some(own) = &state.own {
+            if let Some(own) = &state.native {
                 checker.report(&SafetyReport {
                     status: &own.status,
                     log_hashes: &own.facts.hashes,
@@ -74,7 +74,7 @@ impl SafetyMonitor {
 
     /// Passes a node's event to the checker.
     pub(super) fn record_event(&self, event: &ClusterEvent) {
-        if let ClusterEventKind::Node { node, event } = &event.what {
+        if let ClusterEventKind::Node { node, event } = &event.kind {
             lock(&self.checker).event(*node, event);
         }
     }
@@ -127,7 +127,7 @@ fn safety_view(checker: &SharedChecker, view: &ClusterView) -> SafetyView {
 /// Returns how many microseconds a possibly running node has gone without reporting, or `None` if
 /// no report is overdue.
 fn report_gap_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
-    let reach = node.reach.as_ref()?;
+    let reach = node.connection.as_ref()?;
     if view.stopped
         || matches!(
             node.run_state,

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::alarms::mark_halted;
 use super::{Hub, divergence};
-use crate::insight::{Findings, History, Scorekeeper};
+use crate::insight::{ForecastTracker, HistoryTracker, ProblemTracker};
 use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterView, NodeView, Operation, OperationId, PastForecast, RunState, SafetyView,
     SessionView,
@@ -23,9 +23,9 @@ pub(super) struct Publisher {
     sender: watch::Sender<Arc<ClusterView>>,
     published_at: Instant,
     version: u64,
-    history: History,
-    findings: Findings,
-    score: Scorekeeper,
+    history: HistoryTracker,
+    findings: ProblemTracker,
+    score: ForecastTracker,
 }
 
 impl Publisher {
@@ -34,9 +34,9 @@ impl Publisher {
             sender: watch::Sender::new(Arc::default()),
             published_at: now,
             version: 0,
-            history: History::default(),
-            findings: Findings::default(),
-            score: Scorekeeper::default(),
+            history: HistoryTracker::default(),
+            findings: ProblemTracker::default(),
+            score: ForecastTracker::default(),
         }
     }
 
@@ -53,23 +53,23 @@ impl Publisher {
         now.saturating_duration_since(self.published_at) >= VIEW_AGE_MAX
     }
 
-    pub(super) const fn history_mut(&mut self) -> &mut History {
+    pub(super) const fn history_mut(&mut self) -> &mut HistoryTracker {
         &mut self.history
     }
 
     pub(super) fn record_event(&mut self, event: &ClusterEvent) {
-        self.history.event(event);
-        self.score.event(event);
+        self.history.record_event(event);
+        self.score.record_event(event);
     }
 
     /// Predicts the effect of an operation, so that later views can score the prediction.
     pub(super) fn begin_forecast(&mut self, id: OperationId, operation: &Operation) -> Option<PastForecast> {
-        self.score.begins(id, &self.sender.borrow(), operation)
+        self.score.start(id, &self.sender.borrow(), operation)
     }
 
     /// Withdraws the forecast of an operation that was refused.
     pub(super) fn cancel_forecast(&mut self, id: OperationId) {
-        self.score.refused(id);
+        self.score.cancel(id);
     }
 }
 
@@ -78,16 +78,16 @@ impl Hub {
     pub(super) fn publish(&mut self) {
         self.poll();
         let mut view = self.build_view();
-        if let Some(outage) = self.publisher.history.see(&mut view) {
+        if let Some(outage) = self.publisher.history.record_view(&mut view) {
             self.emit(ClusterEventKind::Outage(outage));
         }
-        if let Some(past) = self.publisher.score.see(&mut view) {
+        if let Some(past) = self.publisher.score.record_view(&mut view) {
             self.emit_forecast(&past);
         }
         // In a cluster that the console started, the injected faults are known and need not be
         // inferred.
-        if !(self.capabilities.is_own && view.is_polled()) {
-            for (node, note) in self.publisher.findings.see(&view) {
+        if !(self.capabilities.owns_cluster && view.is_polled()) {
+            for (node, note) in self.publisher.findings.update(&view) {
                 self.emit(ClusterEventKind::Note { node, note });
             }
         }
@@ -114,16 +114,16 @@ impl Hub {
         let states = self.nodes.states();
         let (now_us, stopped) = self.clock.cluster_now();
         let (mut faults, messages) = self.reported_faults.merge(self.config.session, &states, now_us);
-        if self.capabilities.is_own {
+        if self.capabilities.owns_cluster {
             // In a cluster that the console started, all faults belong to this session and never
             // expire.
             for fault in &mut faults {
-                fault.left_us = None;
-                fault.by = None;
+                fault.remaining_us = None;
+                fault.injected_by = None;
             }
         }
         for text in messages {
-            self.emit(ClusterEventKind::Faults { what: text });
+            self.emit(ClusterEventKind::Faults { message: text });
         }
         let links = self.links(&states);
         let alarms = self.collect_alarms(&states, members.voters(), now_us);
@@ -159,13 +159,13 @@ impl Hub {
             session: SessionView {
                 hosting: origin.hosting,
                 mode: self.mode(),
-                may: self.max_access(),
+                max_access: self.max_access(),
                 chaos_allowed,
                 chaos,
                 values_masked: self.masks_values(),
                 console_bytes_per_second: self.nodes.bytes_per_second(self.clock.now()),
             },
-            past: Arc::default(),
+            history: Arc::default(),
             forecast_log: Arc::default(),
         };
         self.add_safety(&mut view);

@@ -6,12 +6,12 @@ use tokio::sync::mpsc;
 
 use crate::engine::{AttachSpec, attach};
 use crate::model::{
-    Access, Answer, ClusterEvent, ClusterEventKind, Hosting, Observation, OwnReport, RefusalCode, RunState,
+    Access, Answer, ClusterEvent, ClusterEventKind, Hosting, NativeReport, Observation, RefusalCode, RunState,
     SessionMode, grammar,
 };
 use crate::raft::{Index, NodeId, Role, Term};
 use crate::server::control::protocol::{
-    Challenge, ControlReply, ControlRequest, FollowDetail, FromConsole, FromNode, Member, Rejection, Welcome,
+    Challenge, ControlReply, ControlRequest, FromConsole, FromNode, Member, Rejection, SubscriptionLevel, Welcome,
 };
 use crate::session::Session;
 use crate::support::scripted::{ConsoleConnection, ScriptedNode, sample_state, welcome};
@@ -23,7 +23,7 @@ struct Node {
     received: mpsc::UnboundedReceiver<FromConsole>,
 }
 
-fn node_fixture(id: u64, addresses: &[String], leader: bool) -> (Welcome, OwnReport) {
+fn node_fixture(id: u64, addresses: &[String], leader: bool) -> (Welcome, NativeReport) {
     let member = |(at, address): (usize, &String)| Member {
         id: NodeId(at as u64 + 1),
         peer_address: "127.0.0.1:1".into(),
@@ -41,7 +41,7 @@ fn node_fixture(id: u64, addresses: &[String], leader: bool) -> (Welcome, OwnRep
 fn serve(
     mut node: ScriptedNode,
     welcome: Welcome,
-    report: OwnReport,
+    report: NativeReport,
     reply: fn(&ControlRequest) -> ControlReply,
 ) -> Node {
     let (sender, received) = mpsc::unbounded_channel();
@@ -56,7 +56,7 @@ fn serve(
 
 async fn answer(
     mut connection: ConsoleConnection,
-    report: OwnReport,
+    report: NativeReport,
     members: Vec<Member>,
     reply: fn(&ControlRequest) -> ControlReply,
     sender: mpsc::UnboundedSender<FromConsole>,
@@ -71,24 +71,20 @@ async fn answer(
             FromConsole::Alive { echo } => FromNode::Alive { echo: *echo },
             FromConsole::Request { id, request, .. } => FromNode::Reply { id: *id, reply: reply(request) },
         };
-        let commands = matches!(message, FromConsole::Follow(FollowDetail::Everything { .. }));
+        let commands = matches!(message, FromConsole::Follow(SubscriptionLevel::Everything { .. }));
         // Sending fails only after the test has finished.
         let _ = sender.send(message);
         if connection.writer.send(&response).await.is_err() {
             return;
         }
         // Entry 7 is a no-op, and the events for entries 10 and 11 are missing.
-        for (index, after) in [(5, 4), (6, 5), (8, 6), (6, 5), (9, 8), (12, 11)] {
+        for (index, previous_index) in [(5, 4), (6, 5), (8, 6), (6, 5), (9, 8), (12, 11)] {
             let node = state.id;
             let index = Index(index);
-            let after = Index(after);
-            let kind = ClusterEventKind::Applied { node, index, after, command: "SET a 1".into() };
+            let previous_index = Index(previous_index);
+            let kind = ClusterEventKind::Applied { node, index, previous_index, command: "SET a 1".into() };
             if commands
-                && connection
-                    .writer
-                    .send(&FromNode::Event(ClusterEvent { number: 1, at_us: 1, what: kind }))
-                    .await
-                    .is_err()
+                && connection.writer.send(&FromNode::Event(ClusterEvent { number: 1, at_us: 1, kind })).await.is_err()
             {
                 return;
             }
@@ -102,7 +98,7 @@ fn accept_all(_: &ControlRequest) -> ControlReply {
 
 fn refuse_faults(request: &ControlRequest) -> ControlReply {
     if matches!(request, ControlRequest::Fault(_)) {
-        ControlReply::Refused { code: RefusalCode::Invalid, why: "not here".into() }
+        ControlReply::Refused { code: RefusalCode::Invalid, message: "not here".into() }
     } else {
         accept_all(request)
     }
@@ -149,9 +145,9 @@ async fn attach_discovers_members_and_starts_read_only() {
         (view.session.hosting, &view.session.mode, view.name.as_str()),
         (Hosting::Attached, &SessionMode::Observe, "here")
     );
-    assert!(view.nodes.iter().all(|node| node.reach.is_some()));
+    assert!(view.nodes.iter().all(|node| node.connection.is_some()));
     assert!(
-        matches!(execute(&session, "isolate n2").await, Answer::Refused { why: reason, .. } if reason.contains("arm first"))
+        matches!(execute(&session, "isolate n2").await, Answer::Refused { message: reason, .. } if reason.contains("arm first"))
     );
 }
 
@@ -163,7 +159,7 @@ async fn applied_events_are_deduplicated_and_gaps_counted() {
     while applied.last().is_none_or(|(_, index)| *index < 12) {
         if let Observation::Event(event) =
             with_timeout(channels.observations.recv()).await.expect("the session should be open")
-            && let ClusterEventKind::Applied { index, .. } = event.what
+            && let ClusterEventKind::Applied { index, .. } = event.kind
         {
             applied.push((event.number, index.0));
         }
@@ -176,7 +172,8 @@ async fn applied_events_are_deduplicated_and_gaps_counted() {
     with_timeout(session.view.wait_for(all)).await.expect("the session should be open");
     for (at, node) in nodes.iter_mut().enumerate() {
         let mut received = std::iter::from_fn(|| node.received.try_recv().ok());
-        let commands = received.any(|message| matches!(message, FromConsole::Follow(FollowDetail::Everything { .. })));
+        let commands =
+            received.any(|message| matches!(message, FromConsole::Follow(SubscriptionLevel::Everything { .. })));
         assert_eq!(commands, at == 0, "n{}", at + 1);
     }
 }
@@ -184,10 +181,10 @@ async fn applied_events_are_deduplicated_and_gaps_counted() {
 #[tokio::test]
 async fn fault_refused_by_one_node_is_rolled_back() {
     let (session, mut nodes) = attach_to_three_nodes([accept_all, accept_all, refuse_faults]).await;
-    assert!(execute(&session, "arm drill 5m a test").await.is_good());
+    assert!(execute(&session, "arm drill 5m a test").await.is_ok());
     let answer = execute(&session, "isolate n2").await;
     assert!(
-        matches!(&answer, Answer::Refused { why: reason, .. } if reason.contains("n3: not here") && reason.contains("undone"))
+        matches!(&answer, Answer::Refused { message: reason, .. } if reason.contains("n3: not here") && reason.contains("undone"))
     );
     for node in &mut nodes {
         let FromConsole::Request { request: ControlRequest::Fault(fault), .. } =
@@ -205,9 +202,9 @@ async fn fault_refused_by_one_node_is_rolled_back() {
 #[tokio::test]
 async fn quorum_loss_fault_has_short_ttl_and_is_healed_on_exit() {
     let (session, mut nodes) = attach_to_three_nodes([accept_all, accept_all, accept_all]).await;
-    assert!(execute(&session, "arm drill 5m a test").await.is_good());
+    assert!(execute(&session, "arm drill 5m a test").await.is_ok());
     for (line, ttl_ms) in [("isolate n2", 60_000), ("partition 1/2/3", 30_000)] {
-        assert!(execute(&session, line).await.is_good());
+        assert!(execute(&session, line).await.is_ok());
         let message = next_request(&mut nodes[0], |request| matches!(request, ControlRequest::Fault(_))).await;
         let FromConsole::Request { request: ControlRequest::Fault(fault), .. } = message else {
             panic!("expected a fault request")
@@ -223,11 +220,11 @@ async fn quorum_loss_fault_has_short_ttl_and_is_healed_on_exit() {
 #[tokio::test]
 async fn crash_request_has_term_and_role_precondition() {
     let (session, mut nodes) = attach_to_three_nodes([accept_all, accept_all, accept_all]).await;
-    assert!(execute(&session, "arm drill 5m a test").await.is_good());
+    assert!(execute(&session, "arm drill 5m a test").await.is_ok());
     // The scripted leader acknowledges the crash request, but keeps responding.
     let answer = execute(&session, "crash leader").await;
     assert!(
-        matches!(&answer, Answer::Refused { why: reason, .. } if reason.contains("is still responding")),
+        matches!(&answer, Answer::Refused { message: reason, .. } if reason.contains("is still responding")),
         "{answer:?}"
     );
     let message = next_request(&mut nodes[0], |request| matches!(request, ControlRequest::Crash)).await;
@@ -281,7 +278,7 @@ async fn mask_values_hides_values_in_events() {
         let command = loop {
             let observation = with_timeout(channels.observations.recv()).await.expect("the session should be open");
             let Observation::Event(event) = observation else { continue };
-            if let ClusterEventKind::Applied { command, .. } = &event.what {
+            if let ClusterEventKind::Applied { command, .. } = &event.kind {
                 break command.clone();
             }
         };

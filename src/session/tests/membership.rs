@@ -3,32 +3,32 @@
 use crate::engine::native::{Disks, Spec};
 use crate::model::{Answer, RefusalCode};
 use crate::raft::NodeId;
-use crate::support::session::Driven;
+use crate::support::session::TestSession;
 
 fn fast(nodes: u64) -> Spec {
     Spec { seed: 7, ..Spec::new(nodes).real_time().in_memory() }
 }
 
-fn voters(cluster: &Driven) -> Vec<u64> {
+fn voters(cluster: &TestSession) -> Vec<u64> {
     cluster.view().members.voters().iter().map(|voter| voter.0).collect()
 }
 
-async fn refusal(cluster: &mut Driven, line: &str) -> (RefusalCode, String) {
-    match cluster.ask(line).await {
-        Answer::Refused { code, why: reason } => (code, reason),
+async fn refusal(cluster: &mut TestSession, line: &str) -> (RefusalCode, String) {
+    match cluster.request(line).await {
+        Answer::Refused { code, message: reason } => (code, reason),
         other => panic!("`{line}` is not refused: {other:?}"),
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn added_and_replacement_nodes_receive_the_data() {
-    let mut cluster = Driven::start(fast(3));
-    cluster.all_good(&["wait leader", "submit SET a 1"]).await;
-    let Answer::Done(message) = cluster.good("member add n4").await else { panic!("expected a success message") };
+    let mut cluster = TestSession::start(fast(3));
+    cluster.request_all_ok(&["wait leader", "submit SET a 1"]).await;
+    let Answer::Done(message) = cluster.request_ok("member add n4").await else { panic!("expected a success message") };
     assert_eq!(message, "n4 is a voter now; 4 voters tolerate 1 failure, as 3 did");
-    cluster.good("wait converged").await;
+    cluster.request_ok("wait converged").await;
     assert_eq!(cluster.value("read via n4 a").await, "1");
-    cluster.all_good(&["member replace n1 n5", "submit SET a 2", "wait converged"]).await;
+    cluster.request_all_ok(&["member replace n1 n5", "submit SET a 2", "wait converged"]).await;
     assert_eq!(voters(&cluster), [2, 3, 4, 5]);
     assert!(cluster.view().node(NodeId(1)).is_none(), "the replaced node should leave the view");
     assert_eq!(cluster.value("read via n5 a").await, "2");
@@ -37,35 +37,35 @@ async fn added_and_replacement_nodes_receive_the_data() {
         (code, reason.as_str()),
         (RefusalCode::Invalid, "ids cannot be reused: a new member needs n6 or higher")
     );
-    cluster.end().await;
+    cluster.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn learner_replicates_without_voting() {
-    let mut cluster = Driven::start(fast(3));
-    cluster.all_good(&["wait leader", "submit SET a 1", "member add n4 learner", "wait converged"]).await;
+    let mut cluster = TestSession::start(fast(3));
+    cluster.request_all_ok(&["wait leader", "submit SET a 1", "member add n4 learner", "wait converged"]).await;
     assert_eq!(cluster.value("read local via n4 a").await, "1");
     assert_eq!((voters(&cluster), cluster.view().quorum()), (vec![1, 2, 3], 2));
-    cluster.all_good(&["member promote n4", "member demote n4", "member remove n4"]).await;
+    cluster.request_all_ok(&["member promote n4", "member demote n4", "member remove n4"]).await;
     assert_eq!(voters(&cluster), [1, 2, 3]);
-    cluster.end().await;
+    cluster.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_can_remove_itself() {
-    let mut cluster = Driven::start(fast(3));
-    cluster.all_good(&["wait leader", "submit SET a 1"]).await;
+    let mut cluster = TestSession::start(fast(3));
+    cluster.request_all_ok(&["wait leader", "submit SET a 1"]).await;
     let leader = cluster.view().leader().expect("there should be a leader").id;
-    cluster.all_good(&[&format!("member remove {leader}"), "wait leader", "submit SET a 2"]).await;
+    cluster.request_all_ok(&[&format!("member remove {leader}"), "wait leader", "submit SET a 2"]).await;
     assert!(!voters(&cluster).contains(&leader.0));
     assert_eq!(cluster.value("read a").await, "2");
-    cluster.end().await;
+    cluster.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn removal_that_loses_quorum_is_refused() {
-    let mut cluster = Driven::start(fast(3));
-    cluster.all_good(&["wait leader", "crash n3", "wait leader"]).await;
+    let mut cluster = TestSession::start(fast(3));
+    cluster.request_all_ok(&["wait leader", "crash n3", "wait leader"]).await;
     let (code, reason) = refusal(&mut cluster, "member remove n2").await;
     assert_eq!(code, RefusalCode::NotReady);
     assert!(
@@ -76,20 +76,22 @@ async fn removal_that_loses_quorum_is_refused() {
     let (code, _) = refusal(&mut cluster, "member remove n9").await;
     assert_eq!(code, RefusalCode::UnknownNode);
     // Removing the crashed node is allowed, because a majority keeps running.
-    cluster.all_good(&["member remove n3", "submit SET a 1"]).await;
-    cluster.end().await;
+    cluster.request_all_ok(&["member remove n3", "submit SET a 1"]).await;
+    cluster.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn membership_changes_survive_cluster_restart() {
     let dir = tempfile::tempdir().unwrap();
-    let spec = Spec { disks: Disks::Folder(dir.path().join("data")), ..fast(3) };
-    let mut cluster = Driven::start(spec.clone());
-    cluster.all_good(&["wait leader", "member add n4", "member remove n1", "submit SET a 1", "wait converged"]).await;
-    cluster.end().await;
-    let mut cluster = Driven::start(spec);
-    cluster.all_good(&["wait leader", "submit SET a 2", "wait converged"]).await;
+    let spec = Spec { disks: Disks::Directory(dir.path().join("data")), ..fast(3) };
+    let mut cluster = TestSession::start(spec.clone());
+    cluster
+        .request_all_ok(&["wait leader", "member add n4", "member remove n1", "submit SET a 1", "wait converged"])
+        .await;
+    cluster.finish().await;
+    let mut cluster = TestSession::start(spec);
+    cluster.request_all_ok(&["wait leader", "submit SET a 2", "wait converged"]).await;
     assert_eq!(voters(&cluster), [2, 3, 4]);
     assert_eq!(cluster.value("read via n4 a").await, "2");
-    cluster.end().await;
+    cluster.finish().await;
 }

@@ -6,7 +6,7 @@
 use crate::engine::native::Spec;
 use crate::model::{ClusterView, Request, SafetyVerdict, grammar};
 use crate::raft::NodeId;
-use crate::support::session::Driven;
+use crate::support::session::TestSession;
 
 /// A fault scenario to run against the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,41 +25,41 @@ enum Scenario {
 const ALL: [Scenario; 4] = [Scenario::SlowDisks, Scenario::FormerLeader, Scenario::StaleReads, Scenario::Restarts];
 
 /// Starts three nodes with on-disk storage, running in real time.
-fn start(seed: u64) -> Driven {
-    Driven::start(Spec { seed, client_timeout_ticks: 100, ..Spec::new(3).real_time() })
+fn start(seed: u64) -> TestSession {
+    TestSession::start(Spec { seed, client_timeout_ticks: 100, ..Spec::new(3).real_time() })
 }
 
-fn leader(cluster: &Driven) -> NodeId {
+fn leader(cluster: &TestSession) -> NodeId {
     cluster.view().leader().map_or(NodeId(1), |leader| leader.id)
 }
 
 /// Sends an operation without waiting for its answer, which may never come.
-async fn send(cluster: &Driven, line: &str) {
+async fn send(cluster: &TestSession, line: &str) {
     let operation = grammar::parse(line).expect("the operation should parse");
     cluster.channels.requests.send(Request::new(0, operation)).await.expect("the session should accept requests");
 }
 
 /// Waits for a leader, but tolerates a timeout because a buggy cluster may never elect one.
-async fn wait_for_a_leader(cluster: &mut Driven) {
-    cluster.ask("wait leader timeout 5s").await;
+async fn wait_for_a_leader(cluster: &mut TestSession) {
+    cluster.request("wait leader timeout 5s").await;
 }
 
-async fn run_scenario(cluster: &mut Driven, scenario: Scenario, number: u64) {
+async fn run_scenario(cluster: &mut TestSession, scenario: Scenario, number: u64) {
     wait_for_a_leader(cluster).await;
-    cluster.ask(&format!("submit SET a {number}")).await;
+    cluster.request(&format!("submit SET a {number}")).await;
     let old_leader = leader(cluster);
     match scenario {
         Scenario::SlowDisks => {
             let follower = if old_leader == NodeId(1) { 2 } else { 1 };
-            cluster.ask(&format!("slow-disk n{follower} 200ms")).await;
+            cluster.request(&format!("slow-disk n{follower} 200ms")).await;
             for value in 0..4 {
-                cluster.ask(&format!("submit SET b {value}")).await;
+                cluster.request(&format!("submit SET b {value}")).await;
             }
-            cluster.ask("wait converged timeout 5s").await;
-            cluster.ask(&format!("slow-disk n{follower} 0ms")).await;
+            cluster.request("wait converged timeout 5s").await;
+            cluster.request(&format!("slow-disk n{follower} 0ms")).await;
         }
         Scenario::FormerLeader => {
-            cluster.ask(&format!("isolate {old_leader}")).await;
+            cluster.request(&format!("isolate {old_leader}")).await;
             // Write more entries than the new leader will, so that each of its entries has a
             // conflict.
             for value in 0..9 {
@@ -67,33 +67,33 @@ async fn run_scenario(cluster: &mut Driven, scenario: Scenario, number: u64) {
             }
             wait_for_a_leader(cluster).await;
             for value in 0..4 {
-                cluster.ask(&format!("submit SET c {value}")).await;
+                cluster.request(&format!("submit SET c {value}")).await;
             }
-            cluster.ask("heal").await;
-            cluster.ask("wait converged timeout 5s").await;
+            cluster.request("heal").await;
+            cluster.request("wait converged timeout 5s").await;
         }
         Scenario::StaleReads => {
             // Slow the clock, so that reads reach the old leader after the new leader's write but
             // before it steps down.
-            cluster.ask("pace 1/10").await;
-            cluster.ask(&format!("isolate {old_leader}")).await;
+            cluster.request("pace 1/10").await;
+            cluster.request(&format!("isolate {old_leader}")).await;
             wait_for_a_leader(cluster).await;
-            cluster.ask(&format!("submit SET a {number}x")).await;
+            cluster.request(&format!("submit SET a {number}x")).await;
             for _ in 0..4 {
                 send(cluster, &format!("read via {old_leader} a")).await;
             }
-            cluster.ask("pace real").await;
-            cluster.ask("heal").await;
-            cluster.ask("wait converged timeout 5s").await;
+            cluster.request("pace real").await;
+            cluster.request("heal").await;
+            cluster.request("wait converged timeout 5s").await;
         }
         Scenario::Restarts => {
             for node in 1..=3 {
-                cluster.ask(&format!("crash n{node}")).await;
-                cluster.ask(&format!("restart n{node}")).await;
+                cluster.request(&format!("crash n{node}")).await;
+                cluster.request(&format!("restart n{node}")).await;
                 wait_for_a_leader(cluster).await;
-                cluster.ask(&format!("submit SET d {number}{node}")).await;
+                cluster.request(&format!("submit SET d {number}{node}")).await;
             }
-            cluster.ask("wait converged timeout 5s").await;
+            cluster.request("wait converged timeout 5s").await;
         }
     }
 }
@@ -109,13 +109,13 @@ async fn correct_nodes_pass_safety_checks_under_faults() {
         let verdicts = cluster.view().safety.clone();
         assert_eq!(verdicts.violations().count(), 0, "{scenario:?}: {verdicts:#?}");
     }
-    cluster.all_good(&["wait leader", "wait converged", "submit SET e 1"]).await;
+    cluster.request_all_ok(&["wait leader", "wait converged", "submit SET e 1"]).await;
     assert_eq!(cluster.value("read e").await, "1");
     let all_hold = |view: &ClusterView| view.safety.rules.iter().all(|line| line.verdict == SafetyVerdict::Ok);
     let safety = cluster.until("all rules hold", all_hold).await.safety.clone();
     assert!(safety.rules.iter().all(|line| line.checks > 0), "{safety:#?}");
     assert_eq!((safety.covered, safety.members), (3, 3));
-    cluster.end().await;
+    cluster.finish().await;
 }
 
 /// Each deliberate bug, with the scenario that exposes it.

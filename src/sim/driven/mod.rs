@@ -212,12 +212,12 @@ impl DrivenWorld {
         let input = input(ticket);
         if let NodeInput::Submit { command, .. }
         | NodeInput::InSession { request: SessionRequest::Submit { command, .. }, .. } = &input
-            && let Err(why) = KvCommand::decode(command)
+            && let Err(reason) = KvCommand::decode(command)
         {
             // Reject an invalid command before it reaches the node, because the safety checker can
             // only model valid commands.
-            let why = format!("it is not a valid command for the simulated state machine: {why}").into();
-            self.world.notify_driver(host, HostEventKind::Answered(ticket, ClientOutcome::NotApplied { reason: why }));
+            let reason = format!("it is not a valid command for the simulated state machine: {reason}").into();
+            self.world.notify_driver(host, HostEventKind::Answered(ticket, ClientOutcome::NotApplied { reason }));
             return Some(ticket);
         }
         self.change(|world| {

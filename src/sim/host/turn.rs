@@ -147,7 +147,7 @@ impl Host {
             let NodeOutput::Answer(ticket, outcome) = output else { continue };
             match (incarnation.stamps.remove(ticket), outcome) {
                 (Some(stamp), ClientOutcome::SessionExpired) => ctx.checker.sessions().check_expired(stamp)?,
-                (Some(stamp), ClientOutcome::NotApplied { reason: why }) if !why.is_transient() => {
+                (Some(stamp), ClientOutcome::NotApplied { reason }) if !reason.is_transient() => {
                     ctx.checker.sessions().check_not_applied(stamp, applied_before)?;
                 }
                 _ => {}

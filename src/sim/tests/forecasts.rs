@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 
 use super::reported::{self, Session, from_env};
-use crate::insight::{forecast, forecast_sentence, judge, standing};
+use crate::insight::{describe_forecast, evaluate_forecast, forecast, stable_summary};
 use crate::model::{
-    ClusterView, ExpectedWrites, Forecast, Judgement, LinkRule, Links, MemberOperation, MemberPlan, NodeView,
+    ClusterView, ExpectedWrites, Forecast, ForecastEvaluation, LinkRule, Links, MemberOperation, MemberPlan, NodeView,
     ObservedOutcome, Operation, RunState, Target, grammar, impact,
 };
 use crate::raft::NodeId;
@@ -149,17 +149,17 @@ impl Tally {
                         "seed {seed}, {:.1}s, {}\n  now {}\n  links {}\n  {}",
                         cluster.now_us as f64 / 1e6,
                         grammar::print(&operation),
-                        standing(&view),
+                        stable_summary(&view),
                         faults.join(", "),
-                        forecast_sentence(&view, &predicted)
+                        describe_forecast(&view, &predicted)
                     );
                     // Writes in flight may still commit, so observe until they have completed.
-                    let written = |node: &NodeView| node.own.as_ref()?.metrics.commit_latency.p99_us;
+                    let written = |node: &NodeView| node.native.as_ref()?.metrics.commit_latency.p99_us;
                     let writes_us = 4 * view.nodes.iter().filter_map(written).max().unwrap_or(0);
                     let watch_us = writes_us
                         + match predicted.writes {
-                            ExpectedWrites::Wait { most_us, .. } => 2 * most_us,
-                            ExpectedWrites::GoOn | ExpectedWrites::Stop | ExpectedWrites::Unsure => 1_000_000,
+                            ExpectedWrites::Wait { max_us, .. } => 2 * max_us,
+                            ExpectedWrites::Continue | ExpectedWrites::Stop | ExpectedWrites::Unsure => 1_000_000,
                         };
                     open = Some((predicted, description));
                     Some((intervention, watch_us))
@@ -169,7 +169,7 @@ impl Tally {
                     if result.was_refused {
                         return None;
                     }
-                    let description = format!("{description}\n  then {}", standing(&view));
+                    let description = format!("{description}\n  then {}", stable_summary(&view));
                     let seen =
                         ObservedOutcome { leader: result.leader, commits: result.commits, waited_us: result.waited_us };
                     self.record(&predicted, &description, seen);
@@ -186,22 +186,24 @@ impl Tally {
     }
 
     fn record(&mut self, predicted: &Forecast, description: &str, seen: ObservedOutcome) {
-        let judged = judge(predicted, seen);
+        let judged = evaluate_forecast(predicted, seen);
         *self.kinds.entry((predicted.writes.name(), judged.name())).or_default() += 1;
         match judged {
-            Judgement::Right { in_time, .. } => {
+            ForecastResult::Correct { in_time, .. } => {
                 self.right += 1;
                 self.waits += usize::from(in_time.is_some());
                 self.in_time += usize::from(in_time == Some(true));
-                if let ExpectedWrites::Wait { least_us, most_us } = predicted.writes {
-                    self.widths.push((most_us - least_us) / 1000);
+                if let ExpectedWrites::Wait { min_us, max_us } = predicted.writes {
+                    self.widths.push((max_us - min_us) / 1000);
                 }
                 if in_time == Some(false) {
                     self.late.push(format!("{description}\n  waited {} ms", seen.waited_us / 1000));
                 }
             }
-            Judgement::Undecided(_) => self.unsure += 1,
-            Judgement::Wrong { claims, .. } => self.misses.push(format!("{description}\n  BUT {claims:?}: {seen:?}")),
+            ForecastResult::Inconclusive(_) => self.unsure += 1,
+            ForecastEvaluation::Wrong { claims, .. } => {
+                self.misses.push(format!("{description}\n  BUT {claims:?}: {seen:?}"))
+            }
         }
     }
 }

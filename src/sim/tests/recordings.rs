@@ -150,9 +150,9 @@ fn node_traces_pass_independent_checker() {
         // Leave out disk faults, because a damaged disk may legitimately lose durable entries.
         let profile = [Profile::Quiet, Profile::Network, Profile::Crash][seed as usize % 3];
         let plan = RunPlan::draw(seed, profile, &Limits::default());
-        let mut checker = Checker::of(plan.nodes as usize);
+        let mut checker = Checker::new(plan.nodes as usize);
         for line in traces(plan).before_damage {
-            checker.line(&line);
+            checker.check_line(&line);
         }
         assert!(!checker.counts.contains_key("gap"), "seed {seed}: the trace should have no gaps");
         for (ev, count) in checker.counts {

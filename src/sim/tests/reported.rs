@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::{ActiveFault, ClusterView, LinkState, LogFacts, NodeView, OwnReport, RunState, SessionMode};
+use crate::model::{ActiveFault, ClusterView, LinkState, LogFacts, NativeReport, NodeView, RunState, SessionMode};
 use crate::raft::{Configuration, NodeId};
 use crate::sim::{Limits, ProcessStatus, Profile, ReportedCluster, RunPlan};
 
 /// A stand-in for a console session, which keeps the latest report of each node.
 #[derive(Default)]
 pub(super) struct Session {
-    last_reports: BTreeMap<NodeId, OwnReport>,
+    last_reports: BTreeMap<NodeId, NativeReport>,
 }
 
 impl Session {
@@ -18,7 +18,7 @@ impl Session {
         let mut nodes = Vec::new();
         for (id, node) in (1..).map(NodeId).zip(&cluster.nodes) {
             if let (ProcessStatus::Up, Some((status, metrics))) = (node.running, &node.report) {
-                let report = OwnReport {
+                let report = NativeReport {
                     status: status.clone(),
                     metrics: metrics.clone(),
                     heartbeat_ticks: node.heartbeat_ticks,
@@ -33,12 +33,12 @@ impl Session {
                 ProcessStatus::Up => RunState::Running,
                 ProcessStatus::Paused => RunState::Paused,
                 ProcessStatus::Down => RunState::Crashed { at_us: 0 },
-                ProcessStatus::Lost => RunState::Halted { why: "it has lost its vote".to_owned() },
+                ProcessStatus::Lost => RunState::Halted { reason: "it has lost its vote".to_owned() },
             };
             nodes.push(NodeView::new(id, run_state, self.last_reports.get(&id).cloned()));
         }
         let mut view = ClusterView { now_us: cluster.now_us, real_us: cluster.now_us, nodes, ..ClusterView::default() };
-        view.session.mode = SessionMode::Own;
+        view.session.mode = SessionMode::Owner;
         view.members = members(&view);
         view.nodes.retain(|node| view.members.is_member(node.id));
         view.links = cluster.links.iter().map(|(links, rule)| LinkState { links: *links, rule: *rule }).collect();
@@ -46,7 +46,7 @@ impl Session {
             text: text.to_owned(),
             nodes,
             disk_delay_us,
-            own: true,
+            is_ours: true,
             ..ActiveFault::default()
         };
         if !view.links.is_empty() {

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 
 use super::reported::{self, Session, from_env};
-use crate::insight::{Hold, Reason, Verdict, explain, verdict};
+use crate::insight::{NodeProblem, Reason, Verdict, explain, verdict};
 use crate::model::{ClusterView, NodeView, Operation, Target};
 use crate::raft::{NodeId, Role};
 use crate::sim::{Limits, ProcessStatus, Profile, ReportedCluster, RunPlan, StallRemedy, World, WriteProgress};
@@ -25,18 +25,18 @@ fn objection(reason: &Reason, view: &ClusterView, cluster: &ReportedCluster) -> 
     let can_reach =
         |one: NodeId, other: NodeId| one == other || (is_up(one) && is_up(other) && view.are_connected(one, other));
     let node = |node: NodeId| &cluster.nodes[node.0 as usize - 1];
-    let of_nodes = reason.missing().iter().find(|(id, hold)| match hold {
-        Hold::Down => node(*id).running != ProcessStatus::Down,
-        Hold::Halted => node(*id).running != ProcessStatus::Lost,
-        Hold::Paused => node(*id).running != ProcessStatus::Paused,
-        Hold::Cut { from, to } => !view.is_cut(*from, *to),
-        Hold::Link { from, to, .. } => view.rules_on(*from, *to).next().is_none(),
-        Hold::Quarantined => !view.node(*id).is_some_and(NodeView::is_quarantined),
-        Hold::Disk { .. } => {
+    let of_nodes = reason.problems().iter().find(|(id, hold)| match hold {
+        NodeProblem::Down => node(*id).running != ProcessStatus::Down,
+        NodeProblem::Halted => node(*id).running != ProcessStatus::Lost,
+        NodeProblem::Paused => node(*id).running != ProcessStatus::Paused,
+        NodeProblem::Cut { from, to } => !view.is_cut(*from, *to),
+        NodeProblem::Link { from, to, .. } => view.rules_on(*from, *to).next().is_none(),
+        NodeProblem::Quarantined => !view.node(*id).is_some_and(NodeView::is_quarantined),
+        NodeProblem::Disk { .. } => {
             let waits = node(*id).report.as_ref().is_some_and(|(_, metrics)| metrics.unsynced_us > Some(100_000));
             node(*id).disk_delay_us.is_none() && !waits
         }
-        Hold::Unheard | Hold::Starting => true,
+        NodeProblem::NoData | NodeProblem::Starting => true,
         _ => !is_up(*id),
     });
     if let Some((id, hold)) = of_nodes {
@@ -52,15 +52,15 @@ fn objection(reason: &Reason, view: &ClusterView, cluster: &ReportedCluster) -> 
     };
     let is_led = view.nodes.iter().any(leads);
     let is_wrong = match reason {
-        Reason::TooFewRun { .. } => view.members.is_majority(is_up),
-        Reason::Apart { .. } => {
+        Reason::TooFewRunning { .. } => view.members.is_majority(is_up),
+        Reason::Partitioned { .. } => {
             view.nodes.iter().any(|node| is_up(node.id) && view.members.is_majority(|other| can_reach(node.id, other)))
         }
         Reason::LeaderCutOff { leader, .. } => !is_up(*leader),
         Reason::NotReplicated { .. } | Reason::EarlierTerm { .. } | Reason::Committing { .. } => {
             !view.nodes.iter().any(|node| is_up(node.id) && node.role == Some(Role::Leader))
         }
-        Reason::ClockStopped | Reason::ViewLost { .. } | Reason::LeaderUnheard { .. } => true,
+        Reason::ClockStopped | Reason::NoReports { .. } | Reason::LeaderNotReporting { .. } => true,
         _ => is_led,
     };
     is_wrong.then(|| format!("{} is not true", reason.name()))
@@ -105,7 +105,7 @@ impl Tally {
                     let why = explain(&view);
                     let (name, sentence) = why.as_ref().map_or_else(
                         || ("none", "nothing is wrong".to_owned()),
-                        |why| (why.reason.name(), why.sentence()),
+                        |why| (why.reason.name(), why.message()),
                     );
                     let _ = write!(
                         open.log,
@@ -169,9 +169,9 @@ fn healthy_cluster_is_never_reported_as_stalled() {
         let mut observe = |cluster: &ReportedCluster, _: WriteProgress| {
             let view = session.view(cluster);
             let verdict = verdict(&view);
-            has_led |= verdict.is_good();
-            if (has_led && !verdict.is_good()) || matches!(verdict, Verdict::Stalled { .. }) {
-                let why = explain(&view).map(|why| why.sentence());
+            has_led |= verdict.is_healthy();
+            if (has_led && !verdict.is_healthy()) || matches!(verdict, Verdict::Stalled { .. }) {
+                let why = explain(&view).map(|why| why.message());
                 tally.alarms.push(format!("seed {seed} at {} us: {verdict}: {why:?}", cluster.now_us));
             }
             None

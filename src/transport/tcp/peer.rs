@@ -404,7 +404,7 @@ impl Peer {
             }
             if let Some(why) = theirs.halted.as_deref().map(sanitize_str) {
                 let text = format!("{id} halted: {why}");
-                problems.push(about_peer(AlarmKind::Halted { why }, text));
+                problems.push(about_peer(AlarmKind::Halted { reason: why }, text));
             }
         }
         if let Some((late, total)) = self.prober().frequent_lateness().filter(|_| self.is_connected()) {

@@ -91,7 +91,7 @@ async fn drifting_node_clock_stops_when_cluster_clock_stops() {
     advance_ms(100).await;
     let node = cluster.for_node();
     assert_eq!(node.now(), at_ms(100));
-    node.set_rate(ClockRate { own: 2, cluster: 1 });
+    node.set_rate(ClockRate { node: 2, cluster: 1 });
     advance_ms(100).await;
     assert_eq!((cluster.now(), node.now()), (at_ms(200), at_ms(300)));
     let started = Instant::now();
@@ -101,7 +101,7 @@ async fn drifting_node_clock_stops_when_cluster_clock_stops() {
     advance_ms(1_000).await;
     assert_eq!(node.read(), (at_ms(500), true));
     cluster.resume();
-    node.set_rate(ClockRate { own: 1, cluster: 2 });
+    node.set_rate(ClockRate { node: 1, cluster: 2 });
     advance_ms(100).await;
     assert_eq!((cluster.now(), node.now()), (at_ms(400), at_ms(550)));
     node.set_rate(ClockRate::NORMAL);
@@ -119,7 +119,7 @@ async fn pending_sleep_ends_sooner_when_node_clock_speeds_up() {
     });
     tokio::task::yield_now().await;
     let started = Instant::now();
-    node.set_rate(ClockRate { own: 10, cluster: 1 });
+    node.set_rate(ClockRate { node: 10, cluster: 1 });
     sleeper.await.unwrap();
     assert_eq!(started.elapsed(), Duration::from_millis(10));
 }

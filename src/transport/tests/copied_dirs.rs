@@ -78,9 +78,8 @@ fn add_node_on_disk(sim: &mut Sim<'static>, disk: &Arc<Mutex<Disk>>) {
             let DataDir { store, starts } = disk.lock().unwrap().dir.clone();
             let epoch = starts.last().unwrap().epoch;
             let peers = [N1, N2, N3].map(|id| (id, format!("{id}:7000"))).into();
-            let known = Arc::new(KnownWithStarts { peers: MemoryPeers::default(), starts });
-            let peers =
-                open(TcpSpec { listen: PORT.to_owned(), peers, peer_records: known, ..spec(Simulated, N2) }).await?;
+            let peer_records = Arc::new(KnownWithStarts { peers: MemoryPeers::default(), starts });
+            let peers = open(TcpSpec { listen: PORT.to_owned(), peers, peer_records, ..spec(Simulated, N2) }).await?;
             let link = peers.attach(epoch, store);
             for number in 1.. {
                 sleep(Duration::from_millis(50)).await;

@@ -64,8 +64,8 @@ fn assert_golden(name: &str, description: &str, bytes: &[u8]) {
 
 #[test]
 fn peer_frames_match_golden_files() {
-    let more = Bytes::from_static(b"later");
-    let ours = PeerHello { versions: (1, 300), epoch: Epoch(70_000), metadata: more, ..hello(N1, N2) };
+    let metadata = Bytes::from_static(b"later");
+    let ours = PeerHello { versions: (1, 300), epoch: Epoch(70_000), metadata, ..hello(N1, N2) };
     assert_golden("hello", "PeerHello", &framed(&ours, 0));
     assert_golden(
         "reply_hello",

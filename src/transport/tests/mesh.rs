@@ -241,10 +241,10 @@ async fn probes_measure_links_without_counting_as_messages() {
     let probed = |node: NodeId, peer: NodeId| mesh.link_measurements(node).into_iter().find(|link| link.peer == peer);
     let one = probed(N1, N2).unwrap();
     let two_of_one = probed(N2, N1).unwrap();
-    assert!(one.heard_at_us.is_some() && two_of_one.heard_at_us.is_none(), "{one:?} {two_of_one:?}");
+    assert!(one.last_received_us.is_some() && two_of_one.last_received_us.is_none(), "{one:?} {two_of_one:?}");
     assert_eq!((one.lost_from.lost, one.lost_to.lost), (0, one.lost_to.total));
     // Node 3 was never attached.
-    assert_eq!(probed(N1, N3).map(|link| link.heard_at_us), Some(None));
+    assert_eq!(probed(N1, N3).map(|link| link.last_received_us), Some(None));
     assert!(two.incoming.try_recv().is_err() && mesh.totals().is_empty());
 
     mesh.set_rules(rules(4_000));

@@ -238,7 +238,7 @@ async fn console_reports_expired_node_certificate() {
         }
     });
     until_async("the console reports the expiry", || match &console.snapshot().borrow().connection {
-        ConnectionState::Lost { why, .. } => why.contains("its certificate has expired: renew it there"),
+        ConnectionState::Lost { message, .. } => message.contains("its certificate has expired: renew it there"),
         ConnectionState::Connecting | ConnectionState::Live => false,
     })
     .await;
@@ -266,7 +266,7 @@ async fn console_reloads_ca_file_after_rejecting_node_certificate() {
         }
     });
     until_async("the console rejects the certificate", || match &console.snapshot().borrow().connection {
-        ConnectionState::Lost { why, .. } => why.contains("its certificate is not signed by a CA trusted here"),
+        ConnectionState::Lost { message, .. } => message.contains("its certificate is not signed by a CA trusted here"),
         ConnectionState::Connecting | ConnectionState::Live => false,
     })
     .await;
@@ -279,7 +279,7 @@ async fn console_reloads_ca_file_after_rejecting_node_certificate() {
 fn run_certs(out: PathBuf, renew: bool) -> anyhow::Result<String> {
     let mut text = Vec::new();
     let exit = certs::run(&CertsArguments { out, nodes: 2, add: Vec::new(), renew }, &mut text)?;
-    assert_eq!(exit, Exit::Fine);
+    assert_eq!(exit, Exit::Success);
     Ok(String::from_utf8(text).unwrap())
 }
 

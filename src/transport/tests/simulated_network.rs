@@ -80,16 +80,16 @@ pub(super) fn simulation(seed: u64) -> Sim<'static> {
 /// Adds a simulated node that sends a message to every node each `interval_ms` milliseconds.
 pub(super) fn node(sim: &mut Sim<'static>, node: NodeId, interval_ms: u64) -> Arc<Observations> {
     let observations = Arc::new(Observations::default());
-    let known = Arc::new(MemoryPeers::default());
+    let peer_records = Arc::new(MemoryPeers::default());
     let shared = Arc::clone(&observations);
     sim.host(node.to_string(), move || {
         let observations = Arc::clone(&observations);
-        let known = Arc::clone(&known);
+        let peer_records = Arc::clone(&peer_records);
         async move {
             let epoch = Epoch(observations.incarnations.fetch_add(1, Relaxed) + 1);
             let peers = [N1, N2, N3].map(|id| (id, format!("{id}:7000"))).into();
             let listen = PORT.to_owned();
-            let peers = open(TcpSpec { listen, peers, peer_records: known, ..spec(Simulated, node) }).await?;
+            let peers = open(TcpSpec { listen, peers, peer_records, ..spec(Simulated, node) }).await?;
             let mut link = peers.attach(epoch, store(node));
             for number in 1.. {
                 sleep(Duration::from_millis(interval_ms)).await;
@@ -245,8 +245,8 @@ fn dialer(sim: &mut Sim<'static>, versions: (u16, u16)) -> Arc<Mutex<Option<Resu
                     Err(_) => sleep(Duration::from_millis(100)).await,
                 }
             };
-            let more = bytes::Bytes::from_static(b"what version 2 adds");
-            let handshake = handshake_as(wire, PeerHello { versions, metadata: more, ..hello(N2, N1) }).await;
+            let metadata = bytes::Bytes::from_static(b"what version 2 adds");
+            let handshake = handshake_as(wire, PeerHello { versions, metadata, ..hello(N2, N1) }).await;
             match handshake {
                 Ok((_reader, mut writer, negotiated)) => {
                     *result.lock().unwrap() = Some(Ok(negotiated.version));
@@ -346,6 +346,6 @@ fn probes_detect_only_the_partitioned_link() {
     until(&mut sim, 30, "both nodes see lost probes", || lost(&one, N2) >= 5 && lost(&two, N1) >= 5);
     assert_eq!((lost(&one, N3), lost(&two, N3)), before);
     sim.repair("n1", "n2");
-    let last_seen_us = one.probed(N2).unwrap().heard_at_us;
-    until(&mut sim, 30, "the link recovers", || one.probed(N2).unwrap().heard_at_us > last_seen_us);
+    let last_seen_us = one.probed(N2).unwrap().last_received_us;
+    until(&mut sim, 30, "the link recovers", || one.probed(N2).unwrap().last_received_us > last_seen_us);
 }

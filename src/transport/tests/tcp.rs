@@ -212,9 +212,9 @@ async fn node_of_other_cluster_is_refused() {
 async fn peer_whose_store_id_changed_is_refused() {
     mutants::activate_from_env();
     let book = AddressBook::default();
-    let known = Arc::new(MemoryPeers::default());
-    known.remember(&KnownPeer { node: N2, store: 5, control: String::new(), incarnation: None }).unwrap();
-    let mut one = Endpoint::open(&book, TcpSpec { peer_records: known, ..spec(book.clone(), N1) }).await;
+    let peer_records = Arc::new(MemoryPeers::default());
+    peer_records.remember(&KnownPeer { node: N2, store: 5, control: String::new(), incarnation: None }).unwrap();
+    let mut one = Endpoint::open(&book, TcpSpec { peer_records, ..spec(book.clone(), N1) }).await;
     let mut two = Endpoint::plain(&book, N2).await;
     assert_refused(
         &mut one,
@@ -234,8 +234,8 @@ async fn recorded_peer_identities_survive_restart() {
     let book = AddressBook::default();
     let dir = tempfile::tempdir().unwrap();
     let persistent_spec = || {
-        let known = Arc::new(PeerStores::open(dir.path()).unwrap());
-        TcpSpec { peer_records: known, ..spec(book.clone(), N1) }
+        let peer_records = Arc::new(PeerStores::open(dir.path()).unwrap());
+        TcpSpec { peer_records, ..spec(book.clone(), N1) }
     };
     let mut two = Endpoint::plain(&book, N2).await;
     let mut one = Endpoint::open(&book, persistent_spec()).await;
@@ -402,12 +402,10 @@ async fn setting_and_version_mismatches_raise_alarms() {
         |pace: &str| vec![("--pace".to_owned(), pace.to_owned()), ("--same".to_owned(), "1".to_owned())];
     let mut one =
         Endpoint::open(&book, TcpSpec { settings: settings_with_pace("real"), ..spec(book.clone(), N1) }).await;
-    let program = "0.2.0".to_owned();
-    let mut two = Endpoint::open(
-        &book,
-        TcpSpec { settings: settings_with_pace("1/10"), release: program, ..spec(book.clone(), N2) },
-    )
-    .await;
+    let release = "0.2.0".to_owned();
+    let mut two =
+        Endpoint::open(&book, TcpSpec { settings: settings_with_pace("1/10"), release, ..spec(book.clone(), N2) })
+            .await;
     wait_for_delivery(&mut two, &mut one).await;
     wait_for_delivery(&mut one, &mut two).await;
     let alarm = "n2 runs with --pace 1/10, this node with real: use the same value on all nodes";

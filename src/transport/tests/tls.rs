@@ -21,7 +21,7 @@ fn generate_certs() -> TempDir {
     let out = dir.path().join("certs");
     let mut output = Vec::new();
     let exit = certs::run(&CertsArguments { out, nodes: 3, add: Vec::new(), renew: false }, &mut output).unwrap();
-    assert_eq!(exit, Exit::Fine);
+    assert_eq!(exit, Exit::Success);
     let output = String::from_utf8(output).unwrap();
     assert!(output.contains("development") && output.contains("ca.key"), "{output}");
     dir
@@ -168,7 +168,7 @@ fn generated_keys_are_private_and_never_overwritten() {
     let before = fs::read(file(&dir, "n1.key")).unwrap();
     let again = CertsArguments { out: file(&dir, ""), nodes: 1, add: Vec::new(), renew: false };
     let error = certs::run(&again, &mut Vec::new()).unwrap_err();
-    assert_eq!(Exit::of(&error), Exit::NoDataFolder);
+    assert_eq!(Exit::from_error(&error), Exit::DataDirUnavailable);
     assert!(format!("{error:#}").contains("choose another --out"), "{error:#}");
     assert_eq!(fs::read(file(&dir, "n1.key")).unwrap(), before);
 }

@@ -63,18 +63,18 @@ impl ClientCalls {
     /// Records the outcome of the call with this id.
     pub fn end(&mut self, id: OperationId, answer: &Answer, now_us: u64) {
         let Some(call) = self.0.iter_mut().find(|call| call.id == id) else { return };
-        let took_us = match answer {
-            Answer::Client { took_us, .. } => *took_us,
+        let elapsed_us = match answer {
+            Answer::Client { elapsed_us, .. } => *elapsed_us,
             Answer::Done(_) | Answer::Status(_) | Answer::Refused { .. } | Answer::TimedOut { .. } => {
                 now_us.saturating_sub(call.from_us)
             }
         };
         let end = match answer {
-            answer if answer.is_good() => CallOutcome::Ok,
+            answer if answer.is_ok() => CallOutcome::Ok,
             answer if answer.is_uncertain() => CallOutcome::Unknown,
             _ => CallOutcome::Failed,
         };
-        call.end = Some((call.from_us.saturating_add(took_us), end));
+        call.end = Some((call.from_us.saturating_add(elapsed_us), end));
     }
 
     /// Returns the calls, newest first.

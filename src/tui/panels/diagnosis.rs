@@ -38,17 +38,17 @@ pub fn topics(state: &State) -> [Topic; 2] {
 /// Returns the first suggested fix that the session may run, preferring the fix for writes.
 pub fn remedy(state: &State) -> Option<Operation> {
     let session = &state.view.session;
-    let remedies = topics(state).into_iter().filter_map(|topic| insight::answer(&state.view, topic).remedy);
-    remedies.into_iter().find(|remedy| policy::of(remedy).is_met(session))
+    let remedies = topics(state).into_iter().filter_map(|topic| insight::diagnose_topic(&state.view, topic).remedy);
+    remedies.into_iter().find(|remedy| policy::required_for(remedy).is_met(session))
 }
 
 /// Returns the diagnosis of writes and of the selection, and the fix that Enter applies.
 pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
     let topics = topics(state);
     let view = insight::as_running(&state.view);
-    let answers = topics.map(|topic| insight::answer(&view, topic));
+    let answers = topics.map(|topic| insight::diagnose_topic(&view, topic));
     let [writes, node] = answers.clone().map(|answer| answer.reason);
-    let slot = |reason: &Reason| if reason.is_good() { Slot::Text } else { Slot::Warn };
+    let slot = |reason: &Reason| if reason.is_healthy() { Slot::Text } else { Slot::Warn };
     let verdict = if insight::is_electing(&view) {
         "wait for an election".to_owned()
     } else {
@@ -56,7 +56,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     };
     let mut lines = labeled("writes", &verdict, slot(&writes), theme, columns);
     let (word, cause) =
-        if writes.is_good() { ("but", writes.missing_words()) } else { ("because", writes.to_string()) };
+        if writes.is_healthy() { ("but", writes.problems_text()) } else { ("because", writes.to_string()) };
     if !cause.is_empty() {
         lines.extend(labeled(word, &sanitize(&cause), Slot::Text, theme, columns));
     }

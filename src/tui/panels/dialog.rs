@@ -13,7 +13,7 @@ use tui_input::Input;
 use super::drills::{self, DrillRequest};
 use super::{header, health, prompt};
 use crate::insight;
-use crate::model::grammar::ARM_US;
+use crate::model::grammar::DEFAULT_ARM_US;
 use crate::model::impact::{self, Impact};
 use crate::model::{Access, ClusterView, Hosting, Operation, SessionMode, policy, values};
 use crate::tui::action::DialogAction;
@@ -184,10 +184,10 @@ pub struct Confirm {
 /// Opens the dialog for arming, or for disarming if the session is already armed.
 pub(crate) fn open_arm(state: &mut State) {
     match state.view.session.mode {
-        SessionMode::Own => {
+        SessionMode::Owner => {
             toast(state, Tone::Info, String::from("this console started the cluster: there is no need to arm"));
         }
-        SessionMode::Observe => match state.view.session.unarmable(Access::Operator) {
+        SessionMode::Observe => match state.view.session.arm_error(Access::Operator) {
             Some(reason) => toast(state, Tone::Warn, reason),
             None => state.mode = InputMode::Dialog(Dialog::Arm(ArmForm::default())),
         },
@@ -203,7 +203,7 @@ fn open_choice(state: &mut State, question: Question) {
 /// Returns whether `operation` may need confirmation. That applies only to attached clusters that
 /// would accept the operation.
 fn may_need_confirmation(view: &ClusterView, operation: &Operation) -> bool {
-    view.session.hosting == Hosting::Attached && view.session.mode.allows(policy::of(operation).armed_for())
+    view.session.hosting == Hosting::Attached && view.session.mode.allows(policy::required_for(operation).armed_for())
 }
 
 /// Opens a preview if the fault keeps both the leader and the quorum. Returns whether a dialog
@@ -213,8 +213,8 @@ pub(crate) fn preview(state: &mut State, operation: &Operation) -> bool {
         return false;
     }
     let operation = impact::resolve(&state.view, operation.clone());
-    let Some(impact) = impact::of(&state.view, &operation).filter(Impact::is_mild) else { return false };
-    let expected = sanitize(&insight::expected(&state.view, &operation));
+    let Some(impact) = impact::estimate(&state.view, &operation).filter(Impact::is_mild) else { return false };
+    let expected = sanitize(&insight::describe_expected_effect(&state.view, &operation));
     let preview = Preview { operation, impact, expected, opened_ms: state.clock.now_ms() };
     state.mode = InputMode::Dialog(Dialog::Preview(Box::new(preview)));
     state.toast = None;
@@ -229,7 +229,7 @@ pub(crate) fn refresh_forecast(state: &mut State) {
         Dialog::Confirm(confirm) => (&confirm.operation, &mut confirm.expected),
         Dialog::Arm(_) | Dialog::Pick(_) => return,
     };
-    let now = sanitize(&insight::expected(&state.view, operation));
+    let now = sanitize(&insight::describe_expected_effect(&state.view, operation));
     state.display.invalidate_if(now != *expected);
     *expected = now;
 }
@@ -241,7 +241,9 @@ pub(crate) fn confirm(state: &mut State, operation: &Operation) -> bool {
         return false;
     }
     let operation = impact::resolve(&state.view, operation.clone());
-    let Some(impact) = impact::of(&state.view, &operation).filter(|impact| !impact.is_mild()) else { return false };
+    let Some(impact) = impact::estimate(&state.view, &operation).filter(|impact| !impact.is_mild()) else {
+        return false;
+    };
     open_confirm(state, operation, impact);
     true
 }
@@ -252,7 +254,7 @@ pub(crate) fn open_confirm(state: &mut State, operation: Operation, impact: Impa
     let drill = None;
     let error = None;
     let opened_ms = state.clock.now_ms();
-    let expected = sanitize(&insight::expected(&state.view, &operation));
+    let expected = sanitize(&insight::describe_expected_effect(&state.view, &operation));
     let confirm = Confirm { operation, impact, expected, typed, drill, error, opened_ms };
     state.mode = InputMode::Dialog(Dialog::Confirm(Box::new(confirm)));
     state.toast = None;
@@ -273,7 +275,7 @@ pub(crate) fn quit(state: &mut State) -> Vec<Effect> {
 /// Counts the active faults that this console injected.
 #[must_use]
 pub fn injected_fault_count(view: &ClusterView) -> usize {
-    view.faults.iter().filter(|fault| fault.own).count()
+    view.faults.iter().filter(|fault| fault.is_ours).count()
 }
 
 /// Returns whether a dialog opened so recently that keys should be ignored.
@@ -348,7 +350,7 @@ fn move_focus(arm: &mut ArmForm, action: DialogAction) {
 /// Toggles between operate and drill access, if the other level is available.
 fn toggle_access(arm: &mut ArmForm, view: &ClusterView) {
     let other = if arm.access == Access::Chaos { Access::Operator } else { Access::Chaos };
-    if view.session.unarmable(other).is_none() {
+    if view.session.arm_error(other).is_none() {
         arm.access = other;
     }
 }
@@ -377,7 +379,7 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
         return Vec::new();
     }
     let time = arm.time.value().trim();
-    let duration_us = match if time.is_empty() { Ok(ARM_US) } else { values::duration(time) } {
+    let duration_us = match if time.is_empty() { Ok(DEFAULT_ARM_US) } else { values::duration(time) } {
         Ok(0) => Err(String::from("the duration cannot be zero: try 15m")),
         Ok(us) => Ok(us),
         Err(error) => Err(sanitize(&error.to_string())),
@@ -385,7 +387,7 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
     match duration_us {
         Ok(duration_us) => {
             let access = arm.access;
-            if state.view.session.unarmable(access).is_some() {
+            if state.view.session.arm_error(access).is_some() {
                 // The access level became unavailable while the dialog was open. The dialog shows
                 // the reason.
                 arm.field = Field::Access;
@@ -424,8 +426,8 @@ fn accept_confirm(state: &mut State) -> Vec<Effect> {
         toast(state, Tone::Info, String::from("nothing was done"));
         return Vec::new();
     }
-    if typed != confirm.impact.wants {
-        confirm.error = Some(format!("type {} to confirm, or press Esc", confirm.impact.wants));
+    if typed != confirm.impact.confirmation {
+        confirm.error = Some(format!("type {} to confirm, or press Esc", confirm.impact.confirmation));
         return Vec::new();
     }
     let operation = confirm.operation.clone();
@@ -442,19 +444,19 @@ fn run_confirmed(
     drill: Option<DrillRequest>,
 ) -> Vec<Effect> {
     state.mode = InputMode::Browse;
-    if !state.view.session.mode.allows(policy::of(&operation).armed_for()) {
+    if !state.view.session.mode.allows(policy::required_for(&operation).armed_for()) {
         toast(state, Tone::Warn, format!("{}: no longer armed, nothing was done", confirmed.line));
         return Vec::new();
     }
-    let now = impact::of(&state.view, &operation);
+    let now = impact::estimate(&state.view, &operation);
     let names_cluster = drill.is_some() && state.session.attachment().is_production;
     let same = |now: &Impact| {
-        (now.leader, now.quorum) == (confirmed.leader, confirmed.quorum)
-            && (names_cluster || now.wants == confirmed.wants)
+        (now.loses_leader, now.loses_quorum) == (confirmed.loses_leader, confirmed.loses_quorum)
+            && (names_cluster || now.confirmation == confirmed.confirmation)
     };
     if !now.as_ref().is_some_and(same) {
         let now = match now {
-            Some(now) if !now.is_mild() => sanitize(&insight::expected(&state.view, &operation)),
+            Some(now) if !now.is_mild() => sanitize(&insight::describe_expected_effect(&state.view, &operation)),
             Some(_) | None => String::from("leader and quorum are now safe"),
         };
         toast(state, Tone::Warn, format!("the cluster has changed, nothing was done: {now}"));
@@ -533,7 +535,7 @@ pub(crate) fn one_line(dialog: &Dialog) -> String {
             Question::Quit => String::from("active faults: Enter heals, Esc"),
         },
         Dialog::Preview(preview) => format!("{}? Enter, Esc", preview.impact.line),
-        Dialog::Confirm(confirm) => format!("type {} or Esc", confirm.impact.wants),
+        Dialog::Confirm(confirm) => format!("type {} or Esc", confirm.impact.confirmation),
     }
 }
 
@@ -575,7 +577,7 @@ fn draw_arm(state: &State, arm: &ArmForm, theme: &Theme, area: Rect, buf: &mut B
         Access::Viewer | Access::Operator => "submit commands; no faults",
     };
     push_labeled(&mut lines, theme, available, "allows", what, text);
-    let no_drill = state.view.session.unarmable(Access::Chaos);
+    let no_drill = state.view.session.arm_error(Access::Chaos);
     if let Some(reason) = &no_drill {
         push_labeled(&mut lines, theme, available, "no drill", reason, theme.style(Slot::Muted));
     }
@@ -596,7 +598,7 @@ fn draw_arm(state: &State, arm: &ArmForm, theme: &Theme, area: Rect, buf: &mut B
     let field = |writer: &mut LineWriter<'_>, field: Field, word: &str| {
         let here = arm.field == field;
         let (mark, style) = if here { ("> ", Slot::Key) } else { ("  ", Slot::Muted) };
-        writer.put(mark, theme.style(style)).put(&format!("{word:<LABEL_WIDTH$}"), theme.style(style));
+        writer.write(mark, theme.style(style)).write(&format!("{word:<LABEL_WIDTH$}"), theme.style(style));
         here
     };
     let mut writer = LineWriter::new(buf, below, 0, state);
@@ -612,21 +614,21 @@ fn draw_arm(state: &State, arm: &ArmForm, theme: &Theme, area: Rect, buf: &mut B
         if field(&mut writer, which, word) {
             draw_input(&mut writer, input, theme);
         } else {
-            writer.put(input.value(), theme.style(Slot::Input));
+            writer.write(input.value(), theme.style(Slot::Input));
         }
         if input.value().is_empty() {
-            writer.skip(1).put(hint, theme.style(Slot::Placeholder));
+            writer.skip(1).write(hint, theme.style(Slot::Placeholder));
         }
     }
     if let Some(error) = &arm.error {
-        LineWriter::new(buf, below, 3, state).put(error, theme.style(Slot::Error));
+        LineWriter::new(buf, below, 3, state).write(error, theme.style(Slot::Error));
     }
     let keys = match (can_drill, state.display.is_ascii()) {
         (true, false) => "← → choose  Tab next  Enter arms  Esc cancels",
         (true, true) => "left right choose  Tab next  Enter arms  Esc cancels",
         (false, _) => "Tab next  Enter arms  Esc cancels",
     };
-    LineWriter::new(buf, below, 4, state).put(keys, theme.style(Slot::Muted));
+    LineWriter::new(buf, below, 4, state).write(keys, theme.style(Slot::Muted));
 }
 
 fn draw_choice(state: &State, pick: &ChoiceDialog, theme: &Theme, area: Rect, buf: &mut Buffer) {
@@ -672,13 +674,13 @@ fn draw_choice(state: &State, pick: &ChoiceDialog, theme: &Theme, area: Rect, bu
     for (at, choice) in pick.question.choices().iter().enumerate() {
         let here = at == pick.chosen;
         let text = if here { format!("({})", choice.label()) } else { format!(" {} ", choice.label()) };
-        writer.put(&text, theme.style(if here { Slot::Key } else { Slot::Text })).skip(1);
+        writer.write(&text, theme.style(if here { Slot::Key } else { Slot::Text })).skip(1);
     }
     let keys = match pick.question {
         Question::Disarm => "Enter confirms  Esc cancels",
         Question::Quit => "Enter confirms  Esc cancels  Ctrl-C quits immediately",
     };
-    LineWriter::new(buf, below, 2, state).put(keys, theme.style(Slot::Muted));
+    LineWriter::new(buf, below, 2, state).write(keys, theme.style(Slot::Muted));
 }
 
 fn draw_preview(state: &State, preview: &Preview, theme: &Theme, area: Rect, buf: &mut Buffer) {
@@ -686,7 +688,7 @@ fn draw_preview(state: &State, preview: &Preview, theme: &Theme, area: Rect, buf
         impact_lines(state, &preview.impact, &preview.expected, "", theme.style(Slot::Warn), theme, text_width(area));
     let below = draw_body(state, theme, area, buf, "Fault", &lines, 2);
     let mut writer = LineWriter::new(buf, below, 1, state);
-    writer.put("Enter: do it", theme.style(Slot::Key)).put("  Esc: cancel", theme.style(Slot::Muted));
+    writer.write("Enter: do it", theme.style(Slot::Key)).write("  Esc: cancel", theme.style(Slot::Muted));
 }
 
 /// Returns the lines that describe an operation, its target, its duration and its forecast.
@@ -702,17 +704,17 @@ fn impact_lines(
     let text = theme.style(Slot::Text);
     let mut lines = Vec::new();
     push_labeled(&mut lines, theme, available, "do", format!("{}   {takes}", impact.line).trim_end(), style);
-    push_labeled(&mut lines, theme, available, "on", &format!("{}; {}", impact.object, impact.count), text);
+    push_labeled(&mut lines, theme, available, "on", &format!("{}; {}", impact.target, impact.count), text);
     let cluster = format!("{}   {}", sanitize(&state.view.name), header::mode_label(state));
     push_labeled(&mut lines, theme, available, "cluster", &cluster, theme.style(Slot::Title));
-    push_labeled(&mut lines, theme, available, "lasts", impact.lasts, text);
+    push_labeled(&mut lines, theme, available, "lasts", impact.duration, text);
     push_labeled(&mut lines, theme, available, "expect", expected, text);
     lines
 }
 
 fn draw_confirm(state: &State, confirm: &Confirm, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let impact = &confirm.impact;
-    let takes = match (impact.leader, impact.quorum) {
+    let takes = match (impact.loses_leader, impact.loses_quorum) {
         (true, true) => "loses the leader and the QUORUM",
         (false, true) => "loses the QUORUM",
         (true, false) => "loses the leader",
@@ -721,16 +723,16 @@ fn draw_confirm(state: &State, confirm: &Confirm, theme: &Theme, area: Rect, buf
     let lines = impact_lines(state, impact, &confirm.expected, takes, theme.style(Slot::Bad), theme, text_width(area));
     let below = draw_body(state, theme, area, buf, "Confirm", &lines, 3);
     let mut writer = LineWriter::new(buf, below, 1, state);
-    let label = format!("type {} to do it: ", impact.wants);
+    let label = format!("type {} to do it: ", impact.confirmation);
     if width(&label) + 8 < below.width {
-        writer.put(&label, theme.style(Slot::Key));
+        writer.write(&label, theme.style(Slot::Key));
     } else {
-        writer.put("type its name: ", theme.style(Slot::Key));
+        writer.write("type its name: ", theme.style(Slot::Key));
     }
     draw_input(&mut writer, &confirm.typed, theme);
     let mut writer = LineWriter::new(buf, below, 2, state);
     match &confirm.error {
-        Some(error) => writer.put(error, theme.style(Slot::Error)),
-        None => writer.put("Enter alone or Esc cancels", theme.style(Slot::Muted)),
+        Some(error) => writer.write(error, theme.style(Slot::Error)),
+        None => writer.write("Enter alone or Esc cancels", theme.style(Slot::Muted)),
     };
 }

@@ -11,12 +11,12 @@ use super::dialog::{self, Dialog};
 use crate::drill::fault::StepFault;
 use crate::drill::file::{self, Step};
 use crate::drill::progress::DrillProgress;
-use crate::drill::watch::{LiveCondition, Ruling};
+use crate::drill::watch::{ConditionStatus, LiveCondition};
 use crate::drill::{Drill, DrillVerdict, catalog, names};
 use crate::insight;
 use crate::model::grammar::Grammar;
 use crate::model::impact::{self, Impact};
-use crate::model::{Access, Can, Capabilities, ClusterView, Operation, SessionMode, policy};
+use crate::model::{Access, Capabilities, ClusterView, Operation, SessionMode, Supported, policy};
 use crate::tui::action::DrillsAction;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
@@ -44,7 +44,7 @@ pub struct DrillsPanel {
     pub all: Arc<Vec<(&'static str, Drill)>>,
     pub selected: usize,
     /// Whether the plan of the selected drill is shown instead of the list.
-    pub is_open: bool,
+    pub shows_plan: bool,
     /// Whether each step waits for Enter.
     pub pauses: bool,
     /// The scroll offset, in lines.
@@ -63,12 +63,12 @@ impl DrillsPanel {
     pub fn matching(words: &str) -> Self {
         let all = catalog::DRILLS.iter().filter_map(|(name, text)| Some((*name, file::parse(text).ok()?)));
         let all = all.filter(|(name, drill)| matches_filter(words, &format!("{name} {}", drill.hypothesis)));
-        Self { all: Arc::new(all.collect()), selected: 0, is_open: false, pauses: false, scroll: 0 }
+        Self { all: Arc::new(all.collect()), selected: 0, shows_plan: false, pauses: false, scroll: 0 }
     }
 
     /// Returns the selected drill and its name.
     #[must_use]
-    pub fn picked(&self) -> Option<&(&'static str, Drill)> {
+    pub fn selected_drill(&self) -> Option<&(&'static str, Drill)> {
         self.all.get(self.selected)
     }
 }
@@ -131,7 +131,7 @@ pub fn preview(view: &ClusterView, capabilities: &Capabilities, grammar: Grammar
     let roles = names::roles(view);
     let new = names::new_node(&view.nodes.iter().map(|node| node.id).collect::<Vec<_>>());
     let one = |text: &String| {
-        let filled = names::fill(text, &roles, new).map_err(|reason| reason.0);
+        let filled = names::resolve_roles(text, &roles, new).map_err(|reason| reason.0);
         let fault = filled.and_then(|filled| StepFault::parse(&filled, grammar));
         let nothing =
             FaultPreview { text: text.clone(), operation: None, impact: None, expected: None, unsupported: None };
@@ -140,14 +140,15 @@ pub fn preview(view: &ClusterView, capabilities: &Capabilities, grammar: Grammar
             Ok(StepFault::Overload(_)) => nothing,
             Ok(StepFault::Operation(operation)) => {
                 let undo = impact::undo_all(&operation);
-                let cannot =
-                    std::iter::once(&operation).chain(&undo).find_map(|one| match policy::can(one, capabilities) {
-                        Can::No(reason) => Some(reason.to_owned()),
-                        Can::Yes => None,
-                    });
+                let cannot = std::iter::once(&operation).chain(&undo).find_map(|one| {
+                    match policy::support_for(one, capabilities) {
+                        Supported::No(reason) => Some(reason.to_owned()),
+                        Supported::Yes => None,
+                    }
+                });
                 FaultPreview {
                     text: grammar.print(&operation),
-                    impact: impact::of(view, &operation),
+                    impact: impact::estimate(view, &operation),
                     // Times depend on the drill's load, which has not started yet.
                     expected: insight::forecast(view, &operation).as_ref().map(insight::forecast_without_times),
                     unsupported: cannot,
@@ -167,7 +168,7 @@ pub(crate) fn open(state: &mut State) {
 pub(crate) fn handle_action(state: &mut State, action: DrillsAction) -> Vec<Effect> {
     let InputMode::Drills(drills) = &mut state.mode else { return Vec::new() };
     let last = drills.all.len().saturating_sub(1);
-    let is_list = state.drill.is_none() && !drills.is_open;
+    let is_list = state.drill.is_none() && !drills.shows_plan;
     match action {
         DrillsAction::Up if is_list => drills.selected = drills.selected.saturating_sub(1),
         DrillsAction::Down if is_list => drills.selected = (drills.selected + 1).min(last),
@@ -176,8 +177,8 @@ pub(crate) fn handle_action(state: &mut State, action: DrillsAction) -> Vec<Effe
         DrillsAction::Pauses => drills.pauses = !drills.pauses,
         DrillsAction::Abort => return stop_all(state),
         DrillsAction::Go => return on_enter(state),
-        DrillsAction::Back if drills.is_open && state.drill.is_none() => {
-            drills.is_open = false;
+        DrillsAction::Back if drills.shows_plan && state.drill.is_none() => {
+            drills.shows_plan = false;
             drills.scroll = 0;
         }
         DrillsAction::Back => state.mode = InputMode::Browse,
@@ -193,13 +194,13 @@ fn on_enter(state: &mut State) -> Vec<Effect> {
     match &state.drill {
         Some(run) if run.end.is_some() => {
             state.drill = None;
-            drills.is_open = false;
+            drills.shows_plan = false;
             Vec::new()
         }
         Some(run) if run.progress.question.is_some() => vec![Effect::AnswerDrill],
         Some(_) => warn(state, "the drill is running: ! stops it, Esc shows the cluster"),
-        None if !drills.is_open => {
-            drills.is_open = drills.picked().is_some();
+        None if !drills.shows_plan => {
+            drills.shows_plan = drills.selected_drill().is_some();
             Vec::new()
         }
         None => confirm_and_start(state),
@@ -210,9 +211,9 @@ fn on_enter(state: &mut State) -> Vec<Effect> {
 /// lose its leader or majority.
 fn confirm_and_start(state: &mut State) -> Vec<Effect> {
     let InputMode::Drills(drills) = &state.mode else { return Vec::new() };
-    let Some((name, drill)) = drills.picked() else { return Vec::new() };
+    let Some((name, drill)) = drills.selected_drill() else { return Vec::new() };
     let request = DrillRequest { name, pauses: drills.pauses, confirmed: false };
-    if !matches!(state.view.session.mode, SessionMode::Own) && !state.view.session.mode.allows(Access::Chaos) {
+    if !matches!(state.view.session.mode, SessionMode::Owner) && !state.view.session.mode.allows(Access::Chaos) {
         return warn(state, "read-only: press A and arm for a drill");
     }
     let faults: Vec<_> = drill
@@ -229,7 +230,7 @@ fn confirm_and_start(state: &mut State) -> Vec<Effect> {
         .min_by_key(|(_, impact)| impact.is_mild());
     match worst {
         Some((operation, impact)) if state.session.attachment().is_production => {
-            dialog::open_confirm(state, operation, Impact { wants: sanitize(&state.view.name), ..impact });
+            dialog::open_confirm(state, operation, Impact { confirmation: sanitize(&state.view.name), ..impact });
         }
         None if state.session.attachment().is_production => {
             return warn(
@@ -249,7 +250,7 @@ fn confirm_and_start(state: &mut State) -> Vec<Effect> {
 pub(crate) fn start(state: &mut State, request: DrillRequest) -> Vec<Effect> {
     let mut drills = DrillsPanel::listed();
     drills.selected = drills.all.iter().position(|(name, _)| *name == request.name).unwrap_or(0);
-    let title = drills.picked().map_or_else(String::new, |(_, drill)| drill.name.clone());
+    let title = drills.selected_drill().map_or_else(String::new, |(_, drill)| drill.name.clone());
     state.mode = InputMode::Drills(drills);
     state.search = None;
     state.drill = Some(DrillRun { title, progress: DrillProgress::default(), is_aborting: false, end: None });
@@ -264,10 +265,10 @@ pub fn stop_all(state: &mut State) -> Vec<Effect> {
     }
     // Effects are performed from the last to the first.
     let mut effects = Vec::new();
-    if !state.view.faults.is_empty() && policy::of(&Operation::Heal).is_met(&state.view.session) {
+    if !state.view.faults.is_empty() && policy::required_for(&Operation::Heal).is_met(&state.view.session) {
         effects.extend(send(state, Operation::Heal));
     }
-    if state.view.load.is_some() && policy::of(&Operation::LoadStop).is_met(&state.view.session) {
+    if state.view.load.is_some() && policy::required_for(&Operation::LoadStop).is_met(&state.view.session) {
         effects.extend(send(state, Operation::LoadStop));
     }
     if let Some(run) = state.drill.as_mut().filter(|run| run.end.is_none()) {
@@ -301,7 +302,7 @@ type Lines = Vec<Vec<Span>>;
 pub(crate) fn draw(state: &State, drills: &DrillsPanel, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let muted = theme.style(Slot::Muted);
     let columns = WIDTH.min(area.width).saturating_sub(4);
-    let (title, note, lines, scroll) = match (&state.drill, drills.picked()) {
+    let (title, note, lines, scroll) = match (&state.drill, drills.selected_drill()) {
         (Some(run), _) => match &run.end {
             Some(end) => (run.title.clone(), "Enter: go back", report_lines(end, theme, columns), drills.scroll),
             None => (
@@ -311,7 +312,7 @@ pub(crate) fn draw(state: &State, drills: &DrillsPanel, theme: &Theme, area: Rec
                 drills.scroll,
             ),
         },
-        (None, Some((_, drill))) if drills.is_open => {
+        (None, Some((_, drill))) if drills.shows_plan => {
             (drill.name.clone(), "not started", plan_lines(state, drills, theme, columns), drills.scroll)
         }
         (None, _) => {
@@ -325,7 +326,7 @@ pub(crate) fn draw(state: &State, drills: &DrillsPanel, theme: &Theme, area: Rec
         popup_area = Rect { y: area.bottom() - popup_area.height, height: popup_area.height, ..area };
     }
     let inner = inset(draw_popup(state, theme, &sanitize(&title), &[span(note, muted)], popup_area, buf));
-    if state.drill.is_none() && !drills.is_open {
+    if state.drill.is_none() && !drills.shows_plan {
         // Only the selected drill is wrapped, so all extra lines belong to the selection.
         let end = drills.selected + 1 + lines.len().saturating_sub(drills.all.len().max(1));
         ListView::new(state, theme, lines).highlight(drills.selected..end).scroll_to(end - 1).render(inner, buf);
@@ -357,12 +358,12 @@ fn list_lines(drills: &DrillsPanel, theme: &Theme, columns: u16) -> Lines {
 
 /// Returns the lines that describe what the selected drill would do now.
 fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) -> Lines {
-    let Some((name, drill)) = drills.picked() else { return Lines::new() };
+    let Some((name, drill)) = drills.selected_drill() else { return Lines::new() };
     let text = theme.style(Slot::Text);
     let muted = theme.style(Slot::Muted);
     let mut lines = Lines::new();
     push_labeled(&mut lines, theme, columns, "expected", &drill.hypothesis, theme.style(Slot::Title));
-    if let Some(reason) = &drill.why {
+    if let Some(reason) = &drill.purpose {
         push_labeled(&mut lines, theme, columns, "question", reason, muted);
     }
     for (number, step) in (1..).zip(&drill.steps) {
@@ -379,7 +380,7 @@ fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) 
         for fault in preview(&state.view, &state.session.capabilities(), state.session.grammar(), step) {
             push_fault(&mut lines, theme, columns, &fault);
         }
-        for text in &step.meanwhile {
+        for text in &step.concurrent {
             push_labeled(&mut lines, theme, columns, "meanwhile", text, muted);
         }
         let conditions = step.expect.iter().chain(&step.after).map(ToString::to_string).collect::<Vec<_>>();
@@ -411,7 +412,7 @@ fn push_fault(lines: &mut Lines, theme: &Theme, columns: u16, fault: &FaultPrevi
             theme,
             columns,
             "affects",
-            &format!("{}; {}", impact.object, impact.count),
+            &format!("{}; {}", impact.target, impact.count),
             theme.style(slot),
         );
     }
@@ -435,10 +436,10 @@ fn progress_lines(run: &DrillRun, theme: &Theme, columns: u16) -> Lines {
     for (verdict, reason) in &progress.steps {
         push_labeled(&mut lines, theme, columns, &verdict.to_string(), reason, theme.style(verdict_slot(*verdict)));
     }
-    let doing = if run.is_aborting { "healing its faults and stopping" } else { &progress.doing };
+    let doing = if run.is_aborting { "healing its faults and stopping" } else { &progress.activity };
     push_labeled(&mut lines, theme, columns, &duration(progress.at_us), doing, theme.style(Slot::Title));
     for fault in &progress.faults {
-        let left = duration(progress.left_us);
+        let left = duration(progress.remaining_us);
         push_labeled(
             &mut lines,
             theme,
@@ -459,11 +460,14 @@ fn progress_lines(run: &DrillRun, theme: &Theme, columns: u16) -> Lines {
 }
 
 /// Formats a condition with its status and its currently observed value.
-fn condition_line(LiveCondition { condition, ruling, is_true, seen }: &LiveCondition, theme: &Theme) -> Vec<Span> {
+fn condition_line(
+    LiveCondition { condition, status: ruling, is_true, observed: seen }: &LiveCondition,
+    theme: &Theme,
+) -> Vec<Span> {
     let (word, slot) = match (ruling, is_true) {
-        (Some(Ruling::Held), _) => ("ok", Slot::Ok),
-        (Some(Ruling::Failed), _) => ("FAILED", Slot::Bad),
-        (Some(Ruling::Unknown), _) => ("unknown", Slot::Warn),
+        (Some(ConditionStatus::Held), _) => ("ok", Slot::Ok),
+        (Some(ConditionStatus::Failed), _) => ("FAILED", Slot::Bad),
+        (Some(ConditionStatus::Unknown), _) => ("unknown", Slot::Warn),
         (None, true) => ("true now", Slot::Text),
         (None, false) => ("not now", Slot::Muted),
     };

@@ -86,8 +86,8 @@ pub(crate) fn lines(state: &State, theme: &Theme, index: Index, columns: u16) ->
     if let Some(who) = acknowledged(state, &context, index).filter(|_| !is_conflict) {
         push_field("on disk", &who, Slot::Text);
     }
-    let reason = insight::answer(&state.view, Topic::Entry(index)).reason;
-    push_field("state", &sanitize(&reason.to_string()), if reason.is_good() { Slot::Text } else { Slot::Warn });
+    let reason = insight::diagnose_topic(&state.view, Topic::Entry(index)).reason;
+    push_field("state", &sanitize(&reason.to_string()), if reason.is_healthy() { Slot::Text } else { Slot::Warn });
     lines.push(Vec::new());
     let wide = usize::from(layout::name_width(state)) + 2;
     for node in &state.view.nodes {

@@ -90,15 +90,15 @@ pub(crate) fn move_selection(state: &mut State, by: i64) {
     let Some(last) = shown.len().checked_sub(1) else { return };
     // The list is sorted newest first. A line that is now hidden maps to the next older line.
     let place = |serial: u64| shown.iter().position(|other| *other <= serial).unwrap_or(last);
-    let (top, now) = state.events.at.map_or((0, 0), |at| (place(at.top), place(at.selected)));
-    let moved = if state.events.at.is_none() && by == 1 { 0 } else { by };
+    let (top, now) = state.events.cursor.map_or((0, 0), |at| (place(at.top), place(at.selected)));
+    let moved = if state.events.cursor.is_none() && by == 1 { 0 } else { by };
     let selected = now.saturating_add_signed(isize::try_from(moved).unwrap_or(isize::MAX)).min(last);
     if by < 0 && selected == 0 && now == 0 {
-        state.events.at = None;
+        state.events.cursor = None;
         return;
     }
     let top = top.min(selected).max((selected + 1).saturating_sub(rows));
-    state.events.at = Some(EventCursor { top: shown[top], selected: shown[selected] });
+    state.events.cursor = Some(EventCursor { top: shown[top], selected: shown[selected] });
 }
 
 pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
@@ -123,7 +123,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     }
 
     let columns = inner.width.saturating_sub(2 + TIME_WIDTH + 1);
-    let selected = state.events.at.filter(|_| focused).map(|at| at.selected);
+    let selected = state.events.cursor.filter(|_| focused).map(|at| at.selected);
     let first = top_serial(state, columns, (height - lines.len()) as u16, glyphs).unwrap_or(u64::MAX);
     let events = state.events.lines.iter().rev().skip_while(|event| event.serial > first);
     let mut highlighted = 0..0;
@@ -179,7 +179,7 @@ fn time_column(state: &State, theme: &Theme, event: &EventLine) -> [Span; 2] {
 fn frame_note(state: &State, theme: &Theme) -> [Span; 2] {
     let muted = theme.style(Slot::Muted);
     let newest = state.events.newest();
-    let note = match (state.events.at, newest) {
+    let note = match (state.events.cursor, newest) {
         (_, None) => span("nothing yet", muted),
         (None, Some(_)) => {
             let other = if state.panels.events.shows_all { "milestones only" } else { "all events" };
@@ -207,7 +207,7 @@ fn frame_note(state: &State, theme: &Theme) -> [Span; 2] {
 /// instead: the time of day for today, and otherwise the date.
 pub(crate) fn format_time(state: &State, line: &EventLine) -> String {
     let Some(unix_us) =
-        line.unix_us.filter(|us| *us > 0 && (line.earlier || state.view.session.hosting == Hosting::Attached))
+        line.unix_us.filter(|us| *us > 0 && (line.is_from_journal || state.view.session.hosting == Hosting::Attached))
     else {
         return clock(line.at_us);
     };
@@ -221,7 +221,7 @@ pub(crate) fn format_time(state: &State, line: &EventLine) -> String {
 /// Formats the repeat count and duration of a merged line. Returns an empty string for a single
 /// event.
 fn repeat_suffix(line: &EventLine) -> String {
-    match line.times {
+    match line.count {
         0 | 1 => String::new(),
         times if line.last_us > line.at_us => format!("  x{times} in {}", duration(line.last_us - line.at_us)),
         times => format!("  x{times}"),
@@ -230,9 +230,9 @@ fn repeat_suffix(line: &EventLine) -> String {
 
 /// Wraps an event's text over a few rows. Commits, applies and repeated events get only one row.
 fn wrap_event(state: &State, line: &EventLine, columns: u16, glyphs: &Glyphs) -> Vec<String> {
-    let text = glyphs.spell(event_text(state, line));
+    let text = glyphs.transliterate(event_text(state, line));
     let times = width(&repeat_suffix(line));
-    if line.times > 1 || line.routine.is_some_and(Routine::is_normal_work) {
+    if line.count > 1 || line.routine.is_some_and(Routine::is_normal_work) {
         return vec![truncate_at_word(&text, columns.saturating_sub(times), glyphs)];
     }
     let mut rows = wrap(&text, columns);
@@ -245,7 +245,7 @@ fn wrap_event(state: &State, line: &EventLine, columns: u16, glyphs: &Glyphs) ->
 
 /// Returns the serial number of the top line, chosen so that the selection fits within `rows`.
 fn top_serial(state: &State, columns: u16, rows: u16, glyphs: &Glyphs) -> Option<u64> {
-    let at = state.events.at?;
+    let at = state.events.cursor?;
     let height = |serial| state.events.line(serial).map_or(1, |line| wrap_event(state, line, columns, glyphs).len());
     let mut available = usize::from(rows).saturating_sub(height(at.selected));
     let mut top = at.selected;
@@ -263,14 +263,14 @@ fn top_serial(state: &State, columns: u16, rows: u16, glyphs: &Glyphs) -> Option
 /// Switches between all events and milestones only.
 pub(crate) fn toggle_all(state: &mut State) {
     state.panels.events.shows_all = !state.panels.events.shows_all;
-    state.events.at = None;
+    state.events.cursor = None;
 }
 
 /// Pins or unpins the selected event. Without a selection, removes all pins, or pins the newest
 /// event if there are none.
 pub(crate) fn toggle_pin(state: &mut State) {
     let newest = newest_event(state);
-    let selected = state.events.at.map(|at| at.selected);
+    let selected = state.events.cursor.map(|at| at.selected);
     let pins = &mut state.panels.events.pins;
     if selected.is_none() && !pins.is_empty() {
         pins.clear();

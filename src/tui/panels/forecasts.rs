@@ -4,7 +4,7 @@
 
 use super::page::labeled;
 use crate::insight;
-use crate::model::{ClusterView, Judgement, PastForecast, grammar};
+use crate::model::{ClusterView, ForecastEvaluation, PastForecast, grammar};
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::text::{Span, sanitize, span};
@@ -15,7 +15,7 @@ pub(crate) const WIDTH: u16 = 116;
 
 /// Returns whether the forecast turned out to be wrong.
 pub fn is_wrong(past: &PastForecast) -> bool {
-    matches!(past.judged, Some(Judgement::Wrong { .. }))
+    matches!(past.result, Some(ForecastEvaluation::Wrong { .. }))
 }
 
 /// Returns the number of the newest wrong forecast that is older than `shown`.
@@ -24,16 +24,16 @@ pub(crate) fn previous_wrong(view: &ClusterView, shown: Option<u64>) -> Option<u
     wrong.map(|past| past.number).find(|number| shown.is_none_or(|shown| *number < shown))
 }
 
-const fn slot(judged: Option<&Judgement>) -> Slot {
+const fn slot(judged: Option<&ForecastEvaluation>) -> Slot {
     match judged {
-        Some(Judgement::Right { .. }) => Slot::Ok,
-        Some(Judgement::Wrong { .. }) => Slot::Bad,
-        Some(Judgement::Undecided(_)) | None => Slot::Muted,
+        Some(ForecastResult::Correct { .. }) => Slot::Ok,
+        Some(ForecastEvaluation::Wrong { .. }) => Slot::Bad,
+        Some(ForecastResult::Inconclusive(_)) | None => Slot::Muted,
     }
 }
 
 fn outcome_name(past: &PastForecast) -> &'static str {
-    past.judged.as_ref().map_or("open", Judgement::name)
+    past.result.as_ref().map_or("open", ForecastEvaluation::name)
 }
 
 /// Returns the lines for the forecast numbered `shown`, or else for the list of forecasts.
@@ -45,10 +45,15 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16, shown: Option<u6
         return forecast_lines(state, past, theme, columns);
     }
     let score = state.view.forecast_log.score;
-    let mut lines = vec![vec![span(insight::score_words(&score), text)], Vec::new()];
+    let mut lines = vec![vec![span(insight::describe_score(&score), text)], Vec::new()];
     for past in forecasts.iter().rev() {
-        let mut entry =
-            labeled(outcome_name(past), &sanitize(&insight::judged(past)), slot(past.judged.as_ref()), theme, columns);
+        let mut entry = labeled(
+            outcome_name(past),
+            &sanitize(&insight::describe_past_forecast(past)),
+            slot(past.result.as_ref()),
+            theme,
+            columns,
+        );
         lines.append(&mut entry);
     }
     if forecasts.is_empty() {
@@ -66,7 +71,7 @@ fn forecast_lines(state: &State, past: &PastForecast, theme: &Theme, columns: u1
         |word: &str, value: &str, slot: Slot| lines.extend(labeled(word, &sanitize(value), slot, theme, columns));
     push_field("did", &grammar::print(&forecast.operation), Slot::Text);
     push_field("when", &clock(past.at_us), Slot::Text);
-    push_field("expected", &insight::forecast_sentence(&state.view, forecast), Slot::Text);
-    push_field(outcome_name(past), &insight::outcome_in_words(past), slot(past.judged.as_ref()));
+    push_field("expected", &insight::describe_forecast(&state.view, forecast), Slot::Text);
+    push_field(outcome_name(past), &insight::describe_forecast_result(past), slot(past.result.as_ref()));
     lines
 }

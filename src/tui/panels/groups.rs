@@ -74,14 +74,14 @@ pub(crate) fn draw(state: &State, list: &FilteredList, theme: &Theme, area: Rect
     let title = groups.as_ref().map_or_else(|_| "Groups".to_owned(), |groups| groups.summary());
     let inner = draw_popup(state, theme, &title, &[span("Enter opens  Esc closes", muted)], area, buf);
     let mut writer = LineWriter::new(buf, inner, 0, state);
-    writer.skip(1).put("search ", theme.style(Slot::Key));
+    writer.skip(1).write("search ", theme.style(Slot::Key));
     draw_input(&mut writer, &list.filter, theme);
     let all = matching_groups(state);
     let height = usize::from(inner.height.saturating_sub(2)).max(1);
     if all.is_empty() {
         LineWriter::new(buf, inner, 2, state)
             .skip(1)
-            .put(groups.as_ref().map_or_else(String::as_str, |_| "no group matches"), muted);
+            .write(groups.as_ref().map_or_else(String::as_str, |_| "no group matches"), muted);
         return;
     }
     let visible = || all.iter().enumerate().skip(list.selected / height * height).take(height);
@@ -89,10 +89,10 @@ pub(crate) fn draw(state: &State, list: &FilteredList, theme: &Theme, area: Rect
         .chain(visible().map(|(_, group)| group.cells()))
         .collect();
     for [name, ..] in &mut rows {
-        *name = glyphs.spell(&clip(name, usize::from(inner.width) * 2 / 5)).into_owned();
+        *name = glyphs.transliterate(&clip(name, usize::from(inner.width) * 2 / 5)).into_owned();
     }
     let lines = columns(&rows);
-    LineWriter::new(buf, inner, 1, state).skip(2).put(&lines[0], theme.style(Slot::Heading));
+    LineWriter::new(buf, inner, 1, state).skip(2).write(&lines[0], theme.style(Slot::Heading));
     let items = visible().zip(lines.into_iter().skip(1)).map(|((place, group), line)| {
         let slot = match group.state {
             GroupState::Critical => Slot::Bad,

@@ -122,7 +122,8 @@ fn nodes_up(view: &ClusterView, theme: &Theme) -> StatusItem {
     let cut_off: Vec<_> = reporting.clone().filter(is_cut_off).collect();
     let runs = |node: &&NodeView| is_own || view.leader().is_some_and(|leader| !view.are_connected(node.id, leader.id));
     let silent = reporting.filter(runs).filter(|node| insight::presence(view, node) != insight::Presence::Up).count();
-    let up = insight::up(view).map(|up| up + silent).or_else(|| (is_own && view.running() == 0).then_some(0));
+    let up =
+        insight::count_up(view).map(|up| up + silent).or_else(|| (is_own && view.running_count() == 0).then_some(0));
     let short = format!("{} of {} up", up.map_or_else(|| "?".to_owned(), |up| up.to_string()), view.nodes.len());
     let long = if cut_off.is_empty() { short.clone() } else { format!("{short}, {} cut off", cut_off.len()) };
     let style = theme.style(if up == Some(view.nodes.len()) && cut_off.is_empty() { Slot::Ok } else { Slot::Warn });
@@ -140,9 +141,9 @@ fn joint(view: &ClusterView, theme: &Theme) -> Option<StatusItem> {
 /// Describes the session's mode. Returns an empty string if the console started the cluster.
 pub(crate) fn mode_label(state: &State) -> String {
     match &state.view.session.mode {
-        SessionMode::Own => String::new(),
+        SessionMode::Owner => String::new(),
         SessionMode::Observe => String::from("OBSERVE read-only"),
-        SessionMode::Armed { left_us, .. } => {
+        SessionMode::Armed { remaining_us: left_us, .. } => {
             let left = minutes(state.left_us(*left_us));
             format!("{} {left} left", state.view.session.mode.name().to_uppercase())
         }
@@ -152,7 +153,7 @@ pub(crate) fn mode_label(state: &State) -> String {
 /// Returns the highlighted header item for the session's mode.
 fn mode(state: &State, theme: &Theme) -> Option<StatusItem> {
     let slot = match &state.view.session.mode {
-        SessionMode::Own => return None,
+        SessionMode::Owner => return None,
         SessionMode::Observe => Slot::Observe,
         SessionMode::Armed { access: Access::Chaos, .. } => Slot::Drill,
         SessionMode::Armed { access: Access::Viewer | Access::Operator, .. } => Slot::Operate,
@@ -219,17 +220,20 @@ pub(crate) fn draw_one_line(state: &State, theme: &Theme, area: Rect, buf: &mut 
     let (writes, slot) =
         if is_violated { ("SAFETY VIOLATED", Slot::Bad) } else { health::verdict_label(&insight::as_running(view)) };
     if let InputMode::Dialog(dialog) = &state.mode {
-        LineWriter::new(buf, area, 0, state).put(&dialog::one_line(dialog), theme.style(Slot::Key));
+        LineWriter::new(buf, area, 0, state).write(&dialog::one_line(dialog), theme.style(Slot::Key));
         return;
     }
     let stopped = if view.stopped { "PAUSED " } else { "" };
     let held = match (view.session.hosting, &view.session.mode) {
         (Hosting::InProcess, _) => String::new(),
-        (held, SessionMode::Own) => format!("{} ", held.name().to_uppercase()),
+        (held, SessionMode::Owner) => format!("{} ", held.name().to_uppercase()),
         (held, mode) => format!("{} {} ", held.name().to_uppercase(), mode.name().to_uppercase()),
     };
-    let up =
-        format!("{}/{} up", insight::up(view).map_or_else(|| String::from("?"), |up| up.to_string()), view.nodes.len());
+    let up = format!(
+        "{}/{} up",
+        insight::count_up(view).map_or_else(|| String::from("?"), |up| up.to_string()),
+        view.nodes.len()
+    );
     let forms = [
         format!("raft-tui {held}{stopped}{leads}, {up}, {writes}, enlarge to 60x16"),
         format!("{held}{stopped}{leads}, {up}, {writes}, enlarge to 60x16"),
@@ -242,8 +246,8 @@ pub(crate) fn draw_one_line(state: &State, theme: &Theme, area: Rect, buf: &mut 
     let second = "enlarge to 60x16";
     let fits = forms.iter().find(|form| width(form) <= area.width);
     let shown = fits.or_else(|| forms.last()).map_or("", String::as_str);
-    LineWriter::new(buf, area, 0, state).put(shown, theme.style(slot));
+    LineWriter::new(buf, area, 0, state).write(shown, theme.style(slot));
     if area.height > 1 && !shown.contains(second) && width(second) <= area.width {
-        LineWriter::new(buf, area, 1, state).put(second, theme.style(Slot::Muted));
+        LineWriter::new(buf, area, 1, state).write(second, theme.style(Slot::Muted));
     }
 }

@@ -4,7 +4,7 @@
 //! summary.
 
 use super::safety;
-use crate::insight::{self, Hold, Verdict};
+use crate::insight::{self, NodeProblem, Verdict};
 use crate::model::{ActiveFault, Alarm, ClusterView, Hosting, Latency, RunState, Topic, policy};
 use crate::tui::action::BrowseAction;
 use crate::tui::state::State;
@@ -59,7 +59,7 @@ pub(crate) fn summary(state: &State, view: &ClusterView, theme: &Theme) -> Vec<S
         _ => is_attached.then_some(6),
     };
     all.extend(priority.map(|priority| status_item(priority, vec![span(word, theme.style(slot))])));
-    all.extend(verdict.is_good().then(|| fault_tolerance(view, theme)));
+    all.extend(verdict.is_healthy().then(|| fault_tolerance(view, theme)));
     let chart = is_attached.then(|| throughput_chart(state, theme)).flatten();
     all.extend(chart.map(|long| StatusItem { priority: 0, long, short: Vec::new() }));
     all
@@ -73,7 +73,7 @@ fn throughput(per_second: Option<f32>, latency: Latency) -> String {
 }
 
 fn fault_tolerance(view: &ClusterView, theme: &Theme) -> StatusItem {
-    let (long, short, slot) = match insight::tolerates(view) {
+    let (long, short, slot) = match insight::tolerated_failures(view) {
         None => return status_item(7, vec![span("voters unknown", theme.style(Slot::Unknown))]),
         Some(0) => ("no more nodes".to_owned(), "none".to_owned(), Slot::Warn),
         Some(spare) => (counted(spare, "more node", "more nodes"), spare.to_string(), Slot::Text),
@@ -91,21 +91,21 @@ pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<
         StatusItem { priority, long: vec![span(format!("{short}: {more}"), style)], short: vec![span(short, style)] }
     };
     let halted = view.nodes.iter().filter_map(|node| match &node.run_state {
-        RunState::Halted { why } => Some((node.id, why)),
+        RunState::Halted { reason } => Some((node.id, reason)),
         _ => None,
     });
     let (nodes, reasons): (Vec<_>, Vec<_>) = halted.unzip();
     all.extend(
-        reasons
-            .first()
-            .map(|why| bad(EXPANDABLE, format!("{} HALTED", crate::raft::format_node_ids(&nodes)), sanitize(why))),
+        reasons.first().map(|reason| {
+            bad(EXPANDABLE, format!("{} HALTED", crate::raft::format_node_ids(&nodes)), sanitize(reason))
+        }),
     );
     all.extend(view.alarms.first().map(|alarm| bad(8, format!("ALARMS {}", view.alarms.len()), describe_alarm(alarm))));
     if let Some(first) = view.faults.first() {
         let count = counted(view.faults.len(), "fault", "faults");
         let style = theme.style(Slot::Warn);
         let list: Vec<_> = view.faults.iter().map(|fault| describe_fault(state, fault)).collect();
-        let left = first.left_us.map(|us| format!(", {} left", seconds(state.left_us(us)))).unwrap_or_default();
+        let left = first.remaining_us.map(|us| format!(", {} left", seconds(state.left_us(us)))).unwrap_or_default();
         let long = vec![span(format!("{count}: {}", list.join("; ")), style)];
         all.push(StatusItem { priority: EXPANDABLE, long, short: vec![span(format!("{count}{left}"), style)] });
     }
@@ -116,28 +116,29 @@ pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<
         all.push(status_item(5, vec![span("values masked", theme.style(Slot::Muted))]));
     }
     if let Some(load) = view.load {
-        let left = load.left_us.map_or_else(String::new, |us| format!(" for {}", duration(us)));
+        let left = load.remaining_us.map_or_else(String::new, |us| format!(" for {}", duration(us)));
         all.push(status_item(6, vec![span(format!("load {}/s{left}", load.per_second), theme.style(Slot::Info))]));
     }
     all
 }
 
 fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<StatusItem> {
-    let reason = insight::answer(view, Topic::Writes);
+    let reason = insight::diagnose_topic(view, Topic::Writes);
     let key = format!("; {}: why", state.keymap.key_of(BrowseAction::Why));
     let verdict = insight::verdict(view);
-    if verdict.is_good() {
+    if verdict.is_healthy() {
         // Do not list cut links when a fault is active, because the fault's own item is shorter.
-        let is_informative = |(_, hold): &(_, Hold)| view.faults.is_empty() || !matches!(hold, Hold::Cut { .. });
-        let short = vec![span(sanitize(&reason.reason.missing_words()), theme.style(Slot::Warn))];
+        let is_informative =
+            |(_, hold): &(_, NodeProblem)| view.faults.is_empty() || !matches!(hold, NodeProblem::Cut { .. });
+        let short = vec![span(sanitize(&reason.reason.problems_text()), theme.style(Slot::Warn))];
         let long = [short.clone(), vec![span(key, theme.style(Slot::Muted))]].concat();
-        return reason.reason.missing().iter().any(is_informative).then_some(StatusItem {
+        return reason.reason.problems().iter().any(is_informative).then_some(StatusItem {
             priority: EXPANDABLE,
             long,
             short,
         });
     }
-    let may = reason.remedy.as_ref().is_some_and(|remedy| policy::of(remedy).is_met(&view.session));
+    let may = reason.remedy.as_ref().is_some_and(|remedy| policy::required_for(remedy).is_met(&view.session));
     let advice = reason.remedy_line().filter(|_| may).map_or(key, |line| format!("; try :{line}"));
     let style = theme.style(if matches!(verdict, Verdict::Stalled { .. }) { Slot::Bad } else { Slot::Warn });
     let [long, short] =
@@ -152,14 +153,14 @@ pub(crate) fn describe_alarm(alarm: &Alarm) -> String {
 
 /// Formats a fault with its remaining time and its owner.
 pub(crate) fn describe_fault(state: &State, fault: &ActiveFault) -> String {
-    let left = fault.left_us.map_or_else(String::new, |us| format!("  {} left", seconds(state.left_us(us))));
-    let by = fault.by.as_ref().map_or_else(String::new, |by| format!("  by {}", sanitize(by)));
+    let left = fault.remaining_us.map_or_else(String::new, |us| format!("  {} left", seconds(state.left_us(us))));
+    let by = fault.injected_by.as_ref().map_or_else(String::new, |by| format!("  by {}", sanitize(by)));
     format!("{}{left}{by}", sanitize(&fault.text))
 }
 
 /// Returns a chart of the last minute's write throughput, across all clients.
 fn throughput_chart(state: &State, theme: &Theme) -> Option<Vec<Span>> {
-    let lately = insight::lately(&state.view)?;
+    let lately = insight::recent_write_stats(&state.view)?;
     let glyphs = state.glyphs();
     let max = lately.rates.iter().copied().fold(0.0, f32::max);
     let seconds = lately.rates.len().div_ceil(BARS).max(1);

@@ -12,8 +12,8 @@ use ratatui::widgets::Widget;
 
 use super::prompt::{self, PromptKind};
 use super::search::FilteredList;
-use crate::model::Can;
-use crate::tui::action::{Action, Binding, BrowseAction, Context, OverlayAction, Requirement, TABLE};
+use crate::model::Supported;
+use crate::tui::action::{Action, BINDINGS, Binding, BrowseAction, Context, OverlayAction, Requirement};
 use crate::tui::effect::Effect;
 use crate::tui::event::Key;
 use crate::tui::glyphs::Glyphs;
@@ -111,7 +111,7 @@ fn symbols(glyphs: &Glyphs) -> [(&'static str, &'static str); 25] {
         (glyphs.halted, "node: halted, it stopped itself"),
         (glyphs.paused, "node: paused"),
         (glyphs.quarantined, "node: in quarantine, it may have lost entries"),
-        (glyphs.unheard, "node: no data; link: not measured"),
+        (glyphs.unreachable, "node: no data; link: not measured"),
         (glyphs.unknown, "unknown value"),
         ("[Oslo]", "entry: committed and applied; under load, cells show the term instead of the value"),
         ("(Oslo)", "entry: committed, not applied yet"),
@@ -125,7 +125,7 @@ fn symbols(glyphs: &Glyphs) -> [(&'static str, &'static str); 25] {
         ("%", "link: loses some messages"),
         ("~", "link: open, with a fault"),
         (glyphs.to, "link: blocked in this direction only"),
-        (glyphs.beat, "a heartbeat"),
+        (glyphs.heartbeat, "a heartbeat"),
         ("*", "entry: written by Raft itself, for an election, a new client or a change of members"),
     ]
 }
@@ -144,11 +144,11 @@ fn glossary() -> impl Iterator<Item = (&'static str, &'static str)> {
 #[must_use]
 pub fn find(state: &State, filter: &str) -> Vec<HelpEntry> {
     let concerns = |row: &&Binding| {
-        let needs_mode = matches!(row.need, Requirement::Arm | Requirement::Pause | Requirement::Simulation);
-        (!needs_mode || row.need.is_hinted(state.session.capabilities()))
+        let needs_mode = matches!(row.requirement, Requirement::Arm | Requirement::Pause | Requirement::Simulation);
+        (!needs_mode || row.requirement.is_hinted(state.session.capabilities()))
             && (row.context != Context::Presentation || state.presentation.is_some())
     };
-    let keys = ORDER.into_iter().flat_map(|context| TABLE.iter().filter(move |row| row.context == context));
+    let keys = ORDER.into_iter().flat_map(|context| BINDINGS.iter().filter(move |row| row.context == context));
     let needs_arming = Requirement::Arm.is_hinted(state.session.capabilities());
     let operations = state.session.grammar().help().filter(|(syntax, what)| {
         (needs_arming || !syntax.contains("arm"))
@@ -236,10 +236,10 @@ pub(crate) fn draw(state: &State, help: &FilteredList, theme: &Theme, area: Rect
     let title = if state.view.session.values_masked { "Help (values are masked)" } else { "Help" };
     let inner = draw_popup(state, theme, title, &note, place, buf);
     let mut writer = LineWriter::new(buf, inner, 0, state);
-    writer.skip(1).put("search ", theme.style(Slot::Key));
+    writer.skip(1).write("search ", theme.style(Slot::Key));
     draw_input(&mut writer, &help.filter, theme);
     if found.is_empty() {
-        LineWriter::new(buf, inner, 2, state).skip(1).put("no matches; press Backspace to edit the search", muted);
+        LineWriter::new(buf, inner, 2, state).skip(1).write("no matches; press Backspace to edit the search", muted);
     }
     let [_, list_area] = split_rows(inner, [Length(1), Fill(1)]);
     // If the selected entry is taller than the list, keep its first line visible.
@@ -254,11 +254,11 @@ fn entry_lines(state: &State, theme: &Theme, entry: &HelpEntry, is_selected: boo
             let keys = if state.display.is_ascii() {
                 state.keymap.keys(row).join(" ").into()
             } else {
-                state.keymap.shown(row)
+                state.keymap.key_label(row)
             };
-            match row.need.met(state.session.capabilities(), &state.view.session.mode) {
-                Can::Yes => (keys, row.help.into(), [Slot::Key, Slot::Text]),
-                Can::No(reason) => (keys, format!("{} ({reason})", row.help).into(), [Slot::Placeholder; 2]),
+            match row.requirement.check(state.session.capabilities(), &state.view.session.mode) {
+                Supported::Yes => (keys, row.help.into(), [Slot::Key, Slot::Text]),
+                Supported::No(reason) => (keys, format!("{} ({reason})", row.help).into(), [Slot::Placeholder; 2]),
             }
         }
         HelpEntry::Operation(syntax, what) => ((*syntax).into(), what.clone(), [Slot::Key, Slot::Text]),
@@ -270,12 +270,16 @@ fn entry_lines(state: &State, theme: &Theme, entry: &HelpEntry, is_selected: boo
     let row = |(at, part): (usize, String)| {
         let style = theme.style(slots[0]);
         let marker = if is_selected && at == 0 {
-            span(state.glyphs().mark, style.patch(theme.style(Slot::Key)))
+            span(state.glyphs().marker, style.patch(theme.style(Slot::Key)))
         } else {
             span(" ", style)
         };
         let name = format!(" {}", padded(if at == 0 { &name } else { "" }, indent));
         vec![marker, span(name, style), span(part, theme.style(slots[1]))]
     };
-    wrap(&state.glyphs().spell(&text), columns.saturating_sub(indent)).into_iter().enumerate().map(row).collect()
+    wrap(&state.glyphs().transliterate(&text), columns.saturating_sub(indent))
+        .into_iter()
+        .enumerate()
+        .map(row)
+        .collect()
 }

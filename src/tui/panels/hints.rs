@@ -8,7 +8,7 @@ use super::presentation::active_show;
 use super::{prompt, search};
 use crate::model::{Hosting, SessionMode};
 use crate::tui::action::{
-    Action, Binding, BrowseAction, Context, DialogAction, OverlayAction, PresentationAction, ReplayAction, TABLE,
+    Action, BINDINGS, Binding, BrowseAction, Context, DialogAction, OverlayAction, PresentationAction, ReplayAction,
     TimelineAction,
 };
 use crate::tui::state::{InputMode, State};
@@ -48,15 +48,15 @@ pub(crate) fn draw_keys(state: &State, theme: &Theme, area: Rect, buf: &mut Buff
     let runs = |row: &Binding| row.action == Action::Overlay(OverlayAction::Run);
     let chooses = |row: &Binding| matches!(row.action, Action::Dialog(DialogAction::Less | DialogAction::More));
     let fits = |row: &&Binding| {
-        let is_hinted = row.hint.is_some() && row.need.is_hinted(state.session.capabilities());
+        let is_hinted = row.hint.is_some() && row.requirement.is_hinted(state.session.capabilities());
         row.context == context && is_hinted && !(in_detail && runs(row)) && !(in_preview && chooses(row))
     };
-    let mut rows: Vec<&Binding> = TABLE.iter().filter(fits).collect();
+    let mut rows: Vec<&Binding> = BINDINGS.iter().filter(fits).collect();
     rows.sort_by_key(|row| {
         PRIORITY_ACTIONS.iter().position(|first| row.action == Action::Browse(*first)).unwrap_or(PRIORITY_ACTIONS.len())
     });
     let hint = |row: &Binding| {
-        let met = row.need.met(state.session.capabilities(), &state.view.session.mode).is_yes();
+        let met = row.requirement.check(state.session.capabilities(), &state.view.session.mode).is_yes();
         let (key, word) = if met { (Slot::Key, Slot::Hint) } else { (Slot::Placeholder, Slot::Placeholder) };
         let mut text = row.hint.unwrap_or("");
         if matches!(row.action, Action::Browse(BrowseAction::Clock) | Action::Presentation(PresentationAction::Hold))
@@ -80,7 +80,7 @@ pub(crate) fn draw_keys(state: &State, theme: &Theme, area: Rect, buf: &mut Buff
         {
             text = "quit (the cluster keeps running)";
         }
-        let mut keys = state.keymap.shown(row);
+        let mut keys = state.keymap.key_label(row);
         if row.action == Action::Browse(BrowseAction::Diagram) {
             // Show only the prefix key, which opens the menu of views.
             keys = keys.split(' ').next().unwrap_or_default().to_owned().into();
@@ -103,5 +103,5 @@ pub(crate) fn draw_keys(state: &State, theme: &Theme, area: Rect, buf: &mut Buff
         }
         writer.spans(&spans).skip(2);
     }
-    writer.to(end).spans(&out);
+    writer.advance_to(end).spans(&out);
 }

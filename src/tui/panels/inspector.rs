@@ -9,8 +9,8 @@ use ratatui::widgets::Widget;
 
 use super::page::{LABEL_WIDTH, label, labeled};
 use super::{links, side};
-use crate::insight::{self, stepped_down};
-use crate::model::{Latency, Metrics, NodeView, OwnReport, RunState, Surroundings, Traffic};
+use crate::insight::{self, describe_step_down};
+use crate::model::{Latency, Metrics, NativeReport, NodeEnvironment, NodeView, RunState, Traffic};
 use crate::raft::event::ProgressMode;
 use crate::raft::status::Status;
 use crate::raft::{Configuration, Index, NodeId, Role, TICK_US, format_node_ids};
@@ -59,10 +59,10 @@ pub(crate) fn draw_leader(state: &State, theme: &Theme, area: Rect, buf: &mut Bu
     let mut lines = Vec::new();
     match context.leader {
         None => lines.push(vec![span("no leader: entries are neither sent nor committed", muted)]),
-        Some(leader) if leader.own.is_none() => lines.extend(peer_lines(&context, leader).into_iter().skip(1)),
+        Some(leader) if leader.native.is_none() => lines.extend(peer_lines(&context, leader).into_iter().skip(1)),
         Some(leader) => {
             lines.push(vec![span("latency from proposal, in cluster time", muted)]);
-            let metrics = leader.own.as_ref().map(|own| own.metrics.clone()).unwrap_or_default();
+            let metrics = leader.native.as_ref().map(|own| own.metrics.clone()).unwrap_or_default();
             let stages = [
                 ("to its own disk", metrics.durable_latency),
                 ("committed", metrics.commit_latency),
@@ -86,9 +86,9 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
     let mut lines = vec![vec![span(label("role"), theme.style(Slot::Muted)), span(role, style)]];
     let stale = context.state.stale_us(node);
     let cause = match &node.run_state {
-        RunState::Halted { why } => Some((sanitize(why), Slot::Bad)),
-        RunState::Unreachable { why, .. } => {
-            Some((format!("{}. It may or may not be running", sanitize(why)), Slot::Warn))
+        RunState::Halted { reason } => Some((sanitize(reason), Slot::Bad)),
+        RunState::Unreachable { reason, .. } => {
+            Some((format!("{}. It may or may not be running", sanitize(reason)), Slot::Warn))
         }
         RunState::Sealed => Some(("it does not vote or replicate until it is unsealed".to_owned(), Slot::Warn)),
         RunState::Paused => {
@@ -104,7 +104,7 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
     if let Some((cause, slot)) = cause {
         lines.extend(labeled("because", &cause, slot, theme, columns));
     }
-    if let Some(reach) = &node.reach {
+    if let Some(reach) = &node.connection {
         let unknown = context.glyphs.unknown;
         let or_unknown = |text: &str| if text.is_empty() { String::from(unknown) } else { sanitize(text) };
         let old =
@@ -142,7 +142,7 @@ pub(crate) fn cluster_lines(context: &DrawContext<'_>) -> Vec<Vec<Span>> {
 
 pub(crate) fn node_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Vec<Span>> {
     let mut lines = run_state_lines(context, node, columns);
-    if let Some(own) = &node.own {
+    if let Some(own) = &node.native {
         lines.extend(status_lines(context, node, own, columns));
     } else if node.role.is_some() {
         lines.extend(polled_lines(context, node, columns));
@@ -164,7 +164,7 @@ fn polled_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec
         ("log", format!("last {}  commit {}  apply {}", or_dash(last), or_dash(node.commit), or_dash(node.applied))),
         ("disk", format!("sync p50 {} p99 {}", time(vitals.sync.p50_us), time(vitals.sync.p99_us))),
     ]);
-    fields.extend(vitals.database.map(|database| ("database", insight::database_words(&database))));
+    fields.extend(vitals.database.map(|database| ("database", insight::describe_database(&database))));
     let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
     let mut lines: Vec<_> =
         fields.iter().flat_map(|(word, value)| labeled(word, value, slot, context.theme, columns)).collect();
@@ -175,7 +175,7 @@ fn polled_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec
     lines
 }
 
-fn status_lines(context: &DrawContext<'_>, node: &NodeView, own: &OwnReport, columns: u16) -> Vec<Vec<Span>> {
+fn status_lines(context: &DrawContext<'_>, node: &NodeView, own: &NativeReport, columns: u16) -> Vec<Vec<Span>> {
     let theme = context.theme;
     let is_fresh = context.is_fresh(node);
     let unknown = context.glyphs.unknown;
@@ -224,7 +224,7 @@ fn log_fields(status: &Status, unknown: &str) -> Vec<(&'static str, String)> {
 }
 
 /// Returns labeled values for a running node's timers, votes and traffic.
-fn activity_fields(context: &DrawContext<'_>, own: &OwnReport) -> Vec<(&'static str, String)> {
+fn activity_fields(context: &DrawContext<'_>, own: &NativeReport) -> Vec<(&'static str, String)> {
     let status = &own.status;
     let metrics = &own.metrics;
     let ticks = |ticks: u64| duration(ticks * TICK_US);
@@ -374,7 +374,7 @@ fn metric_fields(metrics: &Metrics) -> Vec<(&'static str, String)> {
     fields
         .push(("campaigns", format!("{elections} since its start, {} since it last knew a leader", recent.campaigns)));
     let led = recent.led.iter().map(|led| match led.ended {
-        Some(reason) => format!("{} ({})", led.term, stepped_down(reason)),
+        Some(reason) => format!("{} ({})", led.term, describe_step_down(reason)),
         None => format!("{} (at this report)", led.term),
     });
     if !recent.led.is_empty() {
@@ -413,13 +413,13 @@ fn traffic_fields(traffic: &Traffic) -> Vec<(&'static str, String)> {
             format!("{} {}{bytes}{lost}", peer.id, counted(peer.received as usize, "message", "messages")),
         ));
     }
-    if traffic.turned_away + traffic.malformed > 0 {
-        fields.push(("port", format!("{} rejected, {} malformed", traffic.turned_away, traffic.malformed)));
+    if traffic.rejected + traffic.malformed > 0 {
+        fields.push(("port", format!("{} rejected, {} malformed", traffic.rejected, traffic.malformed)));
     }
     fields
 }
 
-fn environment_fields(environment: &Surroundings) -> Vec<(&'static str, String)> {
+fn environment_fields(environment: &NodeEnvironment) -> Vec<(&'static str, String)> {
     let mut fields = Vec::new();
     if let Some(disk) = environment.disk {
         fields.push(("space", format!("{} of {} free", size(disk.free_bytes), size(disk.total_bytes))));
@@ -451,7 +451,7 @@ fn environment_fields(environment: &Surroundings) -> Vec<(&'static str, String)>
 pub(crate) fn report_lines(
     context: &DrawContext<'_>,
     node: &NodeView,
-    own: &OwnReport,
+    own: &NativeReport,
     columns: u16,
 ) -> Vec<Vec<Span>> {
     let age = context
@@ -463,7 +463,7 @@ pub(crate) fn report_lines(
     fields.extend(raft_fields(&own.status));
     fields.extend(metric_fields(&own.metrics));
     fields.extend(own.traffic.iter().flat_map(traffic_fields));
-    fields.extend(environment_fields(&node.surroundings));
+    fields.extend(environment_fields(&node.environment));
     let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
     let mut lines = vec![Vec::new()];
     lines.extend(fields.iter().flat_map(|(word, value)| labeled(word, value, slot, context.theme, columns)));

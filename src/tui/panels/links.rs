@@ -62,9 +62,9 @@ impl<'a> LinkCell<'a> {
             // There is one probe per second. Losses that a healed fault may have caused say nothing
             // about the link now.
             let since_us = context.view.now_us.saturating_sub(u64::from(lost.total) * 1_000_000);
-            let was_healed = context.view.past.faults.iter().any(|fault| fault.ended_us > Some(since_us));
+            let was_healed = context.view.history.faults.iter().any(|fault| fault.ended_us > Some(since_us));
             if was_healed
-                && context.state.session.capabilities().is_own
+                && context.state.session.capabilities().owns_cluster
                 && context.view.rules_on(from, to).next().is_none()
             {
                 *lost = ProbeLoss::default();
@@ -103,7 +103,7 @@ impl<'a> LinkCell<'a> {
         let glyphs = self.context.glyphs;
         match self.link.reachability {
             Reachability::Unknown if self.is_cut() => glyphs.bad,
-            Reachability::Unknown => glyphs.unheard,
+            Reachability::Unknown => glyphs.unreachable,
             Reachability::Closed { .. } if self.is_one_way() => glyphs.to,
             Reachability::Closed { .. } => glyphs.bad,
             Reachability::Open { lost } if lost.lost > 0 => "%",
@@ -190,7 +190,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         let idle = "followers send each other no messages, so the links between them are not measured";
         lines.push(vec![span(if is_counted { idle } else { "these members do not report their traffic" }, muted)]);
     } else if notes.is_empty() {
-        let is_measured = state.view.nodes.iter().any(|node| !node.surroundings.links.is_empty());
+        let is_measured = state.view.nodes.iter().any(|node| !node.environment.links.is_empty());
         let healthy_text = "no link has a fault or recent probe loss";
         lines.push(vec![span(if is_measured { healthy_text } else { "no node has reported any probes yet" }, muted)]);
     }
@@ -200,7 +200,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     let glyphs = context.glyphs;
     let legend = format!(
         "{} open  % lossy  ~ has a fault  {} blocked one way  {} blocked  {} not measured",
-        glyphs.good, glyphs.to, glyphs.bad, glyphs.unheard
+        glyphs.good, glyphs.to, glyphs.bad, glyphs.unreachable
     );
     lines.push(Vec::new());
     lines.extend(wrap(&legend, columns).into_iter().map(|part| vec![span(part, muted)]));

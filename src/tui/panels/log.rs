@@ -10,7 +10,7 @@ use ratatui::style::{Modifier, Style};
 use ratatui::widgets::Widget;
 
 use super::nodes;
-use crate::insight::logs::{self, Cell, Standout, cell, standouts};
+use crate::insight::logs::{self, Cell, LogAnomaly, cell, find_anomalies};
 use crate::model::{EntryContent, NodeView, RunState};
 use crate::raft::{Index, NodeId};
 use crate::tui::action::BrowseAction;
@@ -107,7 +107,7 @@ pub fn visible_columns(state: &State, available: u16) -> Vec<LogColumn> {
     };
     let first_of = |columns: &[LogColumn]| columns.first().and_then(|column| column.index);
     let all = newest(1, available);
-    let hidden = standouts(&state.view).into_iter().find(|one| one.is_conflict && Some(one.from) < first_of(&all));
+    let hidden = find_anomalies(&state.view).into_iter().find(|one| one.is_conflict && Some(one.from) < first_of(&all));
     let Some(conflict) = hidden else { return all };
     let pinned = fit_columns(state, conflict.from..=conflict.to, available * 2 / 5);
     if pinned.is_empty() {
@@ -199,7 +199,7 @@ pub(crate) fn jump_to_edge(state: &mut State, first: bool) {
 /// Selects the next missing, uncommitted or conflicting entry and its node, wrapping around at the
 /// end.
 pub(crate) fn select_next_problem(state: &mut State) {
-    let all = standouts(&state.view);
+    let all = find_anomalies(&state.view);
     let here = state.panels.log.cursor.map(|entry| (entry.0, state.panels.nodes.selected()));
     let next =
         all.iter().find(|one| here.is_none_or(|here| (one.from, one.node) > here)).or_else(|| all.first()).copied();
@@ -233,7 +233,7 @@ struct LogMatrix<'a> {
     columns: Vec<LogColumn>,
     /// The width of the node labels before the first entry.
     label: u16,
-    standouts: Vec<Standout>,
+    standouts: Vec<LogAnomaly>,
     /// The entry that Enter opens, if the log pane has the focus.
     selected: Option<Index>,
 }
@@ -257,7 +257,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         context: &context,
         columns: visible_columns(state, areas.log_cells_width(state)),
         label: areas.log_label_width(state),
-        standouts: standouts(&state.view),
+        standouts: find_anomalies(&state.view),
         selected: focused.then(|| selected_entry(state)).flatten(),
     };
     let has_footer = state.layout.is_zoomed() && state.view.nodes.len() + 1 < usize::from(inner.height);
@@ -275,7 +275,7 @@ pub(crate) fn legend(state: &State, theme: &Theme, available: u16) -> Vec<Span> 
         (state.panels.log.scroll != LogScroll::Follow).then_some(follow.as_str()),
         Some("[ ] committed"),
         // Either of two conflicting entries may survive until the leader commits its version.
-        standouts(&state.view)
+        find_anomalies(&state.view)
             .iter()
             .find(|one| one.is_conflict)
             .map(|one| if Some(Index(one.from)) <= commit { "! will be replaced" } else { "! conflict" }),
@@ -312,7 +312,7 @@ impl LogMatrix<'_> {
     fn draw_indexes(&self, area: Rect, buf: &mut Buffer) {
         let DrawContext { state, theme, .. } = self.context;
         if self.columns.is_empty() {
-            LineWriter::new(buf, area, 0, state).skip(self.label + 1).put("no entries yet", theme.style(Slot::Muted));
+            LineWriter::new(buf, area, 0, state).skip(self.label + 1).write("no entries yet", theme.style(Slot::Muted));
         }
         let places = self.columns.iter().enumerate().rev();
         let mut indexes: Vec<_> = places.filter_map(|(place, column)| Some((place, Index(column.index?)))).collect();
@@ -324,7 +324,7 @@ impl LogMatrix<'_> {
             if from >= area.x && taken.iter().all(|(start, end)| from > *end || from + digits < *start) {
                 taken.push((from, from + digits));
                 let slot = if self.selected == Some(index) { Slot::Cursor } else { Slot::Heading };
-                LineWriter::new(buf, area, 0, state).to(from).put(&index.to_string(), theme.style(slot));
+                LineWriter::new(buf, area, 0, state).advance_to(from).write(&index.to_string(), theme.style(slot));
             }
         }
     }
@@ -340,14 +340,14 @@ impl LogMatrix<'_> {
         let mut writer = LineWriter::new(buf, area, 0, state);
         if self.label > 0 {
             let (_, style) = context.role(node, true);
-            writer.field(&[span(if is_selected { glyphs.mark } else { " " }, theme.style(Slot::Key))], 2);
+            writer.field(&[span(if is_selected { glyphs.marker } else { " " }, theme.style(Slot::Key))], 2);
             writer.field(&[span(node.id.to_string(), style)], layout::name_width(state)).skip(1);
-            writer.put(glyphs.node(node), style);
+            writer.write(glyphs.node(node), style);
         }
         let shows_values = logs::shows_values(context.view);
         for column in &self.columns {
             let Some(index) = column.index.map(Index) else {
-                writer.skip(column.width - 1).put(glyphs.ellipsis, theme.style(Slot::Muted));
+                writer.skip(column.width - 1).write(glyphs.ellipsis, theme.style(Slot::Muted));
                 continue;
             };
             let label = shows_values.then(|| logs::label(context.view, node, index)).flatten();
@@ -375,7 +375,7 @@ impl LogMatrix<'_> {
         for (glyph, column, beyond) in [(glyphs.before, left, before), (glyphs.after, right, after)] {
             if let Some(is_conflict) = beyond {
                 let slot = if is_conflict { Slot::EntryConflict } else { Slot::Warn };
-                LineWriter::new(buf, area, 0, state).to(column).put(glyph, theme.style(slot));
+                LineWriter::new(buf, area, 0, state).advance_to(column).write(glyph, theme.style(slot));
             }
         }
     }
@@ -389,7 +389,7 @@ fn draw_leader_line(context: &DrawContext<'_>, inner: Rect, buf: &mut Buffer) {
     let mut writer = LineWriter::new(buf, inner, y, context.state);
     writer.skip(2);
     let Some(leader) = context.leader else {
-        writer.put("no leader: no entries are sent", muted);
+        writer.write("no leader: no entries are sent", muted);
         return;
     };
     let text = theme.style(Slot::Text);
@@ -397,15 +397,15 @@ fn draw_leader_line(context: &DrawContext<'_>, inner: Rect, buf: &mut Buffer) {
         leader.followers.iter().flatten().map(|peer| (peer.id, peer.match_index)).collect();
     let nexts: Vec<(NodeId, Option<Index>)> =
         leader.followers.iter().flatten().map(|peer| (peer.id, peer.next_index)).collect();
-    writer.put(&format!("{} knows", leader.id), theme.style(Slot::Leader));
-    writer.put(&format!("  committed {}", or_dash(leader.commit)), text);
+    writer.write(&format!("{} knows", leader.id), theme.style(Slot::Leader));
+    writer.write(&format!("  committed {}", or_dash(leader.commit)), text);
     let one = |(id, index): &(NodeId, Option<Index>)| format!(" {id} {}", or_dash(*index));
     for (word, values) in [("match", matches), ("next", nexts)] {
         let list: String = values.iter().map(one).collect();
         if u16::try_from(word.len() + list.len() + 3).unwrap_or(u16::MAX) > writer.remaining() {
             return;
         }
-        writer.put(&format!("   {word}"), muted).put(&list, text);
+        writer.write(&format!("   {word}"), muted).write(&list, text);
     }
 }
 
@@ -420,7 +420,7 @@ pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: 
     if state.view.is_polled() {
         LineWriter::new(buf, inner, 0, state)
             .skip(2)
-            .put("entries are not read from this cluster", theme.style(Slot::Muted));
+            .write("entries are not read from this cluster", theme.style(Slot::Muted));
         return;
     }
     let mut shown = visible_indexes(state);
@@ -477,12 +477,12 @@ pub(crate) fn draw_index_bars(state: &State, theme: &Theme, area: Rect, buf: &mu
         let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
         let applied = or_dash(node.applied);
         let commit = or_dash(node.commit);
-        writer.put(&format!("applied {applied:>digits$}  commit {commit:>digits$}  "), theme.style(slot));
+        writer.write(&format!("applied {applied:>digits$}  commit {commit:>digits$}  "), theme.style(slot));
         let available = u128::from(writer.remaining().saturating_sub(1));
         let cells = |index: u64| (u128::from(index - start) * available / u128::from((end - start).max(1))) as usize;
         let done = node.applied.map_or(0, |index| cells(index.0));
         let rest = node.commit.map_or(0, |index| cells(index.0)).saturating_sub(done);
-        writer.put(&context.glyphs.bar_full.repeat(done), theme.style(Slot::TimerElapsed));
-        writer.put(&context.glyphs.bar_rest.repeat(rest), theme.style(Slot::TimerRest));
+        writer.write(&context.glyphs.bar_full.repeat(done), theme.style(Slot::TimerElapsed));
+        writer.write(&context.glyphs.bar_rest.repeat(rest), theme.style(Slot::TimerRest));
     }
 }

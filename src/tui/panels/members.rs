@@ -69,7 +69,7 @@ impl MemberStatus {
 pub struct MemberRow {
     pub node: NodeId,
     /// The node's current status.
-    pub now: MemberStatus,
+    pub current: MemberStatus,
     /// The node's status after the change.
     pub planned: MemberStatus,
 }
@@ -96,7 +96,7 @@ impl MembersDraft {
         let row = |node| {
             let now = MemberStatus::of(node, members);
             let planned = if members.is_joint() { MemberStatus::of(node, &members.after_joint()) } else { now };
-            MemberRow { node, now, planned: self.edits.get(&node).copied().unwrap_or(planned) }
+            MemberRow { node, current: now, planned: self.edits.get(&node).copied().unwrap_or(planned) }
         };
         nodes.into_iter().map(row).collect()
     }
@@ -110,7 +110,7 @@ impl MembersDraft {
 
     /// Requests a status for a node, or drops the edit if the node already has that status.
     pub fn set_status(&mut self, row: MemberRow, planned: MemberStatus) {
-        if row.now == planned {
+        if row.current == planned {
             self.edits.remove(&row.node);
         } else {
             self.edits.insert(row.node, planned);
@@ -131,10 +131,10 @@ impl MembersDraft {
             return if self.edits.is_empty() { Ok(None) } else { Err(ChangeRefusal::UnderWay.to_string()) };
         }
         let rows = self.rows(view);
-        let changed: Vec<_> = rows.iter().filter(|row| row.now != row.planned).collect();
+        let changed: Vec<_> = rows.iter().filter(|row| row.current != row.planned).collect();
         let one = |row: &MemberRow| {
             let node = row.node;
-            match (row.now, row.planned) {
+            match (row.current, row.planned) {
                 (MemberStatus::Out, planned) => {
                     MemberOperation::Add { node, address: None, learner: planned == MemberStatus::Learner }
                 }
@@ -147,8 +147,8 @@ impl MembersDraft {
             [] => Ok(None),
             [row] => Ok(Some(one(row))),
             [
-                MemberRow { node: old, now: MemberStatus::Voter, planned: MemberStatus::Out },
-                MemberRow { node: new, now: MemberStatus::Out, planned: MemberStatus::Voter },
+                MemberRow { node: old, current: MemberStatus::Voter, planned: MemberStatus::Out },
+                MemberRow { node: new, current: MemberStatus::Out, planned: MemberStatus::Voter },
             ] => Ok(Some(MemberOperation::Replace { old: *old, new: *new, address: None })),
             _ => Err("make one change or replace one voter at a time: press c to start over".to_owned()),
         }
@@ -225,7 +225,7 @@ fn apply(state: &mut State) -> Vec<Effect> {
         }
     };
     if let Err(refused) = MemberPlan::of(&state.view, &operation) {
-        draft.error = Some(sanitize(&refused.why));
+        draft.error = Some(sanitize(&refused.message));
         return Vec::new();
     }
     let is_new = matches!(operation, MemberOperation::Add { .. } | MemberOperation::Replace { .. });
@@ -272,14 +272,14 @@ fn table_row(context: &DrawContext<'_>, row: MemberRow, is_selected: bool) -> Ta
     let role = context.view.node(row.node).map(|node| context.role(node, false));
     let (role, style) = role.unwrap_or_else(|| (String::from("+ new"), theme.style(Slot::Info)));
     let mut cells = nodes::label_cells(context, row.node, span(role, style), is_selected);
-    let current = match row.now {
+    let current = match row.current {
         MemberStatus::Voter => span("voter", theme.style(Slot::Text)),
         MemberStatus::Learner => span("learner", theme.style(Slot::Text)),
         MemberStatus::Out => span(context.glyphs.unknown, theme.style(Slot::Muted)),
     };
     cells.push(vec![current]);
     let planned = match row.planned {
-        _ if row.now == row.planned => span(context.glyphs.dot, theme.style(Slot::EntryMissing)),
+        _ if row.current == row.planned => span(context.glyphs.dot, theme.style(Slot::EntryMissing)),
         MemberStatus::Voter => span("VOTER", theme.style(Slot::Ok)),
         MemberStatus::Learner => span("LEARNER", theme.style(Slot::Info)),
         MemberStatus::Out => span("REMOVED", theme.style(Slot::Bad)),
@@ -312,10 +312,10 @@ fn draw_summary(context: &DrawContext<'_>, draft: &MembersDraft, area: Rect, buf
     let (text, style) = match (&draft.error, &operation, &plan) {
         (Some(error), ..) => (error.clone(), theme.style(Slot::Error)),
         (None, Err(reason), _) => (reason.clone(), theme.style(Slot::Error)),
-        (None, _, Some(Err(refused))) => (sanitize(&refused.why), theme.style(Slot::Bad)),
+        (None, _, Some(Err(refused))) => (sanitize(&refused.message), theme.style(Slot::Bad)),
         (None, Ok(Some(operation)), Some(Ok(plan))) => {
             let forecast = insight::forecast(context.view, &Operation::Members(operation.clone()));
-            let course = forecast.map(|forecast| format!("; {}", sanitize(&insight::forecast_in_short(&forecast))));
+            let course = forecast.map(|forecast| format!("; {}", sanitize(&insight::brief_forecast(&forecast))));
             (plan.tolerance() + &course.unwrap_or_default(), theme.style(Slot::Text))
         }
         (None, Ok(_), _) if members.is_joint() => {
@@ -323,10 +323,10 @@ fn draw_summary(context: &DrawContext<'_>, draft: &MembersDraft, area: Rect, buf
         }
         (None, Ok(_), _) => ("a adds a node, x removes one, r replaces one".to_owned(), muted),
     };
-    LineWriter::new(buf, area, 4, state).skip(2).put(&text, style);
+    LineWriter::new(buf, area, 4, state).skip(2).write(&text, style);
     if let Ok(Some(operation)) = operation {
         let line = command::line(state.session.grammar(), &Operation::Members(operation));
-        LineWriter::new(buf, area, 5, state).skip(2).put(&format!("$ {line}"), theme.style(Slot::Input));
+        LineWriter::new(buf, area, 5, state).skip(2).write(&format!("$ {line}"), theme.style(Slot::Input));
     }
 }
 

@@ -8,7 +8,7 @@ use ratatui::widgets::Widget;
 
 use super::drills::stop_all;
 use super::prompt::{self, PromptKind};
-use crate::model::Can;
+use crate::model::Supported;
 use crate::raft::NodeId;
 use crate::tui::action::{self, Action, Binding, BrowseAction, Context, GlobalAction, OverlayAction};
 use crate::tui::effect::Effect;
@@ -66,7 +66,7 @@ pub struct MenuItem {
     pub name: &'static str,
     pub help: &'static str,
     /// Whether the session allows the item's action.
-    pub can: Can,
+    pub availability: Supported,
     pub choice: MenuChoice,
 }
 
@@ -88,14 +88,14 @@ pub struct Menu {
 
 impl Menu {
     /// Returns the items that match the filter.
-    pub fn shown(&self) -> impl Iterator<Item = &MenuItem> {
+    pub fn matching_items(&self) -> impl Iterator<Item = &MenuItem> {
         let filter = self.filter.as_deref().unwrap_or_default();
         self.items.iter().filter(move |item| matches_filter(filter, &format!("{} {}", item.name, item.help)))
     }
 
     /// Returns the menu's area within `body`, including the frame.
     #[must_use]
-    pub fn place(&self, body: Rect) -> Rect {
+    pub fn area(&self, body: Rect) -> Rect {
         let rows = u16::try_from(self.items.len() + 2).unwrap_or(u16::MAX);
         let Position { x, y } = self.at.unwrap_or_else(|| Position { x: body.x, y: body.bottom() });
         Rect { x, y, width: WIDTH, height: rows }.clamp(body)
@@ -103,15 +103,15 @@ impl Menu {
 
     /// Returns the scroll offset that keeps the selected item within `rows` rows.
     #[must_use]
-    pub fn first_shown(&self, rows: u16) -> usize {
+    pub fn scroll_offset(&self, rows: u16) -> usize {
         (self.selected + 1).saturating_sub(usize::from(rows))
     }
 }
 
 impl MenuItem {
     fn for_action(state: &State, key: Key, row: &Binding) -> Self {
-        let can = row.need.met(state.session.capabilities(), &state.view.session.mode);
-        Self { key, name: row.name, help: row.help, can, choice: MenuChoice::Action(row.action) }
+        let availability = row.requirement.check(state.session.capabilities(), &state.view.session.mode);
+        Self { key, name: row.name, help: row.help, availability, choice: MenuChoice::Action(row.action) }
     }
 }
 
@@ -134,12 +134,12 @@ impl Menu {
         let faults = NODE_FAULTS.into_iter().filter_map(|(key, name, value, help)| {
             let receiver = if value == ">" { other_node(state)?.to_string() } else { String::new() };
             let line = format!("{name} {node}{value}{receiver}");
-            let can = action::check_allowed(
+            let availability = action::check_allowed(
                 &state.session.grammar().parse(&line).ok()?,
                 state.session.capabilities(),
                 &state.view.session.mode,
             );
-            Some(MenuItem { key: Key::char(key), name, help, can, choice: MenuChoice::Line(line) })
+            Some(MenuItem { key: Key::char(key), name, help, availability, choice: MenuChoice::Line(line) })
         });
         Self { title: node.to_string(), items: actions.chain(faults).collect(), filter: None, selected: 0, at }
     }
@@ -155,11 +155,11 @@ pub(crate) fn on_key(state: &mut State, mut menu: Menu, key: Key) -> Vec<Effect>
     if let Some(item) = menu.items.iter().find(|item| item.key == key) {
         return choose(state, item);
     }
-    match state.keymap.look_up(Context::Overlay, key) {
+    match state.keymap.lookup(Context::Overlay, key) {
         KeyMatch::Action(Action::Overlay(action)) => handle_action(state, menu, action),
         KeyMatch::Action(Action::Global(GlobalAction::Interrupt)) => Vec::new(),
         KeyMatch::Action(action) => perform(state, action, key),
-        KeyMatch::Prefix | KeyMatch::Nothing if state.keymap.means(key, BrowseAction::StopAll) => stop_all(state),
+        KeyMatch::Prefix | KeyMatch::Nothing if state.keymap.is_bound_to(key, BrowseAction::StopAll) => stop_all(state),
         KeyMatch::Prefix | KeyMatch::Nothing => warn(state, &format!("{key} is not in this menu; ? lists the keys")),
     }
 }
@@ -167,9 +167,11 @@ pub(crate) fn on_key(state: &mut State, mut menu: Menu, key: Key) -> Vec<Effect>
 /// Applies `key` to the menu's filter. Returns whether the key was consumed.
 fn edits_filter(state: &State, filter: &mut Option<String>, key: Key) -> bool {
     match (filter.as_mut(), key.code) {
-        (None, _) if state.keymap.means(key, BrowseAction::Filter) => *filter = Some(String::new()),
+        (None, _) if state.keymap.is_bound_to(key, BrowseAction::Filter) => *filter = Some(String::new()),
         (Some(text), KeyCode::Backspace) => _ = text.pop(),
-        (Some(text), KeyCode::Char(c)) if !key.ctrl && !key.alt && !state.keymap.means(key, BrowseAction::StopAll) => {
+        (Some(text), KeyCode::Char(c))
+            if !key.ctrl && !key.alt && !state.keymap.is_bound_to(key, BrowseAction::StopAll) =>
+        {
             text.push(c);
         }
         _ => return false,
@@ -179,12 +181,12 @@ fn edits_filter(state: &State, filter: &mut Option<String>, key: Key) -> bool {
 
 /// A click on an item chooses it; a click elsewhere closes the menu.
 pub(crate) fn on_mouse(state: &mut State, menu: Menu, mouse: Mouse) -> Vec<Effect> {
-    let inner = layout::inner(menu.place(state.areas().body), true);
+    let inner = layout::inner(menu.area(state.areas().body), true);
     match mouse.action {
         MouseAction::Up => handle_action(state, menu, OverlayAction::Up),
         MouseAction::Down => handle_action(state, menu, OverlayAction::Down),
         MouseAction::Click if inner.contains(Position { x: mouse.column, y: mouse.row }) => {
-            let selected = menu.first_shown(inner.height) + usize::from(mouse.row - inner.y);
+            let selected = menu.scroll_offset(inner.height) + usize::from(mouse.row - inner.y);
             handle_action(state, Menu { selected, ..menu }, OverlayAction::Run)
         }
         MouseAction::Click | MouseAction::RightClick | MouseAction::Drag => Vec::new(),
@@ -192,14 +194,14 @@ pub(crate) fn on_mouse(state: &mut State, menu: Menu, mouse: Mouse) -> Vec<Effec
 }
 
 fn handle_action(state: &mut State, menu: Menu, action: OverlayAction) -> Vec<Effect> {
-    let last = menu.shown().count().saturating_sub(1);
+    let last = menu.matching_items().count().saturating_sub(1);
     let selected = match action {
         OverlayAction::Up => menu.selected.saturating_sub(1),
         OverlayAction::Down => (menu.selected + 1).min(last),
         OverlayAction::PageUp => 0,
         OverlayAction::PageDown => last,
         OverlayAction::Run => {
-            return menu.shown().nth(menu.selected).map(|item| choose(state, item)).unwrap_or_default();
+            return menu.matching_items().nth(menu.selected).map(|item| choose(state, item)).unwrap_or_default();
         }
         OverlayAction::Close => return Vec::new(),
     };
@@ -208,10 +210,10 @@ fn handle_action(state: &mut State, menu: Menu, action: OverlayAction) -> Vec<Ef
 }
 
 fn choose(state: &mut State, item: &MenuItem) -> Vec<Effect> {
-    match (&item.choice, item.can) {
+    match (&item.choice, item.availability) {
         (MenuChoice::Action(action), _) => perform(state, *action, item.key),
-        (MenuChoice::Line(_), Can::No(reason)) => warn(state, &format!("{}: {reason}", item.name)),
-        (MenuChoice::Line(line), Can::Yes) => {
+        (MenuChoice::Line(_), Supported::No(reason)) => warn(state, &format!("{}: {reason}", item.name)),
+        (MenuChoice::Line(line), Supported::Yes) => {
             prompt::open_with(state, PromptKind::Command, line.clone());
             Vec::new()
         }
@@ -230,7 +232,7 @@ fn other_node(state: &State) -> Option<NodeId> {
 }
 
 pub(crate) fn draw(state: &State, menu: &Menu, theme: &Theme, body: Rect, buf: &mut Buffer) {
-    let place = menu.place(body);
+    let place = menu.area(body);
     let note = match &menu.filter {
         Some(filter) => [span(format!("/{}  Esc closes", sanitize(filter)), theme.style(Slot::Info))],
         None => [span("press a key  / searches  Esc closes", theme.style(Slot::Muted))],
@@ -238,13 +240,13 @@ pub(crate) fn draw(state: &State, menu: &Menu, theme: &Theme, body: Rect, buf: &
     let inner = draw_popup(state, theme, &menu.title, &note, place, buf);
     let glyphs = state.glyphs();
     let names = menu.items.iter().map(|item| width(item.name)).max().unwrap_or(0);
-    if menu.shown().next().is_none() {
-        LineWriter::new(buf, inner, 0, state).skip(2).put("no matches", theme.style(Slot::Muted));
+    if menu.matching_items().next().is_none() {
+        LineWriter::new(buf, inner, 0, state).skip(2).write("no matches", theme.style(Slot::Muted));
     }
-    let items = menu.shown().enumerate().map(|(at, item)| {
-        let (key, name, text) = match item.can {
-            Can::Yes => (Slot::Key, Slot::Text, item.help),
-            Can::No(reason) => (Slot::Placeholder, Slot::Placeholder, reason),
+    let items = menu.matching_items().enumerate().map(|(at, item)| {
+        let (key, name, text) = match item.availability {
+            Supported::Yes => (Slot::Key, Slot::Text, item.help),
+            Supported::No(reason) => (Slot::Placeholder, Slot::Placeholder, reason),
         };
         let mut line = vec![
             selection_marker(state, theme, at == menu.selected),

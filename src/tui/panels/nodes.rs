@@ -170,7 +170,7 @@ fn shows_node(state: &State, node: &NodeView) -> bool {
         return true;
     }
     let role = node.role_name().unwrap_or_default();
-    let address = node.reach.as_ref().map_or("", |reach| reach.address.as_str());
+    let address = node.connection.as_ref().map_or("", |reach| reach.address.as_str());
     let presence = insight::presence(&state.view, node).name();
     matches_filter(filter, &format!("{} {role} {} {presence} {address}", node.id, node.run_state.name()))
 }
@@ -300,10 +300,10 @@ fn all_columns(context: &DrawContext<'_>) -> Vec<Column> {
         })
         .named("apply"),
         number_column("sent", 16, 5, |c, n| {
-            c.value(n, n.own.as_ref().map(|own| short_count(own.metrics.messages_out)))
+            c.value(n, n.native.as_ref().map(|own| short_count(own.metrics.messages_out)))
         }),
         number_column("received", 15, 5, |c, n| {
-            c.value(n, n.own.as_ref().map(|own| short_count(own.metrics.messages_in)))
+            c.value(n, n.native.as_ref().map(|own| short_count(own.metrics.messages_in)))
         }),
         number_column("lag", 14, index.max(3), lag),
         number_column("match", 8, index, |c, n| c.value(n, c.peer(n).and_then(|peer| peer.match_index))),
@@ -329,7 +329,7 @@ fn all_columns(context: &DrawContext<'_>) -> Vec<Column> {
     if context.view.session.hosting != Hosting::InProcess {
         all.push(number_column("age", 11, 5, age_of));
         all.push(number_column("rtt", 3, 6, |c, n| {
-            let round_trip = n.reach.as_ref().and_then(|reach| reach.round_trip_us).filter(|_| c.is_fresh(n));
+            let round_trip = n.connection.as_ref().and_then(|reach| reach.round_trip_us).filter(|_| c.is_fresh(n));
             c.value(n, round_trip.map(duration))
         }));
     }
@@ -488,7 +488,7 @@ fn election_timer(context: &DrawContext<'_>, status: &Status, columns: u16) -> V
 }
 
 fn message_rates(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
-    let metrics = node.own.as_ref().map(|own| &own.metrics).filter(|_| context.is_fresh(node));
+    let metrics = node.native.as_ref().map(|own| &own.metrics).filter(|_| context.is_fresh(node));
     let rates = |metrics: &Metrics| format!("{}/{}", rate(metrics.in_per_second), rate(metrics.out_per_second));
     context.value(node, metrics.map(rates))
 }
@@ -571,8 +571,8 @@ fn table_row(context: &DrawContext<'_>, node: &NodeView, columns: &[Column], rol
     let role = span(truncate(&role, role_width, context.glyphs).into_owned(), style);
     let mut cells = label_cells(context, node.id, role, context.state.panels.nodes.selected == node.id);
     // A halted node shows the reason instead of its last numbers, which remain on its detail page.
-    if let RunState::Halted { why } = &node.run_state {
-        return TableRow { cells, rest: vec![spacer(1), span(sanitize(why), context.theme.style(Slot::Bad))] };
+    if let RunState::Halted { reason } = &node.run_state {
+        return TableRow { cells, rest: vec![spacer(1), span(sanitize(reason), context.theme.style(Slot::Bad))] };
     }
     cells.extend(columns.iter().map(|column| match column.name {
         "timer" => timer_spans(context, node, column.width - column.indent),

@@ -18,17 +18,18 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     let mut writer = LineWriter::new(buf, areas.notice, 0, state);
     writer.skip(1);
     if let Some(toast) = &state.toast {
-        writer.put(&toast.text, tone_style(theme, toast.tone));
+        writer.write(&toast.text, tone_style(theme, toast.tone));
     } else if active_show(state).is_some() {
         // A presentation shows its own text instead of notices.
     } else if let Some(pending) = state.requests.pending().last().filter(|_| areas.events.is_empty()) {
-        writer.put(&format!("waiting: {} {}", pending.line, state.glyphs().ellipsis), theme.style(Slot::Info));
+        writer.write(&format!("waiting: {} {}", pending.line, state.glyphs().ellipsis), theme.style(Slot::Info));
     } else if areas.verdict.is_empty() {
         let view = &*insight::as_running(&state.view);
         let mut all = health::problems(state, view, theme);
-        if matches!(state.mode, InputMode::Browse) && state.tour.is_none() && state.session.capabilities().is_own {
+        if matches!(state.mode, InputMode::Browse) && state.tour.is_none() && state.session.capabilities().owns_cluster
+        {
             let is_first =
-                all.is_empty() && !view.is_polled() && view.past.faults.is_empty() && view.clients.applied == 0;
+                all.is_empty() && !view.is_polled() && view.history.faults.is_empty() && view.clients.applied == 0;
             all.extend(tip(state, view).map(|tip| status_item(7, vec![span(tip, theme.style(Slot::Info))])));
             let tour = format!("New here? {} starts a tour.", state.keymap.key_of(BrowseAction::Tour));
             all.extend(is_first.then(|| status_item(1, vec![span(tour, theme.style(Slot::Muted))])));
@@ -39,7 +40,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         status_line::write(&mut writer, all);
     } else {
         for (text, slot) in engine_notices(state) {
-            writer.put(&text, theme.style(slot)).skip(2);
+            writer.write(&text, theme.style(slot)).skip(2);
         }
     }
 }
@@ -65,14 +66,14 @@ fn tip(state: &State, view: &ClusterView) -> Option<String> {
     if state.view.stopped {
         return Some(format!("The clock is paused. Press {} to resume.", key(BrowseAction::Clock)));
     }
-    let leader = view.leader().filter(|_| insight::verdict(view).is_good())?;
+    let leader = view.leader().filter(|_| insight::verdict(view).is_healthy())?;
     let crashed = view.nodes.iter().find(|node| matches!(node.run_state, RunState::Crashed { .. }));
-    let has_tried = |word: &str| view.past.faults.iter().any(|fault| fault.text.contains(word));
+    let has_tried = |word: &str| view.history.faults.iter().any(|fault| fault.text.contains(word));
     Some(if !view.faults.is_empty() {
         format!("{} heals.", key(BrowseAction::Heal))
     } else if let Some(node) = crashed {
         format!("Try: {} restarts {}.", state.keys_for(node.id, BrowseAction::Restart), node.id)
-    } else if view.past.faults.is_empty() {
+    } else if view.history.faults.is_empty() {
         format!("Try: {} crashes the leader.", state.keys_for(leader.id, BrowseAction::Crash))
     } else if view.clients.applied == 0 {
         format!("Try: {} submits a write, such as SET city Oslo.", key(BrowseAction::Submit))

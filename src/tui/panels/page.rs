@@ -131,7 +131,7 @@ fn contents(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, 
                 lines.extend(inspector::peer_lines(&context, node));
                 lines.extend(inspector::cluster_lines(&context));
                 let rest = |own| inspector::report_lines(&context, node, own, text_width);
-                lines.extend(node.own.as_deref().map(rest).unwrap_or_default());
+                lines.extend(node.native.as_deref().map(rest).unwrap_or_default());
                 (format!("Node {}", node.id), lines)
             }
             None => (String::from("Node"), Vec::new()),
@@ -165,7 +165,7 @@ fn event_lines(state: &State, theme: &Theme, serial: u64, columns: u16) -> Vec<V
         wrap(&line.text, columns).into_iter().map(|text| vec![span(text, tone_style(theme, line.tone))]).collect();
     lines.push(Vec::new());
     let text = theme.style(Slot::Text);
-    if line.earlier {
+    if line.is_from_journal {
         let when = format!("{} before attaching, from the node's journal", duration(line.at_us));
         lines.push(vec![span(label("when"), muted), span(when, text)]);
     } else {

@@ -92,7 +92,7 @@ impl Strength {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionDraft {
     /// Each member and its side, sorted by id.
-    pub places: Vec<(NodeId, Side)>,
+    pub assignments: Vec<(NodeId, Side)>,
     /// The index of the selected node.
     pub cursor: usize,
     /// The index of the member that the mouse is dragging.
@@ -107,7 +107,7 @@ impl PartitionDraft {
     /// Creates a draft of the current partition. Nodes that are connected, even indirectly, share a
     /// group.
     #[must_use]
-    pub fn of(view: &ClusterView) -> Self {
+    pub fn from_view(view: &ClusterView) -> Self {
         let ids: Vec<NodeId> = view.nodes.iter().map(|node| node.id).collect();
         let cut = |from, to| view.is_cut(from, to);
         let mut group: Vec<Option<usize>> = vec![None; ids.len()];
@@ -127,13 +127,13 @@ impl PartitionDraft {
             groups += 1;
         }
         let side = |group: Option<usize>| group.filter(|&group| group < GROUPS).map_or(Side::Alone, Side::Group);
-        let places = ids.into_iter().zip(group.into_iter().map(side)).collect();
-        Self { places, cursor: 0, dragged: None, preset: None, error: None }
+        let assignments = ids.into_iter().zip(group.into_iter().map(side)).collect();
+        Self { assignments, cursor: 0, dragged: None, preset: None, error: None }
     }
 
     /// Puts all nodes into one group.
     pub fn clear(&mut self) {
-        for (_, side) in &mut self.places {
+        for (_, side) in &mut self.assignments {
             *side = Side::Group(0);
         }
         self.preset = None;
@@ -144,11 +144,11 @@ impl PartitionDraft {
         let next =
             self.preset.and_then(|preset| Preset::ALL.iter().position(|one| *one == preset)).map_or(0, |at| at + 1);
         let preset = Preset::ALL[next % Preset::ALL.len()];
-        let leader = view.leader().map(|leader| leader.id).or_else(|| self.places.first().map(|(id, _)| *id));
-        let small = (self.places.len().saturating_sub(1)) / 2;
-        let count = self.places.len();
-        let leader_at = self.places.iter().position(|(id, _)| Some(*id) == leader).unwrap_or(0);
-        for (at, (id, side)) in self.places.iter_mut().enumerate() {
+        let leader = view.leader().map(|leader| leader.id).or_else(|| self.assignments.first().map(|(id, _)| *id));
+        let small = (self.assignments.len().saturating_sub(1)) / 2;
+        let count = self.assignments.len();
+        let leader_at = self.assignments.iter().position(|(id, _)| Some(*id) == leader).unwrap_or(0);
+        for (at, (id, side)) in self.assignments.iter_mut().enumerate() {
             let leads = Some(*id) == leader;
             // Neighbors stay together, so that one wall in the diagram divides the groups.
             let place = (leader_at + count - at - 1) % count;
@@ -165,7 +165,7 @@ impl PartitionDraft {
     /// Members of a side, by id.
     #[must_use]
     pub fn members(&self, wanted: Side) -> Vec<NodeId> {
-        self.places.iter().filter(|(_, side)| *side == wanted).map(|(id, _)| *id).collect()
+        self.assignments.iter().filter(|(_, side)| *side == wanted).map(|(id, _)| *id).collect()
     }
 
     /// Returns the non-empty sides and their members. Each isolated node is a side of its own.
@@ -185,8 +185,10 @@ impl PartitionDraft {
     /// Returns whether the draft cuts any link.
     #[must_use]
     pub fn cuts(&self) -> bool {
-        let first = self.places.first().map(|(_, side)| *side);
-        self.places.iter().any(|(_, side)| (*side == Side::Alone && self.places.len() > 1) || Some(*side) != first)
+        let first = self.assignments.first().map(|(_, side)| *side);
+        self.assignments
+            .iter()
+            .any(|(_, side)| (*side == Side::Alone && self.assignments.len() > 1) || Some(*side) != first)
     }
 
     /// Returns the voting strength of `members` when cut off from the other nodes.
@@ -206,7 +208,7 @@ impl PartitionDraft {
 #[derive(Clone, Copy, Debug)]
 pub struct EditorLayout {
     /// The editor's area, including its frame.
-    pub place: Rect,
+    pub area: Rect,
     /// The width of a node's selection marker, name and role.
     pub label: u16,
     /// The index of the first visible node.
@@ -221,27 +223,27 @@ impl EditorLayout {
     /// Lays out the editor within `body`. `names` is the width of the longest node name.
     #[must_use]
     pub fn new(draft: &PartitionDraft, body: Rect, names: u16) -> Self {
-        let count = u16::try_from(draft.places.len()).unwrap_or(u16::MAX);
+        let count = u16::try_from(draft.assignments.len()).unwrap_or(u16::MAX);
         let below = u16::try_from(draft.sides().len()).unwrap_or(0) + 4;
         // Center the editor as if there were two sides, and let it grow downward, so that rows do
         // not move under the mouse.
         let usual = layout::centered(body, 84, count.saturating_add(9));
-        let place = Rect { height: count.saturating_add(below + 3), ..usual }.clamp(body);
-        let rows = usize::from(place.height.saturating_sub(below + 2).max(1)).min(draft.places.len());
-        Self { place, label: 2 + names + 1 + 15, first: (draft.cursor + 1).saturating_sub(rows.max(1)), rows }
+        let area = Rect { height: count.saturating_add(below + 3), ..usual }.clamp(body);
+        let rows = usize::from(area.height.saturating_sub(below + 2).max(1)).min(draft.assignments.len());
+        Self { area, label: 2 + names + 1 + 15, first: (draft.cursor + 1).saturating_sub(rows.max(1)), rows }
     }
 
     /// Returns the index of the node at a screen position.
     #[must_use]
     pub fn node_at(&self, x: u16, y: u16) -> Option<usize> {
-        let row = usize::from(y.checked_sub(self.place.y + 2)?);
-        (self.place.contains(Position { x, y }) && row < self.rows).then_some(self.first + row)
+        let row = usize::from(y.checked_sub(self.area.y + 2)?);
+        (self.area.contains(Position { x, y }) && row < self.rows).then_some(self.first + row)
     }
 
     /// Returns the side whose column contains `x`.
     #[must_use]
     pub fn side_at(&self, x: u16) -> Option<Side> {
-        match usize::from(x.checked_sub(self.place.x + 1 + self.label)? / Self::GROUP) {
+        match usize::from(x.checked_sub(self.area.x + 1 + self.label)? / Self::GROUP) {
             group if group < GROUPS => Some(Side::Group(group)),
             column => (column < GROUPS + 2).then_some(Side::Alone),
         }
@@ -250,12 +252,12 @@ impl EditorLayout {
 
 /// Opens the editor with the cluster's current partition.
 pub(crate) fn open(state: &mut State) {
-    state.mode = InputMode::Partition(PartitionDraft::of(&state.view));
+    state.mode = InputMode::Partition(PartitionDraft::from_view(&state.view));
 }
 
 pub(crate) fn handle_action(state: &mut State, action: PartitionAction, key: Key) -> Vec<Effect> {
     let InputMode::Partition(draft) = &mut state.mode else { return Vec::new() };
-    let last = draft.places.len().saturating_sub(1);
+    let last = draft.assignments.len().saturating_sub(1);
     draft.error = None;
     match action {
         PartitionAction::Up => draft.cursor = draft.cursor.saturating_sub(1),
@@ -266,7 +268,7 @@ pub(crate) fn handle_action(state: &mut State, action: PartitionAction, key: Key
             if let KeyCode::Char(c) = key.code
                 && let Some(digit) = c.to_digit(10)
             {
-                let index = draft.places.iter().position(|(id, _)| id.0 == u64::from(digit));
+                let index = draft.assignments.iter().position(|(id, _)| id.0 == u64::from(digit));
                 match index {
                     Some(index) => draft.cursor = index,
                     None => toast(state, Tone::Warn, format!("there is no n{digit}")),
@@ -313,7 +315,7 @@ pub(crate) fn on_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
     }
     let Some(dragged) = draft.dragged else { return Vec::new() };
     draft.cursor = dragged;
-    if let (Some(side), Some(place)) = (editor.side_at(mouse.column), draft.places.get_mut(dragged)) {
+    if let (Some(side), Some(place)) = (editor.side_at(mouse.column), draft.assignments.get_mut(dragged)) {
         place.1 = side;
         draft.preset = None;
         draft.error = None;
@@ -323,8 +325,8 @@ pub(crate) fn on_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
 
 /// Assigns the selected node to `side`, and selects the next node.
 fn assign(draft: &mut PartitionDraft, side: Side) {
-    let last = draft.places.len().saturating_sub(1);
-    if let Some(at) = draft.places.get_mut(draft.cursor) {
+    let last = draft.assignments.len().saturating_sub(1);
+    if let Some(at) = draft.assignments.get_mut(draft.cursor) {
         at.1 = side;
     }
     draft.preset = None;
@@ -333,7 +335,7 @@ fn assign(draft: &mut PartitionDraft, side: Side) {
 
 fn shift(draft: &mut PartitionDraft, right: bool) {
     draft.preset = None;
-    if let Some((_, side)) = draft.places.get_mut(draft.cursor) {
+    if let Some((_, side)) = draft.assignments.get_mut(draft.cursor) {
         *side = match (*side, right) {
             (Side::Alone, true) | (Side::Group(0), false) => Side::Group(0),
             (Side::Alone, false) => Side::Group(GROUPS - 1),
@@ -346,7 +348,8 @@ fn shift(draft: &mut PartitionDraft, right: bool) {
 
 pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let context = DrawContext::new(state, theme);
-    let EditorLayout { place, label, rows: visible, .. } = EditorLayout::new(draft, area, layout::name_width(state));
+    let EditorLayout { area: place, label, rows: visible, .. } =
+        EditorLayout::new(draft, area, layout::name_width(state));
     let muted = theme.style(Slot::Muted);
     let note = [span("a draft: nothing changes until Enter", muted)];
     let inner = draw_popup(state, theme, "Partition", &note, place, buf);
@@ -360,7 +363,7 @@ pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: R
     }
     titles.push(span("alone", heading));
     let header = TableRow { cells: Vec::new(), rest: titles };
-    let rows = draft.places.iter().enumerate();
+    let rows = draft.assignments.iter().enumerate();
     let rows = rows.map(|(index, (id, side))| table_row(&context, *id, *side, index == draft.cursor)).collect();
     let [table_area, _] = split_rows(inner, [Length(visible as u16 + 1), Fill(1)]);
     TableView { state, theme, columns, header, rows, selected: Some(draft.cursor) }.render(table_area, buf);
@@ -373,25 +376,25 @@ pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: R
     y += 1;
     let mut writer = LineWriter::new(buf, inner, y, state);
     if let Some(error) = draft.error {
-        writer.skip(2).put(error, theme.style(Slot::Error));
+        writer.skip(2).write(error, theme.style(Slot::Error));
     } else if !draft.cuts() {
-        writer.skip(2).put("all nodes are connected", muted);
+        writer.skip(2).write("all nodes are connected", muted);
     } else {
         let forecast = insight::forecast(&state.view, &Operation::Partition(draft.groups()));
         let stops = forecast.as_ref().is_some_and(|forecast| forecast.writes == ExpectedWrites::Stop);
-        let expected = forecast.map(|forecast| sanitize(&insight::forecast_in_short(&forecast))).unwrap_or_default();
-        writer.skip(2).put(&expected, theme.style(if stops { Slot::Bad } else { Slot::Text }));
+        let expected = forecast.map(|forecast| sanitize(&insight::brief_forecast(&forecast))).unwrap_or_default();
+        writer.skip(2).write(&expected, theme.style(if stops { Slot::Bad } else { Slot::Text }));
     }
     let mut writer = LineWriter::new(buf, inner, y + 1, state);
     writer.skip(2);
     if draft.cuts() {
-        writer.put(
+        writer.write(
             &format!("$ {}", command::line(state.session.grammar(), &Operation::Partition(draft.groups()))),
             theme.style(Slot::Input),
         );
     }
     if let Some(preset) = draft.preset {
-        writer.put(&format!("   preset: {}", preset.name()), muted);
+        writer.write(&format!("   preset: {}", preset.name()), muted);
     }
 }
 
@@ -429,5 +432,5 @@ fn draw_side(context: &DrawContext<'_>, side: Side, members: &[NodeId], inner: R
     writer.field(&[span(names.join(" "), theme.style(Slot::Text))], columns).skip(1);
 
     writer.field(&[span(word, theme.style(slot))], 14).skip(1);
-    writer.put(then, theme.style(Slot::Muted));
+    writer.write(then, theme.style(Slot::Muted));
 }

@@ -51,7 +51,7 @@ impl Presentation {
     /// Starts at the first scene. Returns `None` if there are no scenes.
     #[must_use]
     pub fn begin(scenes: Vec<Scene>) -> Option<Self> {
-        let show = (!scenes.is_empty()).then(|| Show::begin(Arc::new(scenes)))?;
+        let show = (!scenes.is_empty()).then(|| Show::new(Arc::new(scenes)))?;
         Some(Self { show, is_active: true, shows_selection: false, notes: String::new() })
     }
 }
@@ -95,7 +95,7 @@ pub(crate) fn handle_action(state: &mut State, action: PresentationAction, key: 
         PresentationAction::Guess => {
             let KeyCode::Char(digit) = key.code else { return Vec::new() };
             let guess = digit.to_digit(10).map_or(usize::MAX, |digit| digit as usize);
-            if !presentation.show.asks() {
+            if !presentation.show.is_asking() {
                 presentation.shows_selection = true;
                 return browse::handle_action(state, BrowseAction::Digit, key);
             }
@@ -121,7 +121,7 @@ pub(crate) fn step(state: &mut State) -> Vec<Effect> {
     let notes = presentation.show.notes(&view);
     if notes != presentation.notes {
         presentation.notes.clone_from(&notes);
-        effects.push(Effect::Notes(notes));
+        effects.push(Effect::WriteNotes(notes));
     }
     if let Some(operation) = next {
         presentation.show.sent(state.requests.next_id());
@@ -193,8 +193,8 @@ fn draw_title(state: &State, show: &Show, theme: &Theme, row: Rect, buf: &mut Bu
     let title = scene.map_or("", |scene| scene.title.as_str());
     let paper = scene.and_then(|scene| scene.paper.as_deref()).map(|paper| format!("  {paper}")).unwrap_or_default();
     let mut writer = LineWriter::new(buf, row, 0, state);
-    writer.skip(1).put(&format!("{}/{}  ", show.scene + 1, show.scenes.len()), bar);
-    writer.put(title, bar.patch(theme.style(Slot::Title))).put(&paper, bar);
+    writer.skip(1).write(&format!("{}/{}  ", show.scene + 1, show.scenes.len()), bar);
+    writer.write(title, bar.patch(theme.style(Slot::Title))).write(&paper, bar);
     let mut right = Vec::new();
     if show.score.1 > 0 {
         right.push(span(format!("guesses {} of {}   ", show.score.0, show.score.1), bar));
@@ -204,7 +204,7 @@ fn draw_title(state: &State, show: &Show, theme: &Theme, row: Rect, buf: &mut Bu
     }
     right.push(span(if show.is_ready() { "PgDn: next" } else { "wait " }, bar));
     let column = row.right().saturating_sub(spans_width(&right) + 1);
-    writer.to(column).spans(&right);
+    writer.advance_to(column).spans(&right);
 }
 
 /// Draws the leader and the term in large letters.
@@ -225,10 +225,10 @@ pub(crate) fn draw_headline(state: &State, theme: &Theme, area: Rect, pixel_size
 /// Returns the step's narration, its result, and any question for the audience.
 fn narration(state: &State, show: &Show, columns: u16) -> Vec<(String, Slot)> {
     let view = &state.view;
-    let (intro, then) = show.sentences(view);
+    let (intro, then) = show.captions(view);
     let mut lines = Vec::new();
     let mut add = |text: &str, slot: Slot| lines.extend(wrap(text, columns).into_iter().map(|line| (line, slot)));
-    match show.question(view).filter(|_| show.asks()) {
+    match show.question(view).filter(|_| show.is_asking()) {
         Some(question) => {
             add(&question, Slot::Title);
             let choices = show.choices(view);
@@ -246,7 +246,7 @@ fn narration(state: &State, show: &Show, columns: u16) -> Vec<(String, Slot)> {
     if let Some((text, slot)) = verdict(show, state) {
         add(&text, slot);
     }
-    if let Some(trouble) = &show.trouble {
+    if let Some(trouble) = &show.error {
         add(trouble, Slot::Bad);
     }
     lines
@@ -257,13 +257,13 @@ fn choice(show: &Show, state: &State, number: usize) -> Option<String> {
 }
 
 fn guess_text(show: &Show, state: &State) -> Option<String> {
-    choice(show, state, show.guess.said?)
+    choice(show, state, show.guess.chosen?)
 }
 
 /// Returns the audience's guess, and the right answer if the guess was wrong.
 fn verdict(show: &Show, state: &State) -> Option<(String, Slot)> {
     let guess = guess_text(show, state)?;
-    let right = choice(show, state, show.guess.right?)?;
+    let right = choice(show, state, show.guess.correct?)?;
     let glyphs = state.glyphs();
     Some(if guess == right {
         (format!("{} You said {guess}.", glyphs.good), Slot::Ok)

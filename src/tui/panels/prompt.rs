@@ -284,7 +284,7 @@ fn accept(state: &mut State) -> Vec<Effect> {
             prompt.error = Some(if is_read {
                 format!("this is a read: press Esc, then {}", state.keymap.key_of(BrowseAction::Read))
             } else {
-                sanitize(&error.sentence)
+                sanitize(&error.message)
             });
             Vec::new()
         }
@@ -323,7 +323,7 @@ fn apply_filter(state: &mut State) {
     if let InputMode::Prompt(Prompt { kind: PromptKind::Filter, input, .. }) = &state.mode {
         let typed = input.value().trim().to_owned();
         *focused_filter(state) = typed;
-        state.events.at = None;
+        state.events.cursor = None;
     }
 }
 
@@ -333,7 +333,7 @@ pub(crate) fn resubmit(state: &mut State) -> Vec<Effect> {
     match last.map(|line| state.session.grammar().parse(&command_line(PromptKind::Submit, line))) {
         Some(Ok(operation)) => request_typed(state, operation),
         Some(Err(error)) => {
-            toast(state, Tone::Warn, sanitize(&error.sentence));
+            toast(state, Tone::Warn, sanitize(&error.message));
             Vec::new()
         }
         None => {
@@ -508,16 +508,16 @@ pub(crate) fn draw(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, bu
     });
     if let Some((text, style)) = message.or(toast) {
         clear(theme, above, buf);
-        LineWriter::new(buf, above, 0, state).skip(1).put(text, style);
+        LineWriter::new(buf, above, 0, state).skip(1).write(text, style);
     } else if let Some(forecast) = forecast {
         clear(theme, above, buf);
         let slot = if forecast.is_ok() { Slot::Text } else { Slot::Bad };
         let text = forecast.unwrap_or_else(|reason| reason);
-        LineWriter::new(buf, above, 0, state).skip(1).put(&text, theme.style(slot));
+        LineWriter::new(buf, above, 0, state).skip(1).write(&text, theme.style(slot));
     } else if let Some((syntax, what)) = usage {
         clear(theme, above, buf);
         let mut writer = LineWriter::new(buf, above, 0, state);
-        writer.skip(1).put(syntax, theme.style(Slot::Key)).skip(2).put(&what, theme.style(Slot::Muted));
+        writer.skip(1).write(syntax, theme.style(Slot::Key)).skip(2).write(&what, theme.style(Slot::Muted));
     }
 }
 
@@ -530,7 +530,7 @@ fn draw_completions(state: &State, completions: &Completions, theme: &Theme, row
     clear(theme, row, buf);
     let mut writer = LineWriter::new(buf, row, 0, state);
     for (at, word) in words.iter().enumerate().skip(first) {
-        writer.put(&format!(" {word} "), theme.style(if at == *selected { Slot::Cursor } else { Slot::Text }));
+        writer.write(&format!(" {word} "), theme.style(if at == *selected { Slot::Cursor } else { Slot::Text }));
     }
 }
 
@@ -540,15 +540,15 @@ fn draw_prompt_line(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, b
         label => format!("{label}> "),
     };
     let mut writer = LineWriter::new(buf, area, 0, state);
-    writer.skip(1).put(&label, theme.style(Slot::Key));
+    writer.skip(1).write(&label, theme.style(Slot::Key));
     draw_input(&mut writer, &prompt.input, theme);
     if prompt.input.value().is_empty() {
-        writer.skip(1).put(&prompt.kind.placeholder(state.session.grammar()), theme.style(Slot::Placeholder));
+        writer.skip(1).write(&prompt.kind.placeholder(state.session.grammar()), theme.style(Slot::Placeholder));
     }
     let hint =
         if prompt.kind == PromptKind::Command { "Tab complete  Enter go  Esc cancel" } else { "Enter go  Esc cancel" };
     if writer.remaining() > width(hint) + 2 {
         let column = area.right().saturating_sub(width(hint) + 1);
-        writer.to(column).put(hint, theme.style(Slot::Muted));
+        writer.advance_to(column).write(hint, theme.style(Slot::Muted));
     }
 }

@@ -31,7 +31,7 @@ pub struct FilteredList {
 /// Returns whether the open panel can be searched.
 fn is_searchable(state: &State) -> bool {
     matches!(state.mode, InputMode::Detail { .. })
-        || matches!(&state.mode, InputMode::Drills(drills) if !drills.is_open && state.drill.is_none())
+        || matches!(&state.mode, InputMode::Drills(drills) if !drills.shows_plan && state.drill.is_none())
 }
 
 /// Handles a key that starts, edits or ends a search. Returns whether the key was consumed.
@@ -39,7 +39,7 @@ pub(crate) fn handle_key(state: &mut State, key: Key) -> bool {
     if !is_searchable(state) {
         return false;
     }
-    match (&mut state.search, state.keymap.look_up(Context::Prompt, key)) {
+    match (&mut state.search, state.keymap.lookup(Context::Prompt, key)) {
         (_, KeyMatch::Action(Action::Global(_))) => return false,
         (Some(_), KeyMatch::Action(Action::Prompt(PromptAction::Cancel))) => state.search = None,
         (Some(search), KeyMatch::Action(_)) if search.is_typing => search.is_typing = false,
@@ -48,7 +48,7 @@ pub(crate) fn handle_key(state: &mut State, key: Key) -> bool {
                 search.input.handle(request);
             }
         }
-        (search, _) if state.keymap.means(key, BrowseAction::Filter) => {
+        (search, _) if state.keymap.is_bound_to(key, BrowseAction::Filter) => {
             search.get_or_insert_with(Search::default).is_typing = true;
         }
         _ => return false,
@@ -80,12 +80,12 @@ pub(crate) fn edit_filter(help: &mut FilteredList, key: Key) {
 /// Draws the search text, with a cursor during editing and followed by the key hints afterwards.
 pub(crate) fn draw(state: &State, search: &Search, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let mut writer = LineWriter::new(buf, area, 0, state);
-    writer.skip(1).put("/", theme.style(Slot::Key));
+    writer.skip(1).write("/", theme.style(Slot::Key));
     if search.is_typing {
         draw_input(&mut writer, &search.input, theme);
-        writer.skip(2).put("Enter done  Esc shows all", theme.style(Slot::Muted));
+        writer.skip(2).write("Enter done  Esc shows all", theme.style(Slot::Muted));
     } else {
-        writer.put(state.search_text(), theme.style(Slot::Input)).skip(1);
+        writer.write(state.search_text(), theme.style(Slot::Input)).skip(1);
         let rest = Rect { x: writer.column(), width: writer.remaining(), ..area };
         hints::draw_keys(state, theme, rest, buf);
     }

@@ -59,7 +59,7 @@ fn draw_lines(state: &State, theme: &Theme, title: &str, lines: &[Vec<Span>], ar
         let more =
             format!("{} more lines: {} shows all", lines.len() - fits, state.keymap.key_of(BrowseAction::Faults));
         LineWriter::new(buf, content_area, content_area.height.saturating_sub(1), state)
-            .put(&more, theme.style(Slot::Muted));
+            .write(&more, theme.style(Slot::Muted));
     }
 }
 
@@ -73,7 +73,7 @@ fn load(state: &State, theme: &Theme) -> Vec<Span> {
             format!(
                 "{}/s{}",
                 load.per_second,
-                load.left_us.map_or_else(String::new, |us| format!(" for {}", duration(us)))
+                load.remaining_us.map_or_else(String::new, |us| format!(" for {}", duration(us)))
             )
         },
     );
@@ -116,7 +116,7 @@ pub(crate) fn problem_lines(state: &State, theme: &Theme, with_description: bool
     for fault in &state.view.faults {
         let mut line = vec![span(format!("#{} ", fault.number), muted), span(describe_fault(state, fault), warn)];
         // Show the start time only for faults without a countdown.
-        if fault.left_us.is_none() {
+        if fault.remaining_us.is_none() {
             line.push(span(format!("  until healed, since {}", clock(fault.since_us)), muted));
         }
         lines.push(line);
@@ -129,7 +129,7 @@ pub(crate) fn problem_lines(state: &State, theme: &Theme, with_description: bool
     for (node, word, key) in command::stopped_nodes(&state.view) {
         lines.push(vec![span(format!("{node} is {word}"), bad), span(format!("  {key}"), muted)]);
     }
-    if !state.view.faults.is_empty() && policy::of(&Operation::Heal).is_met(&state.view.session) {
+    if !state.view.faults.is_empty() && policy::required_for(&Operation::Heal).is_met(&state.view.session) {
         lines.push(vec![span(format!("{} heals all faults", state.keymap.key_of(BrowseAction::Heal)), muted)]);
     }
     for alarm in &state.view.alarms {
@@ -151,7 +151,7 @@ pub(crate) fn fault_lines(state: &State, theme: &Theme, rows: u16) -> Vec<Vec<Sp
     if !state.session.capabilities().clients.is_yes() && state.view.is_polled() {
         let engine = sanitize(&state.view.engine.name);
         lines.push(vec![span(format!("{engine} is monitored read-only"), muted)]);
-    } else if lines.is_empty() && (state.session.capabilities().is_own || !state.view.is_polled()) {
+    } else if lines.is_empty() && (state.session.capabilities().owns_cluster || !state.view.is_polled()) {
         lines.push(vec![span("no faults", muted)]);
         let [isolate, partition, arm] = [BrowseAction::Isolate, BrowseAction::Partition, BrowseAction::Arm]
             .map(|action| state.keymap.key_of(action));

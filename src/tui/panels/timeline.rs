@@ -10,7 +10,7 @@ use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::Rect;
 
 use super::events;
-use crate::model::{ClusterEventKind, PastMoment, RunState, VerdictWord};
+use crate::model::{ClusterEventKind, RunState, TimelineSample, VerdictKind};
 use crate::raft::{EventKind, NodeId, Term};
 use crate::tui::action::TimelineAction;
 use crate::tui::effect::Effect;
@@ -109,7 +109,7 @@ impl Timeline {
 
 pub(crate) fn handle_action(state: &mut State, action: TimelineAction) -> Vec<Effect> {
     let now_us = state.view.now_us;
-    let oldest_us = state.view.past.before.events.first().map_or(0, |event| -event.since_us.cast_signed());
+    let oldest_us = state.view.history.journals.events.first().map_or(0, |event| -event.before_start_us.cast_signed());
     let InputMode::Timeline(timeline) = &mut state.mode else { return Vec::new() };
     let span_us = timeline.span_us();
     match action {
@@ -162,11 +162,11 @@ fn show_events(state: &mut State) {
     if newest.is_some_and(|line| line.milestone.is_none()) {
         state.panels.events.show_all(true);
     }
-    state.events.at = newest.map(|line| EventCursor { top: line.serial, selected: line.serial });
+    state.events.cursor = newest.map(|line| EventCursor { top: line.serial, selected: line.serial });
 }
 
 pub(crate) fn open(state: &mut State) {
-    let has_earlier_events = !state.view.past.before.events.is_empty();
+    let has_earlier_events = !state.view.history.journals.events.is_empty();
     state.mode = InputMode::Timeline(Timeline::opened(state.view.now_us, has_earlier_events));
 }
 
@@ -183,7 +183,7 @@ struct Segment {
 /// The cluster's state during the period of one column.
 #[derive(Clone, Default)]
 struct Sample {
-    moment: Option<PastMoment>,
+    moment: Option<TimelineSample>,
     term: Option<Term>,
     leader: Option<NodeId>,
 }
@@ -234,7 +234,7 @@ pub(crate) fn draw(state: &State, timeline: &Timeline, theme: &Theme, area: Rect
     lanes.axis(content_area, buf);
     let mut row = 1;
     let mut lane = |word: &'static str, rows: u16, buf: &mut Buffer| {
-        LineWriter::new(buf, content_area, row, state).put(word, muted);
+        LineWriter::new(buf, content_area, row, state).write(word, muted);
         let popup_area =
             Rect { x: content_area.x + LABEL_WIDTH, y: content_area.y + row, width: columns, height: rows };
         row += rows;
@@ -259,7 +259,7 @@ pub(crate) fn draw(state: &State, timeline: &Timeline, theme: &Theme, area: Rect
             height: row.min(content_area.height),
         };
         buf.set_style(line.intersection(buf.area), theme.style(Slot::Selection));
-        LineWriter::new(buf, line, 0, state).put(glyphs.below, theme.style(Slot::Key));
+        LineWriter::new(buf, line, 0, state).write(glyphs.below, theme.style(Slot::Key));
     }
     let [_, below] = split_rows(content_area, [Length(row.min(content_area.height)), Fill(1)]);
     lanes.moment(at_us, cells.get(usize::from(column)), timeline.at_us.is_none(), below, buf);
@@ -284,17 +284,17 @@ impl Lanes<'_> {
 
     /// Returns the cluster's state for each column.
     fn cells(&self) -> Vec<Sample> {
-        let past = &self.state.view.past;
+        let past = &self.state.view.history;
         let mut cells = vec![Sample::default(); usize::from(self.columns)];
         self.before(&mut cells);
-        let mut moments = past.moments.iter().chain(&past.now).peekable();
+        let mut moments = past.samples.iter().chain(&past.current_sample).peekable();
         while let Some(moment) = moments.next() {
             let next_us = moments.peek().map_or(self.state.view.now_us + 1, |next| next.at_us);
             // A sample covers at most three seconds, so unobserved periods stay blank.
             let end_us = next_us.min(moment.at_us + 3_000_000).cast_signed() - 1;
             let Some((first, last)) = self.range(moment.at_us.cast_signed(), end_us) else { continue };
             for cell in cells.iter_mut().take(usize::from(last) + 1).skip(usize::from(first)) {
-                let joined = cell.moment.take().map_or_else(|| *moment, |before| before.joined(moment));
+                let joined = cell.moment.take().map_or_else(|| *moment, |before| before.merge(moment));
                 cell.term = joined.term;
                 cell.leader = joined.leader;
                 cell.moment = Some(joined);
@@ -307,9 +307,9 @@ impl Lanes<'_> {
     fn before(&self, cells: &mut [Sample]) {
         let mut term = None;
         let mut leader = None;
-        let mut events = self.state.view.past.before.events.iter().peekable();
+        let mut events = self.state.view.history.journals.events.iter().peekable();
         while let Some(event) = events.next() {
-            if let ClusterEventKind::Node { node, event } = &event.happened.what {
+            if let ClusterEventKind::Node { node, event } = &event.event.kind {
                 term = term.max(Some(event.term));
                 match &event.kind {
                     EventKind::BecameLeader => leader = Some(*node),
@@ -317,11 +317,11 @@ impl Lanes<'_> {
                     _ => {}
                 }
             }
-            if event.last && node_of(&event.happened.what) == leader {
+            if event.is_last && node_of(&event.event.kind) == leader {
                 leader = None;
             }
-            let from_us = -event.since_us.cast_signed();
-            let to_us = events.peek().map_or(0, |next| -next.since_us.cast_signed());
+            let from_us = -event.before_start_us.cast_signed();
+            let to_us = events.peek().map_or(0, |next| -next.before_start_us.cast_signed());
             let Some((first, last)) = self.range(from_us, (to_us - 1).max(from_us)) else { continue };
             for cell in cells.iter_mut().take(usize::from(last) + 1).skip(usize::from(first)) {
                 cell.term = term;
@@ -345,11 +345,11 @@ impl Lanes<'_> {
 
     fn verdict(&self, cell: &Sample) -> Option<Segment> {
         let (word, symbol, slot) = match cell.moment.as_ref()?.writes {
-            VerdictWord::Ok => ("ok", self.glyphs.horizontal, Slot::Ok),
-            VerdictWord::Idle => ("idle", self.glyphs.missing, Slot::Muted),
-            VerdictWord::Slow => ("slow", "~", Slot::Warn),
-            VerdictWord::Stalled => ("STALLED", self.glyphs.levels[7], Slot::Bad),
-            VerdictWord::Unknown => ("unknown", "?", Slot::Unknown),
+            VerdictKind::Ok => ("ok", self.glyphs.horizontal, Slot::Ok),
+            VerdictKind::Idle => ("idle", self.glyphs.missing, Slot::Muted),
+            VerdictKind::Slow => ("slow", "~", Slot::Warn),
+            VerdictKind::Stalled => ("STALLED", self.glyphs.levels[7], Slot::Bad),
+            VerdictKind::Unknown => ("unknown", "?", Slot::Unknown),
         };
         Some(Segment { word: word.into(), symbol, slot })
     }
@@ -374,7 +374,7 @@ impl Lanes<'_> {
             // A space separates each run from the next.
             let gap = if at == last { symbol } else { " " };
             let text = if used < count { word + &symbol.repeat(count - used - 1) + gap } else { symbol.repeat(count) };
-            writer.put(&text, self.theme.style(slot));
+            writer.write(&text, self.theme.style(slot));
         }
     }
 
@@ -388,7 +388,7 @@ impl Lanes<'_> {
                 Some(value) if value <= 0.0 => self.glyphs.missing,
                 Some(value) => self.glyphs.level(value / max),
             };
-            writer.put(symbol, self.theme.style(Slot::Info));
+            writer.write(symbol, self.theme.style(Slot::Info));
         }
     }
 
@@ -429,22 +429,22 @@ impl Lanes<'_> {
             let mut writer = LineWriter::new(buf, area, *row, self.state);
             writer.skip(*begins);
             for (text, slot) in parts {
-                writer.put(text, self.theme.style(*slot));
+                writer.write(text, self.theme.style(*slot));
             }
         }
     }
 
     /// Returns notes for faults and for crashed or halted nodes.
     fn faults(&self) -> Vec<Note> {
-        let past = &self.state.view.past;
-        let earlier = past.before.events.iter().filter_map(|event| {
-            let text = match &event.happened.what {
-                ClusterEventKind::Faults { what } => what.clone(),
+        let past = &self.state.view.history;
+        let earlier = past.journals.events.iter().filter_map(|event| {
+            let text = match &event.event.kind {
+                ClusterEventKind::Faults { message } => message.clone(),
                 ClusterEventKind::RunState { node, run_state: RunState::Crashed { .. } } => format!("{node} crashed"),
                 ClusterEventKind::RunState { node, run_state: RunState::Halted { .. } } => format!("{node} halted"),
                 _ => return None,
             };
-            let at_us = -event.since_us.cast_signed();
+            let at_us = -event.before_start_us.cast_signed();
             Some(Note { from_us: at_us, to_us: Some(at_us), text, slot: Slot::Warn })
         });
         let seen = past.faults.iter().map(|fault| Note {
@@ -464,9 +464,9 @@ impl Lanes<'_> {
             text: format!("m{number}"),
             slot: Slot::Key,
         });
-        let stopped = self.state.view.past.interruptions.iter().map(|one| {
+        let stopped = self.state.view.history.interruptions.iter().map(|one| {
             let outage = one.outage(self.state.view.now_us);
-            let text = if self.columns < OUTAGE_DETAIL_WIDTH { age(outage.for_us) } else { outage.to_string() };
+            let text = if self.columns < OUTAGE_DETAIL_WIDTH { age(outage.duration_us) } else { outage.to_string() };
             let text = format!("stopped {text}");
             let from_us = one.began_us.cast_signed();
             Note { from_us, to_us: Some(from_us), text, slot: Slot::Bad }
@@ -491,7 +491,7 @@ impl Lanes<'_> {
             };
             let column = LABEL_WIDTH + self.column(at_us.min(self.to_us - 1)).unwrap_or(self.columns);
             let column = if part == parts { column.saturating_sub(width(&text) - 1) } else { column };
-            LineWriter::new(buf, content_area, 0, self.state).skip(column).put(&text, muted);
+            LineWriter::new(buf, content_area, 0, self.state).skip(column).write(&text, muted);
         }
     }
 
@@ -527,8 +527,8 @@ impl Lanes<'_> {
         for (row, line) in (1..area.height).zip(lines) {
             let mut writer = LineWriter::new(buf, area, row, self.state);
             writer.field(&[span(events::format_time(self.state, line), muted)], LABEL_WIDTH).skip(1);
-            let text = truncate_at_word(&self.glyphs.spell(&line.text), writer.remaining(), self.glyphs);
-            writer.put(&text, tone_style(self.theme, line.tone));
+            let text = truncate_at_word(&self.glyphs.transliterate(&line.text), writer.remaining(), self.glyphs);
+            writer.write(&text, tone_style(self.theme, line.tone));
         }
     }
 }

@@ -55,7 +55,7 @@ impl Tour {
     /// Returns the next step, if the cluster shows that this one is done.
     #[must_use]
     pub fn next(&self, view: &ClusterView) -> Option<Self> {
-        let is_settled = view.leader().is_some() && logs::standouts(view).is_empty();
+        let is_settled = view.leader().is_some() && logs::find_anomalies(view).is_empty();
         let successor = view
             .leader()
             .filter(|now| Some(now.id) != self.leader && now.commit.and_then(|it| now.term_at(it)) == now.term);
@@ -152,9 +152,9 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     );
     let last = inner.height.saturating_sub(1);
     for (row, line) in (0..last).zip(wrap(&explanation, inner.width.saturating_sub(2))) {
-        LineWriter::new(buf, inner, row, state).skip(1).put(&line, theme.style(Slot::Text));
+        LineWriter::new(buf, inner, row, state).skip(1).write(&line, theme.style(Slot::Text));
     }
-    LineWriter::new(buf, inner, last, state).skip(1).put(&instruction, theme.style(Slot::Key));
+    LineWriter::new(buf, inner, last, state).skip(1).write(&instruction, theme.style(Slot::Key));
 
     let glyphs = state.glyphs();
     let (row, x, arrow) = match node {
@@ -165,7 +165,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         None if instruction.is_empty() || areas.log.is_empty() => return,
         None => (areas.tour.height - 1, areas.log.x + areas.log.width / 3, format!(" {} the logs ", glyphs.below)),
     };
-    LineWriter::new(buf, areas.tour, row, state).to(x).put(&arrow, theme.style(Slot::Cursor));
+    LineWriter::new(buf, areas.tour, row, state).advance_to(x).write(&arrow, theme.style(Slot::Cursor));
 }
 
 fn card_column(state: &State, areas: &Areas, id: NodeId) -> Option<u16> {

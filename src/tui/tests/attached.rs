@@ -3,8 +3,8 @@
 use super::snapshot;
 use crate::engine::attach::CAPABILITIES;
 use crate::model::{
-    Access, ActiveFault, Answer, Can, ClusterView, Hosting, Observation, Operation, RefusalCode, RunState, SessionMode,
-    Target,
+    Access, ActiveFault, Answer, ClusterView, Hosting, Observation, Operation, RefusalCode, RunState, SessionMode,
+    Supported, Target,
 };
 use crate::raft::{NodeId, Term};
 use crate::support::screen::Screen;
@@ -25,7 +25,7 @@ fn n(number: u64) -> Target {
 fn operate() -> ClusterView {
     let mut view = views::drill();
     view.session.mode =
-        SessionMode::Armed { access: Access::Operator, left_us: 872_000_000, reason: String::from("new key") };
+        SessionMode::Armed { access: Access::Operator, remaining_us: 872_000_000, reason: String::from("new key") };
     view
 }
 
@@ -34,7 +34,7 @@ fn operate() -> ClusterView {
 fn armed(script: &str) -> Screen {
     let mut screen = Screen::new(80, 24, views::drill());
     screen.keys(script);
-    screen.at(1_000);
+    screen.tick(1_000);
     screen
 }
 
@@ -47,11 +47,11 @@ fn stale_leader_is_not_counted_as_second_leader() {
     let mut view = views::attached();
     let mut old = views::leader(1, 5);
     views::change(&mut old, |own| own.status.hard_state.current_term = Term(6));
-    old.reach = view.nodes[0].reach.take();
+    old.connection = view.nodes[0].connection.take();
     let both = |view: &ClusterView| Screen::new(80, 24, view.clone()).shows(&["2 LEADERS"]);
     view.nodes[0] = old;
     assert!(both(&view), "a leader with a recent report is counted");
-    view.nodes[0].reach.as_mut().expect("an attached node should have connection data").age_us = Some(5_000_000);
+    view.nodes[0].connection.as_mut().expect("an attached node should have connection data").age_us = Some(5_000_000);
     assert!(!both(&view) && Screen::new(80, 24, view).shows(&["n3 leads term 7"]));
 }
 
@@ -60,15 +60,15 @@ fn attached_screens_match_snapshots() {
     for (width, height) in SIZES {
         for (name, theme, depth) in THEMES {
             let pictures = [
-                ("half_heard", views::half_heard(), ""),
+                ("half_heard", views::partly_unreachable(), ""),
                 ("drill", views::drill(), ""),
                 ("arm", views::attached(), "A<right>game day 7"),
                 ("confirm", views::drill(), "3c"),
             ];
             for (what, view, script) in pictures {
-                let mut screen = Screen::new(width, height, view).story().theme(theme, depth);
+                let mut screen = Screen::new(width, height, view).with_sample_events().theme(theme, depth);
                 screen.keys(script);
-                snapshot(&format!("attached_{what}_{width}x{height}_{name}"), &screen.picture_and_styles());
+                snapshot(&format!("attached_{what}_{width}x{height}_{name}"), &screen.text_with_styles());
             }
         }
     }
@@ -77,22 +77,26 @@ fn attached_screens_match_snapshots() {
 #[test]
 fn attached_popups_match_snapshots() {
     let pictures = [
-        ("detail_of_a_silent_node", views::half_heard(), "5<enter>"),
-        ("detail_of_a_node_never_heard", views::never_heard(), "5<enter>"),
+        ("detail_of_a_silent_node", views::partly_unreachable(), "5<enter>"),
+        ("detail_of_a_node_never_heard", views::never_reached(), "5<enter>"),
         ("confirm_quorum", views::drill(), ":partition 1,2/3,4/5<enter>"),
         ("preview", views::drill(), "2i"),
         ("preview_crash", views::drill(), "1c"),
         ("masked", views::in_session(views::attached(), |session| session.values_masked = true), ""),
         ("masked_help", views::in_session(views::attached(), |session| session.values_masked = true), "?"),
         ("disarm", views::drill(), "A"),
-        ("arm_no_drill", views::in_session(views::attached(), |session| session.may = Access::Operator), "Agame day 7"),
+        (
+            "arm_no_drill",
+            views::in_session(views::attached(), |session| session.max_access = Access::Operator),
+            "Agame day 7",
+        ),
         ("quit", views::drill(), "q"),
         ("help", views::attached(), "?"),
     ];
     for (what, view, script) in pictures {
-        let mut screen = Screen::new(80, 24, view).story();
+        let mut screen = Screen::new(80, 24, view).with_sample_events();
         screen.keys(script);
-        snapshot(&format!("attached_{what}_80x24"), &screen.picture());
+        snapshot(&format!("attached_{what}_80x24"), &screen.text());
     }
 }
 
@@ -103,14 +107,14 @@ fn header_shows_cluster_and_session_mode() {
         assert!(
             observe.shows(&["prod-eu", "ATTACHED", "OBSERVE read-only", "n3 leads term 7", "age 0.1s"]),
             "{}",
-            observe.picture()
+            observe.text()
         );
         assert!(observe.shows(&["CHAOS ENABLED"]));
 
         let drill = Screen::new(width, height, views::drill());
-        assert!(drill.shows(&["prod-eu", "ATTACHED", "DRILL 09:58 left"]), "{}", drill.picture());
+        assert!(drill.shows(&["prod-eu", "ATTACHED", "DRILL 09:58 left"]), "{}", drill.text());
         assert!(Screen::new(width, height, operate()).shows(&["OPERATE 14:32 left"]));
-        assert!(Screen::new(width, height, views::half_heard()).shows(&["ALARMS 2"]));
+        assert!(Screen::new(width, height, views::partly_unreachable()).shows(&["ALARMS 2"]));
     }
     assert!(!Screen::new(80, 24, views::healthy(5)).shows(&["ATTACHED"]));
     assert!(!Screen::new(80, 24, views::healthy(5)).shows(&["CHAOS"]));
@@ -126,28 +130,28 @@ fn header_shows_cluster_and_session_mode() {
 #[test]
 fn countdowns_advance_between_views() {
     let mut screen = Screen::new(80, 24, views::drill());
-    screen.at(60_000);
-    assert!(screen.shows(&["DRILL 08:58 left"]), "{}", screen.picture());
+    screen.tick(60_000);
+    assert!(screen.shows(&["DRILL 08:58 left"]), "{}", screen.text());
     let mut screen = Screen::new(200, 60, views::drill());
-    assert!(screen.shows(&["delay n3>n2 80ms  41s left  by alice"]), "{}", screen.picture());
-    screen.at(11_000);
+    assert!(screen.shows(&["delay n3>n2 80ms  41s left  by alice"]), "{}", screen.text());
+    screen.tick(11_000);
     assert!(screen.shows(&["delay n3>n2 80ms  30s left  by alice"]));
-    assert!(screen.shows(&["loss n1 20%  0s left"]), "{}", screen.picture());
+    assert!(screen.shows(&["loss n1 20%  0s left"]), "{}", screen.text());
 }
 
 #[test]
 fn down_unreachable_stale_and_paused_nodes_look_different() {
     for (width, height) in SIZES {
-        let mut view = views::half_heard();
+        let mut view = views::partly_unreachable();
         view.nodes[0].run_state = RunState::Crashed { at_us: view.real_us - 12_400_000 };
         let mut screen = Screen::new(width, height, view);
-        assert!(screen.shows(&["n1 ✗ DOWN 12s"]), "{}", screen.picture());
+        assert!(screen.shows(&["n1 ✗ DOWN 12s"]), "{}", screen.text());
         assert!(screen.shows(&["n2 ○ stale 3s"]));
         assert!(screen.shows(&["n4 ‖ PAUSED"]));
         assert!(screen.shows(&["n5 ? no data 12s"]));
         assert!(screen.shows(&["age"]) && screen.shows(&["3.2s"]));
-        screen.at(2_000);
-        assert!(screen.shows(&["n5 ? no data 14s"]), "{}", screen.picture());
+        screen.tick(2_000);
+        assert!(screen.shows(&["n5 ? no data 14s"]), "{}", screen.text());
         assert!(screen.shows(&["n3 ★ stale 2s"]), "a session that has stopped to publish is old too");
     }
 }
@@ -155,14 +159,14 @@ fn down_unreachable_stale_and_paused_nodes_look_different() {
 #[test]
 fn node_without_report_shows_no_numbers() {
     for (width, height) in SIZES {
-        let rendered = Screen::new(width, height, views::never_heard()).picture();
+        let rendered = Screen::new(width, height, views::never_reached()).text();
         let row = rendered.lines().find_map(|line| line.split_once("n5 ? no data 3m30s")).map(|(_, cells)| cells);
         let cells = row.unwrap_or_else(|| panic!("{rendered}"));
         assert!(cells.contains('–') && !cells.contains(|c: char| c.is_ascii_digit()), "{cells}");
     }
-    let mut screen = Screen::new(80, 24, views::never_heard());
+    let mut screen = Screen::new(80, 24, views::never_reached());
     screen.keys("5<enter>");
-    assert!(screen.shows(&["because", "no route to host", "may or may not"]), "{}", screen.picture());
+    assert!(screen.shows(&["because", "no route to host", "may or may not"]), "{}", screen.text());
     assert!(screen.shows(&["10.0.0.5:7300", "no report yet"]));
     assert!(!screen.shows(&["election"]) && !screen.shows(&["digest"]));
 }
@@ -171,10 +175,10 @@ fn node_without_report_shows_no_numbers() {
 fn read_only_session_refuses_changes_with_reason() {
     let mut screen = Screen::new(80, 24, views::attached());
     screen.keys("c");
-    assert_eq!(screen.asked(), []);
-    assert!(screen.shows(&["c: read-only: press A and arm for a drill"]), "{}", screen.picture());
+    assert_eq!(screen.take_requests(), []);
+    assert!(screen.shows(&["c: read-only: press A and arm for a drill"]), "{}", screen.text());
     screen.keys("s");
-    assert!(matches!(screen.state.mode, InputMode::Browse), "{}", screen.picture());
+    assert!(matches!(screen.state.mode, InputMode::Browse), "{}", screen.text());
     screen.keys("R");
     assert!(matches!(screen.state.mode, InputMode::Prompt(_)), "reads need no arming");
 }
@@ -184,56 +188,58 @@ fn read_only_session_refuses_changes_with_reason() {
 fn healing_needs_no_arming() {
     let mut screen = Screen::new(80, 24, views::attached());
     screen.keys("H");
-    assert_eq!(screen.asked(), [Operation::Heal]);
+    assert_eq!(screen.take_requests(), [Operation::Heal]);
     let mut view = views::attached();
-    view.faults = vec![ActiveFault { number: 1, text: "isolate n3".into(), own: true, ..ActiveFault::default() }];
+    view.faults = vec![ActiveFault { number: 1, text: "isolate n3".into(), is_ours: true, ..ActiveFault::default() }];
     let mut screen = Screen::new(80, 24, view);
     screen.keys("!");
-    assert_eq!(screen.asked(), [Operation::Heal], "{}", screen.picture());
+    assert_eq!(screen.take_requests(), [Operation::Heal], "{}", screen.text());
 }
 
 #[test]
 fn arm_dialog_validates_reason_and_duration() {
     let mut screen = Screen::new(80, 24, views::attached());
-    assert!(screen.shows(&["A arm"]), "{}", screen.picture());
+    assert!(screen.shows(&["A arm"]), "{}", screen.text());
     screen.keys("A<enter><enter>");
-    assert!(screen.shows(&["enter a reason"]), "{}", screen.picture());
-    assert_eq!(screen.asked(), []);
+    assert!(screen.shows(&["enter a reason"]), "{}", screen.text());
+    assert_eq!(screen.take_requests(), []);
     screen.keys("a new key<enter>");
     let arm = |access, minutes: u64, reason: &str| Operation::Arm {
         access,
         duration_us: minutes * 60_000_000,
         reason: String::from(reason),
     };
-    assert_eq!(screen.asked(), [arm(Access::Operator, 15, "a new key")]);
+    assert_eq!(screen.take_requests(), [arm(Access::Operator, 15, "a new key")]);
     screen.keys("A<right>game day<tab><ctrl-u>5m<enter>");
-    assert_eq!(screen.asked(), [arm(Access::Chaos, 5, "game day")]);
+    assert_eq!(screen.take_requests(), [arm(Access::Chaos, 5, "game day")]);
     for reason in ["old", "drill", "quorum loss", "hot", "left"] {
         screen.keys(&format!("A{reason}<enter>"));
-        assert_eq!(screen.asked(), [arm(Access::Operator, 15, reason)], "each letter is one of the reason");
+        assert_eq!(screen.take_requests(), [arm(Access::Operator, 15, reason)], "each letter is one of the reason");
     }
     screen.keys("Adod<tab><ctrl-u>soon<enter>");
-    assert!(screen.shows(&["`soon` is not a duration"]), "{}", screen.picture());
+    assert!(screen.shows(&["`soon` is not a duration"]), "{}", screen.text());
     screen.keys("<ctrl-u>0s<enter>");
-    assert!(screen.shows(&["cannot be zero"]), "{}", screen.picture());
+    assert!(screen.shows(&["cannot be zero"]), "{}", screen.text());
     screen.keys("<ctrl-u><enter>");
-    assert_eq!(screen.asked(), [arm(Access::Operator, 15, "dod")]);
+    assert_eq!(screen.take_requests(), [arm(Access::Operator, 15, "dod")]);
     screen.keys("A<right><esc>");
-    assert!(matches!(screen.state.mode, InputMode::Browse) && screen.asked().is_empty());
-    let why = String::from("bob is armed for 4m more");
-    answer(&mut screen, 8, Answer::Refused { code: RefusalCode::Invalid, why });
-    assert!(screen.shows(&["refused: bob is armed"]), "{}", screen.picture());
+    assert!(matches!(screen.state.mode, InputMode::Browse) && screen.take_requests().is_empty());
+    let message = String::from("bob is armed for 4m more");
+    answer(&mut screen, 8, Answer::Refused { code: RefusalCode::Invalid, message });
+    assert!(screen.shows(&["refused: bob is armed"]), "{}", screen.text());
 }
 
 #[test]
 fn arm_dialog_offers_only_permitted_access() {
     let mut view = views::attached();
-    view.session.may = Access::Operator;
+    view.session.max_access = Access::Operator;
     let mut screen = Screen::new(80, 24, view.clone());
     screen.keys("A<right>");
-    assert!(screen.shows(&["(operate)"]) && screen.shows(&["only operator access"]), "{}", screen.picture());
+    assert!(screen.shows(&["(operate)"]) && screen.shows(&["only operator access"]), "{}", screen.text());
     screen.keys("drill<enter>");
-    let [Operation::Arm { access: Access::Operator, reason, .. }] = &screen.asked()[..] else { panic!("not asked") };
+    let [Operation::Arm { access: Access::Operator, reason, .. }] = &screen.take_requests()[..] else {
+        panic!("not asked")
+    };
     assert_eq!(reason, "drill");
 
     // An access level can become unavailable while the dialog is open.
@@ -241,18 +247,18 @@ fn arm_dialog_offers_only_permitted_access() {
     screen.keys("A<right>game day");
     screen.view(view.clone());
     screen.keys("<enter>");
-    assert!(screen.shows(&["(drill)"]) && screen.shows(&["no longer available"]), "{}", screen.picture());
-    assert_eq!(screen.asked(), []);
+    assert!(screen.shows(&["(drill)"]) && screen.shows(&["no longer available"]), "{}", screen.text());
+    assert_eq!(screen.take_requests(), []);
 
-    view.session.may = Access::Viewer;
+    view.session.max_access = Access::Viewer;
     let mut screen = Screen::new(80, 24, view);
     screen.keys("A");
-    assert!(screen.shows(&["only viewer access"]), "{}", screen.picture());
+    assert!(screen.shows(&["only viewer access"]), "{}", screen.text());
     assert!(matches!(screen.state.mode, InputMode::Browse));
 
     let mut screen = Screen::new(80, 24, views::in_session(views::attached(), |session| session.chaos = false));
     screen.keys("A<right>");
-    assert!(screen.shows(&["(operate)"]) && screen.shows(&["fault injection is off"]), "{}", screen.picture());
+    assert!(screen.shows(&["(operate)"]) && screen.shows(&["fault injection is off"]), "{}", screen.text());
 }
 
 #[test]
@@ -260,23 +266,23 @@ fn pasted_arm_reason_is_sanitized() {
     let mut screen = Screen::new(80, 24, views::attached());
     screen.keys("A<right>");
     screen.event(UiEvent::Paste(String::from("ticket 7\n\u{202e}\x1b[2J")));
-    screen.at(1_000);
+    screen.tick(1_000);
     screen.keys("<enter>");
-    let [Operation::Arm { reason, .. }] = &screen.asked()[..] else { panic!("{}", screen.picture()) };
+    let [Operation::Arm { reason, .. }] = &screen.take_requests()[..] else { panic!("{}", screen.text()) };
     assert!(reason.starts_with("ticket 7") && crate::util::text::is_safe(reason), "{reason:?}");
 }
 
 #[test]
 fn armed_session_can_be_disarmed() {
     let mut screen = armed("A");
-    assert!(screen.shows(&["(disarm)"]) && screen.shows(&["DRILL 09:57 left"]), "{}", screen.picture());
+    assert!(screen.shows(&["(disarm)"]) && screen.shows(&["DRILL 09:57 left"]), "{}", screen.text());
     screen.keys("<esc>");
-    assert_eq!(screen.asked(), []);
+    assert_eq!(screen.take_requests(), []);
     screen.keys("A");
-    screen.at(2_000);
+    screen.tick(2_000);
     screen.keys("<enter>");
-    assert_eq!(screen.asked(), [Operation::Disarm]);
-    assert!(screen.shows(&["A disarm"]) || screen.shows(&["asked: disarm"]), "{}", screen.picture());
+    assert_eq!(screen.take_requests(), [Operation::Disarm]);
+    assert!(screen.shows(&["A disarm"]) || screen.shows(&["asked: disarm"]), "{}", screen.text());
 }
 
 #[test]
@@ -284,11 +290,11 @@ fn local_cluster_hides_arm_and_freeze_keys() {
     let mut screen = Screen::new(120, 40, views::healthy(5));
     assert!(!screen.shows(&["A arm"]) && !screen.shows(&["P freeze"]));
     screen.keys("A");
-    assert!(screen.shows(&["no need to arm"]), "{}", screen.picture());
+    assert!(screen.shows(&["no need to arm"]), "{}", screen.text());
     screen.keys("?arm");
-    assert!(!screen.shows(&["allow changes"]), "{}", screen.picture());
+    assert!(!screen.shows(&["allow changes"]), "{}", screen.text());
     screen.keys("<esc>?freeze");
-    assert!(!screen.shows(&["freeze the selected node"]), "{}", screen.picture());
+    assert!(!screen.shows(&["freeze the selected node"]), "{}", screen.text());
 }
 
 #[test]
@@ -296,29 +302,29 @@ fn pause_key_toggles_reachable_nodes() {
     let mut view = views::healthy(5);
     view.session.hosting = Hosting::Processes;
     view.nodes[1].run_state = RunState::Paused;
-    let why = String::from("timed out");
-    view.nodes[2].run_state = RunState::Unreachable { since_us: 0, why };
+    let reason = String::from("timed out");
+    view.nodes[2].run_state = RunState::Unreachable { since_us: 0, reason };
     let mut screen = Screen::new(160, 24, view);
-    assert!(screen.shows(&["P freeze"]), "{}", screen.picture());
+    assert!(screen.shows(&["P freeze"]), "{}", screen.text());
     screen.keys("1P2P3P");
-    assert_eq!(screen.asked(), [Operation::Pause(n(1)), Operation::Unpause(n(2))]);
-    assert!(screen.shows(&["n3 is not responding", ":unpause n3"]), "{}", screen.picture());
+    assert_eq!(screen.take_requests(), [Operation::Pause(n(1)), Operation::Unpause(n(2))]);
+    assert!(screen.shows(&["n3 is not responding", ":unpause n3"]), "{}", screen.text());
 }
 
 #[test]
 fn crashing_leader_requires_typing_its_name() {
     let mut screen = armed("3c");
-    assert_eq!(screen.asked(), []);
-    let rendered = screen.picture();
+    assert_eq!(screen.take_requests(), []);
+    let rendered = screen.text();
     for text in ["crash n3", "loses the leader", "1 of 5 nodes", "prod-eu", "until it is restarted", "type n3"] {
         assert!(rendered.contains(text), "{text} is missing:\n{rendered}");
     }
     assert!(rendered.contains("one of n1 n2 n4 n5 takes over"), "{rendered}");
     screen.keys("c<enter>");
-    assert_eq!(screen.asked(), [], "the key that opened it does not confirm");
-    assert!(screen.shows(&["type n3 to confirm, or press Esc"]), "{}", screen.picture());
+    assert_eq!(screen.take_requests(), [], "the key that opened it does not confirm");
+    assert!(screen.shows(&["type n3 to confirm, or press Esc"]), "{}", screen.text());
     screen.keys("<ctrl-u>n3<enter>");
-    assert_eq!(screen.asked(), [Operation::Crash(n(3))]);
+    assert_eq!(screen.take_requests(), [Operation::Crash(n(3))]);
 }
 
 #[test]
@@ -329,7 +335,7 @@ fn empty_or_cancelled_confirmation_sends_nothing() {
         assert!(
             screen.effects.is_empty() && matches!(screen.state.mode, InputMode::Browse),
             "{keys}:\n{}",
-            screen.picture()
+            screen.text()
         );
     }
 }
@@ -337,16 +343,16 @@ fn empty_or_cancelled_confirmation_sends_nothing() {
 #[test]
 fn new_dialog_ignores_keys_briefly() {
     let mut screen = Screen::new(80, 24, views::drill());
-    screen.at(5_000);
+    screen.tick(5_000);
     screen.keys("3cn3<enter><esc>");
-    screen.at(5_199);
+    screen.tick(5_199);
     screen.keys("n3<enter><ctrl-c>");
     assert!(screen.effects.is_empty());
-    let InputMode::Dialog(Dialog::Confirm(confirm)) = &screen.state.mode else { panic!("{}", screen.picture()) };
+    let InputMode::Dialog(Dialog::Confirm(confirm)) = &screen.state.mode else { panic!("{}", screen.text()) };
     assert_eq!(confirm.typed.value(), "");
-    screen.at(5_200);
+    screen.tick(5_200);
     screen.keys("n3<enter>");
-    assert_eq!(screen.asked(), [Operation::Crash(n(3))]);
+    assert_eq!(screen.take_requests(), [Operation::Crash(n(3))]);
 }
 
 #[test]
@@ -354,9 +360,9 @@ fn confirmation_rejects_pasted_name() {
     let mut screen = armed("3c");
     screen.event(UiEvent::Paste(String::from("n3\n")));
     screen.keys("<enter>");
-    assert!(screen.effects.is_empty(), "{}", screen.picture());
-    screen.at(2_000);
-    let InputMode::Dialog(Dialog::Confirm(confirm)) = &screen.state.mode else { panic!("{}", screen.picture()) };
+    assert!(screen.effects.is_empty(), "{}", screen.text());
+    screen.tick(2_000);
+    let InputMode::Dialog(Dialog::Confirm(confirm)) = &screen.state.mode else { panic!("{}", screen.text()) };
     assert_eq!(confirm.typed.value(), "");
 }
 
@@ -373,37 +379,37 @@ fn losing_quorum_requires_typing_cluster_name() {
         "fail-disk all",
     ] {
         let mut screen = armed(&format!(":{line}<enter>"));
-        assert!(screen.shows(&["QUORUM"]) && screen.shows(&["type prod-eu"]), "{line}:\n{}", screen.picture());
-        assert!(screen.shows(&["writes stop: no majority"]), "{}", screen.picture());
+        assert!(screen.shows(&["QUORUM"]) && screen.shows(&["type prod-eu"]), "{line}:\n{}", screen.text());
+        assert!(screen.shows(&["writes stop: no majority"]), "{}", screen.text());
         screen.keys("n3<enter>");
-        assert_eq!(screen.asked(), [], "{line}");
+        assert_eq!(screen.take_requests(), [], "{line}");
         screen.keys("<ctrl-u>prod-eu<enter>");
-        assert_eq!(screen.asked().len(), 1, "{line}");
+        assert_eq!(screen.take_requests().len(), 1, "{line}");
     }
     let mut view = views::drill();
     for place in [0, 1] {
-        view.nodes[place].run_state = RunState::Unreachable { since_us: 0, why: String::from("timed out") };
+        view.nodes[place].run_state = RunState::Unreachable { since_us: 0, reason: String::from("timed out") };
     }
     let mut screen = Screen::new(80, 24, view);
     screen.keys("5c");
-    assert!(screen.shows(&["QUORUM"]) && screen.shows(&["type prod-eu"]), "{}", screen.picture());
-    assert!(screen.shows(&["effect on writes is unknown"]), "unreachable nodes are not counted:\n{}", screen.picture());
+    assert!(screen.shows(&["QUORUM"]) && screen.shows(&["type prod-eu"]), "{}", screen.text());
+    assert!(screen.shows(&["effect on writes is unknown"]), "unreachable nodes are not counted:\n{}", screen.text());
 }
 
 #[test]
 fn forced_membership_change_requires_cluster_name() {
     let mut view = operate();
     for place in [0, 1] {
-        view.nodes[place].run_state = RunState::Unreachable { since_us: 0, why: String::from("timed out") };
+        view.nodes[place].run_state = RunState::Unreachable { since_us: 0, reason: String::from("timed out") };
     }
     let mut screen = Screen::new(80, 24, view);
     screen.keys(":member force remove n5<enter>");
-    screen.at(1_000);
-    assert!(screen.shows(&["only 2 of the 4 voters"]) && screen.shows(&["type prod-eu"]), "{}", screen.picture());
+    screen.tick(1_000);
+    assert!(screen.shows(&["only 2 of the 4 voters"]) && screen.shows(&["type prod-eu"]), "{}", screen.text());
     screen.keys("n5<enter>");
-    assert_eq!(screen.asked(), []);
+    assert_eq!(screen.take_requests(), []);
     screen.keys("<ctrl-u>prod-eu<enter>");
-    assert!(matches!(screen.asked()[..], [Operation::Members(_)]), "{}", screen.picture());
+    assert!(matches!(screen.take_requests()[..], [Operation::Members(_)]), "{}", screen.text());
 }
 
 #[test]
@@ -421,9 +427,9 @@ fn every_fault_that_loses_leader_needs_confirmation() {
         ("delay n3 2s", None),
     ] {
         let mut screen = armed(&format!(":{line}<enter>"));
-        assert!(screen.shows(&["loses the leader"]) && screen.shows(&["type n3"]), "{line}:\n{}", screen.picture());
+        assert!(screen.shows(&["loses the leader"]) && screen.shows(&["type n3"]), "{line}:\n{}", screen.text());
         screen.keys("n3<enter>");
-        let operations = screen.asked();
+        let operations = screen.take_requests();
         assert_eq!(operations.len(), 1, "{line}");
         if let Some(resolved) = resolved {
             assert_eq!(operations, [resolved], "the target is the leader that the dialog named");
@@ -447,12 +453,12 @@ fn typed_mild_fault_runs_without_confirmation() {
         "unpause all",
     ] {
         let mut screen = armed(&format!(":{line}<enter>"));
-        assert_eq!(screen.asked().len(), 1, "{line}:\n{}", screen.picture());
+        assert_eq!(screen.take_requests().len(), 1, "{line}:\n{}", screen.text());
     }
     let mut screen = armed("pp<enter>");
-    assert!(screen.shows(&["loses the leader"]), "the editor's partition is asked about too:\n{}", screen.picture());
+    assert!(screen.shows(&["loses the leader"]), "the editor's partition is asked about too:\n{}", screen.text());
     screen.keys("n3<enter>");
-    assert_eq!(screen.asked().len(), 1);
+    assert_eq!(screen.take_requests().len(), 1);
 }
 
 #[test]
@@ -462,7 +468,7 @@ fn local_cluster_needs_no_confirmation() {
         view.session.hosting = held;
         let mut screen = Screen::new(80, 24, view);
         screen.keys("3c:crash all<enter>3i1cq");
-        let operations = screen.effects.iter().filter(|effect| matches!(effect, Effect::Ask(_))).count();
+        let operations = screen.effects.iter().filter(|effect| matches!(effect, Effect::Send(_))).count();
         assert_eq!((operations, screen.effects.last()), (4, Some(&Effect::Quit)));
     }
 }
@@ -471,7 +477,7 @@ fn local_cluster_needs_no_confirmation() {
 fn unarmed_typed_fault_is_sent_without_dialog() {
     let mut screen = Screen::new(80, 24, views::attached());
     screen.keys(":crash leader<enter>");
-    assert_eq!(screen.asked(), [Operation::Crash(Target::Leader)]);
+    assert_eq!(screen.take_requests(), [Operation::Crash(Target::Leader)]);
 }
 
 #[test]
@@ -481,7 +487,7 @@ fn confirmation_is_cancelled_if_impact_changes() {
     view.nodes.reverse();
     screen.view(view);
     screen.keys("n3<enter>");
-    assert_eq!(screen.asked(), [Operation::Crash(n(3))]);
+    assert_eq!(screen.take_requests(), [Operation::Crash(n(3))]);
 
     let mut screen = armed("3c");
     let mut view = views::drill();
@@ -489,13 +495,13 @@ fn confirmation_is_cancelled_if_impact_changes() {
     view.nodes[0] = views::leader(1, 5);
     screen.view(view);
     screen.keys("n3<enter>");
-    assert_eq!(screen.asked(), []);
-    assert!(screen.shows(&["the cluster has changed, nothing was done"]), "{}", screen.picture());
+    assert_eq!(screen.take_requests(), []);
+    assert!(screen.shows(&["the cluster has changed, nothing was done"]), "{}", screen.text());
 
     let mut screen = armed("3c");
     screen.view(views::attached());
     screen.keys("n3<enter>");
-    assert!(screen.asked().is_empty() && screen.shows(&["no longer armed"]), "{}", screen.picture());
+    assert!(screen.take_requests().is_empty() && screen.shows(&["no longer armed"]), "{}", screen.text());
 }
 
 #[test]
@@ -503,22 +509,18 @@ fn quit_with_active_faults_offers_to_heal() {
     for key in ["q", "<ctrl-c>", ":quit<enter>"] {
         let mut screen = armed(key);
         assert!(screen.effects.is_empty(), "{key}");
-        assert!(
-            screen.shows(&["(heal all, then quit)"]) && screen.shows(&["it keeps running"]),
-            "{}",
-            screen.picture()
-        );
-        assert!(screen.shows(&["1 active fault from this console"]), "alice's is hers:\n{}", screen.picture());
+        assert!(screen.shows(&["(heal all, then quit)"]) && screen.shows(&["it keeps running"]), "{}", screen.text());
+        assert!(screen.shows(&["1 active fault from this console"]), "alice's is hers:\n{}", screen.text());
         screen.keys("<enter>");
-        assert_eq!(screen.asked(), [Operation::Heal]);
+        assert_eq!(screen.take_requests(), [Operation::Heal]);
         answer(&mut screen, 1, Answer::Done(String::from("healed")));
         assert_eq!(screen.effects, [Effect::Quit], "not before they are healed");
     }
     let mut screen = armed("q");
     screen.keys("<enter>");
-    screen.asked();
-    answer(&mut screen, 1, Answer::Refused { code: RefusalCode::Invalid, why: String::from("not armed") });
-    assert!(screen.effects.is_empty() && screen.shows(&["refused: not armed"]), "{}", screen.picture());
+    screen.take_requests();
+    answer(&mut screen, 1, Answer::Refused { code: RefusalCode::Invalid, message: String::from("not armed") });
+    assert!(screen.effects.is_empty() && screen.shows(&["refused: not armed"]), "{}", screen.text());
     let mut screen = armed("q");
     screen.keys("l<enter>");
     assert_eq!(screen.effects, [Effect::Quit]);
@@ -535,13 +537,13 @@ fn quit_ignores_faults_of_other_consoles() {
     let mut view = views::drill();
     view.faults.remove(1);
     let mut screen = Screen::new(120, 40, view);
-    assert!(screen.shows(&["q quit (the cluster keeps running)"]), "{}", screen.picture());
+    assert!(screen.shows(&["q quit (the cluster keeps running)"]), "{}", screen.text());
     screen.keys("q");
     assert_eq!(screen.effects, [Effect::Quit]);
 
     let mut view = views::drill();
     view.faults.remove(1);
-    view.faults[0].own = true;
+    view.faults[0].is_ours = true;
     let mut screen = Screen::new(120, 40, view);
     screen.keys("q");
     assert!(screen.effects.is_empty(), "it would end with the console, whatever name it has");
@@ -550,16 +552,16 @@ fn quit_ignores_faults_of_other_consoles() {
 #[test]
 fn node_recovery_is_logged_as_event() {
     use crate::model::{ClusterEvent, ClusterEventKind};
-    let mut screen = Screen::new(120, 40, views::half_heard());
-    let why = String::from("connection refused");
+    let mut screen = Screen::new(120, 40, views::partly_unreachable());
+    let reason = String::from("connection refused");
     for (number, incarnation) in [
-        (1, RunState::Unreachable { since_us: 0, why }),
+        (1, RunState::Unreachable { since_us: 0, reason }),
         (2, RunState::Running),
         (3, RunState::Paused),
         (4, RunState::Running),
     ] {
-        let what = ClusterEventKind::RunState { node: NodeId(5), run_state: incarnation };
-        screen.observe(Observation::Event(std::sync::Arc::new(ClusterEvent { number, at_us: number, what })));
+        let kind = ClusterEventKind::RunState { node: NodeId(5), run_state: incarnation };
+        screen.observe(Observation::Event(std::sync::Arc::new(ClusterEvent { number, at_us: number, kind })));
     }
     let reported: Vec<&str> = screen.state.events.lines.iter().map(|line| line.text.as_str()).collect();
     assert_eq!(reported.len(), 4, "{reported:?}");
@@ -569,11 +571,12 @@ fn node_recovery_is_logged_as_event() {
 
 #[test]
 fn text_and_json_status_cover_attached_states() {
-    use crate::cli::lines::{Form, InputLine};
+    use crate::cli::lines::{InputLine, LineFormat};
     let operations = InputLine { line: 1, text: String::from("status") };
     let commands = crate::machine::default_commands();
-    let status = |form: Form, view| form.answered(&operations, &Answer::Status(std::sync::Arc::new(view)), commands);
-    let said = status(Form::Sentences, views::half_heard());
+    let status =
+        |form: LineFormat, view| form.response(&operations, &Answer::Status(std::sync::Arc::new(view)), commands);
+    let said = status(LineFormat::Text, views::partly_unreachable());
     for text in [
         "n2: last report 3.2s ago",
         "paused",
@@ -582,16 +585,16 @@ fn text_and_json_status_cover_attached_states() {
     ] {
         assert!(said.contains(text), "{text} is missing:\n{said}");
     }
-    let said = status(Form::Sentences, views::drill());
+    let said = status(LineFormat::Text, views::drill());
     assert!(said.contains("fault 1: delay n3>n2 80ms, since 00:31.790, by alice, 41s left"), "{said}");
     assert!(said.contains("armed: drill for 9m58s more"), "{said}");
-    let never = status(Form::Sentences, views::never_heard());
+    let never = status(LineFormat::Text, views::never_reached());
     let row = never.lines().find(|line| line.contains("= n5")).unwrap_or_default();
     assert_eq!(row.matches('–').count(), 7, "{row}");
     let json = |view| -> serde_json::Value {
-        serde_json::from_str(&status(Form::Json, view)).unwrap_or_else(|error| panic!("{error}"))
+        serde_json::from_str(&status(LineFormat::Json, view)).unwrap_or_else(|error| panic!("{error}"))
     };
-    let half = &json(views::half_heard())["status"];
+    let half = &json(views::partly_unreachable())["status"];
     let cluster = &half["cluster"];
     assert_eq!((&cluster["hosting"], &cluster["mode"]), (&"attached".into(), &"observe".into()));
     assert_eq!((&cluster["mode_left_us"], &cluster["alarms"][0]["node"]), (&().into(), &"n1".into()));
@@ -606,10 +609,10 @@ fn text_and_json_status_cover_attached_states() {
     assert_eq!((&drill["mode"], &drill["mode_left_us"]), (&"drill".into(), &598_000_000.into()));
     assert_eq!((&drill["faults"][0]["left_us"], &drill["faults"][0]["by"]), (&41_600_000.into(), &"alice".into()));
     assert_eq!(drill["faults"][1]["by"], serde_json::Value::Null);
-    let never = &json(views::never_heard())["status"]["nodes"][4];
+    let never = &json(views::never_reached())["status"]["nodes"][4];
     assert_eq!((&never["term"], &never["role"], &never["seen_us"]), (&().into(), &().into(), &().into()));
     for text in views::HOSTILE {
-        for form in [Form::Sentences, Form::Json] {
+        for form in [LineFormat::Text, LineFormat::Json] {
             let said = status(form, views::hostile_attached(text));
             assert!(said.lines().all(crate::util::text::is_safe), "{said:?}");
         }
@@ -619,10 +622,10 @@ fn text_and_json_status_cover_attached_states() {
 #[test]
 fn missing_capability_is_reported_before_missing_access() {
     let mut capabilities = views::ALL;
-    capabilities.pause = Can::No("a cluster that runs elsewhere cannot be paused");
+    capabilities.pause = Supported::No("a cluster that runs elsewhere cannot be paused");
     let mut screen = Screen::with(80, 24, views::attached(), capabilities);
     screen.keys("P");
-    assert!(screen.shows(&["P: a cluster that runs elsewhere"]), "{}", screen.picture());
+    assert!(screen.shows(&["P: a cluster that runs elsewhere"]), "{}", screen.text());
 }
 
 #[test]
@@ -630,25 +633,25 @@ fn typing_in_access_field_fills_reason() {
     let mut screen = Screen::new(80, 24, views::attached());
     screen.keys("Aadd a key<enter>");
     let reason = String::from("add a key");
-    assert_eq!(screen.asked(), [Operation::Arm { access: Access::Operator, duration_us: 900_000_000, reason }]);
+    assert_eq!(screen.take_requests(), [Operation::Arm { access: Access::Operator, duration_us: 900_000_000, reason }]);
     screen.keys("Ahealth<enter>");
     assert!(
-        matches!(&screen.asked()[..], [Operation::Arm { reason, .. }] if reason == "health"),
+        matches!(&screen.take_requests()[..], [Operation::Arm { reason, .. }] if reason == "health"),
         "{}",
-        screen.picture()
+        screen.text()
     );
 }
 
 #[test]
 fn unsupported_actions_have_no_hint_and_short_message() {
     let mut screen = Screen::with(80, 24, views::drill(), CAPABILITIES);
-    assert!(!screen.shows(&["r restart"]) && screen.shows(&["c crash"]), "{}", screen.picture());
+    assert!(!screen.shows(&["r restart"]) && screen.shows(&["c crash"]), "{}", screen.text());
     for key in ["r", "P", " "] {
         screen.keys(if key == " " { "<space>" } else { key });
-        assert!(!screen.picture().lines().last().is_some_and(|line| line.contains('…')), "{}", screen.picture());
+        assert!(!screen.text().lines().last().is_some_and(|line| line.contains('…')), "{}", screen.text());
     }
     let mut confirm = armed("3c");
-    assert!(confirm.shows(&["until it is restarted on its own machine"]), "{}", confirm.picture());
+    assert!(confirm.shows(&["until it is restarted on its own machine"]), "{}", confirm.text());
     confirm.keys("<esc>");
 }
 
@@ -657,9 +660,9 @@ fn longer_round_trip_does_not_shift_lines() {
     let rows = |us| {
         let mut view = views::attached();
         for node in &mut view.nodes {
-            node.reach.as_mut().expect("an attached node should have connection data").round_trip_us = Some(us);
+            node.connection.as_mut().expect("an attached node should have connection data").round_trip_us = Some(us);
         }
-        let rendered = Screen::new(120, 40, view).picture();
+        let rendered = Screen::new(120, 40, view).text();
         rendered.lines().position(|line| line.contains("program ")).unwrap_or_else(|| panic!("{rendered}"))
     };
     assert_eq!(rows(900), rows(123_456));
@@ -667,9 +670,9 @@ fn longer_round_trip_does_not_shift_lines() {
 
 #[test]
 fn paused_cluster_is_not_shown_as_stale() {
-    let mut view = views::half_heard();
+    let mut view = views::partly_unreachable();
     view.session.hosting = Hosting::Processes;
     view.stopped = true;
     let screen = Screen::new(120, 40, view);
-    assert!(!screen.shows(&["stale"]), "{}", screen.picture());
+    assert!(!screen.shows(&["stale"]), "{}", screen.text());
 }

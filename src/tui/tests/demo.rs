@@ -5,7 +5,7 @@ use crate::support::screen::Screen;
 use crate::support::views;
 
 fn header(view: ClusterView) -> String {
-    Screen::new(160, 40, view).picture().lines().next().unwrap_or_default().to_owned()
+    Screen::new(160, 40, view).text().lines().next().unwrap_or_default().to_owned()
 }
 
 fn without_majority() -> ClusterView {
@@ -32,7 +32,7 @@ fn header_distinguishes_election_from_lost_majority() {
     assert!(
         election.shows(&["electing a leader", "writes wait"]) && !election.shows(&["try :"]),
         "{}",
-        election.picture()
+        election.text()
     );
     assert!(header(without_majority()).contains("WRITES STALLED"));
 }
@@ -41,11 +41,11 @@ fn header_distinguishes_election_from_lost_majority() {
 fn help_lists_main_keys_and_glossary() {
     for keys in ["?", ":help<enter>"] {
         let mut screen = Screen::new(80, 24, views::healthy(5));
-        assert!(screen.keys(keys).shows(&["Main keys"]) && screen.shows(&["Glossary"]), "{}", screen.picture());
+        assert!(screen.keys(keys).shows(&["Main keys"]) && screen.shows(&["Glossary"]), "{}", screen.text());
     }
     for word in ["term", "commit", "applied", "quorum", "pre-vote", "timeout", "heartbeat"] {
         let mut screen = Screen::new(120, 60, views::healthy(5));
-        assert!(screen.keys(&format!("?{word}")).shows(&["Glossary"]), "{}", screen.picture());
+        assert!(screen.keys(&format!("?{word}")).shows(&["Glossary"]), "{}", screen.text());
     }
 }
 
@@ -53,7 +53,7 @@ fn help_lists_main_keys_and_glossary() {
 fn tour_starts_at_leader_and_refuses_attached_cluster() {
     let mut view = views::healthy(5);
     let mut screen = Screen::new(80, 24, view.clone());
-    assert!(screen.keys("gh").shows(&["Tour 1/9", "n3"]), "{}", screen.picture());
+    assert!(screen.keys("gh").shows(&["Tour 1/9", "n3"]), "{}", screen.text());
     assert!(!screen.keys("<esc>").shows(&["Tour 1/9"]));
     view.session.hosting = Hosting::Attached;
     assert!(Screen::new(80, 24, view).keys("gh").shows(&["the tour needs its own cluster"]));

@@ -77,23 +77,23 @@ fn a_message_moves_from_its_sender_to_its_receiver() {
     let mut screen = Screen::new(120, 40, quiet.clone());
     screen.keys("gc");
     screen.view(quiet.clone());
-    assert!(!screen.picture().contains("entry 17"), "what was sent before is not drawn");
+    assert!(!screen.text().contains("entry 17"), "what was sent before is not drawn");
     screen.view(sends(&quiet, message(1, MessageKind::AppendEntries, 5, true)));
     let place = |screen: &Screen| {
-        let rendered = screen.picture();
+        let rendered = screen.text();
         let line = rendered.lines().position(|line| line.contains("entry 17"))?;
         Some((line, rendered.lines().nth(line)?.find("entry 17")?))
     };
     let mut places = Vec::new();
     for now_ms in (0..=1_000).step_by(100) {
-        screen.at(now_ms);
+        screen.tick(now_ms);
         places.extend(place(&screen));
     }
     places.dedup();
     assert!(places.len() >= 4, "it moves: {places:?}");
     let rising = places.windows(2).all(|two| two[0].0 >= two[1].0);
     assert!(rising, "n1 is at the top: {places:?}");
-    screen.at(1_300);
+    screen.tick(1_300);
     assert_eq!(place(&screen), None, "it has arrived");
 }
 
@@ -103,11 +103,11 @@ fn lost_message_ends_halfway() {
     let mut screen = Screen::new(120, 40, quiet.clone());
     screen.keys("gc");
     screen.view(quiet.clone());
-    let before = screen.picture().matches('✗').count();
+    let before = screen.text().matches('✗').count();
     screen.view(sends(&quiet, message(1, MessageKind::AppendEntries, 5, false)));
 
-    screen.at(600);
-    assert_eq!(screen.picture().matches('✗').count(), before + 1, "{}", screen.picture());
+    screen.tick(600);
+    assert_eq!(screen.text().matches('✗').count(), before + 1, "{}", screen.text());
 }
 
 /// Returns the dashboard after `script`, while the leader sends an entry to n1 over a link with
@@ -129,7 +129,7 @@ fn link_is_labeled_with_its_fault() {
         (LinkRule::Delay { delay_us: 80_000, jitter_us: 0 }, true, "+80ms"),
     ] {
         let screen = sending("gc", Some(rule), arrives);
-        assert!(screen.shows(&[fate]), "{}", screen.picture());
+        assert!(screen.shows(&[fate]), "{}", screen.text());
     }
     assert!(!sending("gc", None, true).shows(&["+80ms"]));
 }
@@ -137,10 +137,10 @@ fn link_is_labeled_with_its_fault() {
 #[test]
 fn message_is_static_without_animation() {
     let mut screen = sending("gcom", None, true);
-    let first = screen.picture();
+    let first = screen.text();
     assert!(first.contains("‹ entry 17"), "{first}");
-    screen.at(600);
-    assert_eq!(screen.picture(), first);
+    screen.tick(600);
+    assert_eq!(screen.text(), first);
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn both_majorities_are_shown_while_voters_change() {
         node.run_state = RunState::Crashed { at_us: 0 };
     }
     let mut screen = Screen::new(80, 24, view);
-    assert!(screen.keys("gc").shows(&["✗ before 2/4 up, needs 3", "✓ after 3/4 up, needs 3"]), "{}", screen.picture());
+    assert!(screen.keys("gc").shows(&["✗ before 2/4 up, needs 3", "✓ after 3/4 up, needs 3"]), "{}", screen.text());
 }
 
 /// 200 nodes: n63 is down, and n88 lags.
@@ -163,10 +163,10 @@ fn two_hundred() -> ClusterView {
 
 #[test]
 fn zoomed_joint_and_heat_diagrams_match_snapshots() {
-    snapshot("picture_heat_80x24", &Screen::new(80, 24, two_hundred()).keys("gc").picture());
-    snapshot("picture_joint_120x40", &Screen::new(120, 40, views::replacing(true)).keys("gc").picture());
-    snapshot("zoomed_picture_120x40", &Screen::new(120, 40, views::busy()).keys("gcz").picture());
-    snapshot("zoomed_nodes_120x40", &Screen::new(120, 40, views::busy()).keys("z").picture());
+    snapshot("picture_heat_80x24", &Screen::new(80, 24, two_hundred()).keys("gc").text());
+    snapshot("picture_joint_120x40", &Screen::new(120, 40, views::replacing(true)).keys("gc").text());
+    snapshot("zoomed_picture_120x40", &Screen::new(120, 40, views::busy()).keys("gcz").text());
+    snapshot("zoomed_nodes_120x40", &Screen::new(120, 40, views::busy()).keys("z").text());
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn one_way_and_two_way_cuts_look_different() {
         let view = ClusterView { links, ..slowed(3) };
         let mut screen = Screen::new(120, 40, view);
         screen.keys("gc");
-        screen.picture()
+        screen.text()
     };
     let whole = crosses(Vec::new());
     let there = crosses(vec![cut(N1, N3)]);
@@ -208,14 +208,14 @@ fn one_way_and_two_way_cuts_look_different() {
 fn diagram_matches_snapshots() {
     for (name, view) in [("busy", views::busy()), ("partitioned", views::partitioned()), ("many", views::healthy(25))] {
         for (width, height) in [(80, 24), (120, 40), (200, 60)] {
-            let mut screen = Screen::new(width, height, view.clone()).story();
+            let mut screen = Screen::new(width, height, view.clone()).with_sample_events();
             screen.keys("gc");
-            snapshot(&format!("picture_{name}_{width}x{height}"), &screen.picture());
+            snapshot(&format!("picture_{name}_{width}x{height}"), &screen.text());
         }
     }
-    let mut screen = Screen::new(80, 24, views::partitioned()).story().theme("default", Depth::Mono);
+    let mut screen = Screen::new(80, 24, views::partitioned()).with_sample_events().theme("default", Depth::Mono);
     screen.keys("gc");
-    snapshot("picture_partitioned_80x24_mono", &screen.picture_and_styles());
+    snapshot("picture_partitioned_80x24_mono", &screen.text_with_styles());
 }
 
 #[test]
@@ -223,8 +223,8 @@ fn a_link_shows_only_its_newest_message() {
     let mut screen = sending("gc", None, true);
     let next = SentMessage { index: Some(Index(18)), ..message(1, MessageKind::AppendEntries, 6, true) };
     screen.view(sends(&screen.state.view.clone(), next));
-    screen.at(500);
-    let rendered = screen.picture();
+    screen.tick(500);
+    let rendered = screen.text();
     assert!(rendered.contains("‹ entry 18") && !rendered.contains("entry 17"), "{rendered}");
 }
 
@@ -265,10 +265,10 @@ fn message_across_partition_ends_at_wall() {
         let quiet = sends(&cut_off([2, 3]), message(2, MessageKind::Heartbeat, 1, true));
         let mut screen = Screen::new(120, 40, quiet.clone());
         screen.keys("gc").view(quiet.clone());
-        let before = screen.picture();
+        let before = screen.text();
         screen.view(sends(&quiet, message(to, MessageKind::AppendEntries, 5, false)));
-        screen.at(600);
-        let after = screen.picture();
+        screen.tick(600);
+        let after = screen.text();
         let mut cells = before.lines().zip(after.lines()).flat_map(|(before, after)| before.chars().zip(after.chars()));
         assert!(cells.any(|cell| cell == ('░', '✗')), "to n{to}:\n{after}");
     }

@@ -3,7 +3,7 @@
 use super::snapshot;
 use crate::drill::DrillVerdict;
 use crate::drill::progress::DrillProgress;
-use crate::drill::watch::{LiveCondition, Ruling};
+use crate::drill::watch::{ConditionStatus, LiveCondition};
 use crate::model::{Access, ClusterView, Hosting, Operation, SessionMode};
 use crate::support::screen::Screen;
 use crate::support::views;
@@ -21,19 +21,19 @@ fn drill_request(pauses: bool, confirmed: bool) -> DrillRequest {
 fn progress() -> DrillProgress {
     let condition = |condition: &str, ruling, is_true, seen: &str| LiveCondition {
         condition: condition.into(),
-        ruling,
+        status: ruling,
         is_true,
-        seen: seen.into(),
+        observed: seen.into(),
     };
     DrillProgress {
-        doing: "kill whoever leads".into(),
+        activity: "kill whoever leads".into(),
         steps: vec![(DrillVerdict::Held, "cut a follower off: as expected".into())],
         faults: vec!["crash n3".into()],
-        left_us: 4_200_000,
+        remaining_us: 4_200_000,
         conditions: vec![
-            condition("leader != target within 5s", Some(Ruling::Held), true, "n1 after 600ms"),
+            condition("leader != target within 5s", Some(ConditionStatus::Held), true, "n1 after 600ms"),
             condition("writes > 0 within 5s", None, false, "0"),
-            condition("elections == 0 always", Some(Ruling::Failed), false, "1 after 500ms"),
+            condition("elections == 0 always", Some(ConditionStatus::Failed), false, "1 after 500ms"),
         ],
         question: None,
         at_us: 5_800_000,
@@ -55,7 +55,7 @@ fn end() -> DrillResult {
 /// Returns one dashboard for each stage of a drill.
 fn screens(width: u16, height: u16, view: &ClusterView) -> [(&'static str, Screen); 4] {
     let opened = |keys: &str| {
-        let mut screen = Screen::new(width, height, view.clone()).story();
+        let mut screen = Screen::new(width, height, view.clone()).with_sample_events();
         screen.keys(keys);
         screen
     };
@@ -70,14 +70,14 @@ fn screens(width: u16, height: u16, view: &ClusterView) -> [(&'static str, Scree
 fn drill_screens_match_snapshots() {
     for (width, height) in [(80, 24), (120, 40), (200, 60)] {
         for (name, screen) in screens(width, height, &views::healthy(5)) {
-            snapshot(&format!("drills_{name}_{width}x{height}"), &screen.picture());
+            snapshot(&format!("drills_{name}_{width}x{height}"), &screen.text());
         }
     }
     for (name, screen) in screens(80, 24, &views::healthy(5)) {
         let mut ascii = screen.theme("default", Depth::Mono);
         ascii.state.display.set_ascii(true);
-        assert!(ascii.picture().is_ascii(), "{name}: {}", ascii.picture());
-        snapshot(&format!("drills_{name}_80x24_mono_ascii"), &ascii.picture_and_styles());
+        assert!(ascii.text().is_ascii(), "{name}: {}", ascii.text());
+        snapshot(&format!("drills_{name}_80x24_mono_ascii"), &ascii.text_with_styles());
     }
 }
 
@@ -85,10 +85,10 @@ fn drill_screens_match_snapshots() {
 fn drill_can_be_previewed_run_and_aborted() {
     let mut screen = Screen::new(120, 40, views::healthy(5));
     screen.keys("D");
-    assert!(screen.shows(&["kill-leader", "a new leader is elected"]), "{}", screen.picture());
+    assert!(screen.shows(&["kill-leader", "a new leader is elected"]), "{}", screen.text());
     screen.keys("<enter>");
     // The drill targets n3, which is the leader.
-    assert!(screen.shows(&["fault", "crash n3"]) && screen.shows(&["affects", "n3"]), "{}", screen.picture());
+    assert!(screen.shows(&["fault", "crash n3"]) && screen.shows(&["affects", "n3"]), "{}", screen.text());
     assert!(screen.effects.is_empty() && screen.state.drill.is_none(), "nothing has begun");
     screen.keys("p<enter>");
     assert_eq!(std::mem::take(&mut screen.effects), [Effect::StartDrill(drill_request(true, false))]);
@@ -103,13 +103,13 @@ fn drill_can_be_previewed_run_and_aborted() {
     screen.keys("!");
     assert_eq!(std::mem::take(&mut screen.effects), [Effect::AbortDrill]);
     screen.event(UiEvent::Drill(DrillUpdate::Ended(end())));
-    assert!(screen.shows(&["D shows the report"]), "{}", screen.picture());
+    assert!(screen.shows(&["D shows the report"]), "{}", screen.text());
     screen.keys("D");
-    assert!(screen.shows(&["report", "drill-kill-leader-20260101120000/drill.html"]), "{}", screen.picture());
+    assert!(screen.shows(&["report", "drill-kill-leader-20260101120000/drill.html"]), "{}", screen.text());
     screen.keys("<enter>");
-    assert!(screen.state.drill.is_none() && screen.shows(&["kill-follower"]), "{}", screen.picture());
+    assert!(screen.state.drill.is_none() && screen.shows(&["kill-follower"]), "{}", screen.text());
     screen.keys("<esc>!");
-    assert!(screen.effects.is_empty() && screen.shows(&["nothing to stop"]), "{}", screen.picture());
+    assert!(screen.effects.is_empty() && screen.shows(&["nothing to stop"]), "{}", screen.text());
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn unsupported_drill_does_not_start() {
     // Nodes in this process cannot be paused one by one.
     let mut screen = Screen::new(120, 40, views::healthy(5));
     screen.keys("Djj<enter>");
-    assert!(screen.shows(&["cannot run here"]), "{}", screen.picture());
+    assert!(screen.shows(&["cannot run here"]), "{}", screen.text());
     screen.keys("<enter>");
     assert!(screen.effects.is_empty() && screen.state.drill.is_none());
 }
@@ -128,24 +128,24 @@ fn attached_drill_requires_arming_and_confirmation() {
         views::in_session(views::healthy(5), |session| {
             session.hosting = Hosting::Attached;
             session.mode = mode;
-            session.may = Access::Chaos;
+            session.max_access = Access::Chaos;
         })
     };
     // These keys start the `isolate-leader` drill.
     let keys = "Djjj<enter><enter>";
     let mut watching = Screen::new(120, 40, view(SessionMode::Observe));
     watching.keys(keys);
-    assert!(watching.effects.is_empty() && watching.shows(&["arm for a drill"]), "{}", watching.picture());
-    let armed = SessionMode::Armed { access: Access::Chaos, left_us: 60_000_000, reason: "practice".into() };
+    assert!(watching.effects.is_empty() && watching.shows(&["arm for a drill"]), "{}", watching.text());
+    let armed = SessionMode::Armed { access: Access::Chaos, remaining_us: 60_000_000, reason: "practice".into() };
     let mut screen = Screen::new(120, 40, view(armed));
-    screen.at(1_000);
+    screen.tick(1_000);
     screen.keys(keys);
-    assert!(screen.effects.is_empty() && screen.shows(&["n3"]), "{}", screen.picture());
+    assert!(screen.effects.is_empty() && screen.shows(&["n3"]), "{}", screen.text());
     assert!(matches!(screen.state.mode, InputMode::Dialog(_)), "{:?}", screen.state.mode);
-    screen.at(2_000);
+    screen.tick(2_000);
     screen.keys("n3<enter>");
     let wanted = DrillRequest { name: "isolate-leader", ..drill_request(false, true) };
-    assert_eq!(screen.effects, [Effect::StartDrill(wanted)], "{}", screen.picture());
+    assert_eq!(screen.effects, [Effect::StartDrill(wanted)], "{}", screen.text());
 }
 
 #[test]
@@ -169,13 +169,13 @@ fn emergency_stop_works_on_every_screen() {
         let mut screen = Screen::new(80, 24, views::busy());
         screen.keys(script);
         assert_eq!(
-            screen.asked(),
+            screen.take_requests(),
             [Operation::Heal, Operation::LoadStop],
             "{script}: performed from the last to the first"
         );
         let mut quiet = Screen::new(80, 24, views::healthy(5));
         quiet.keys(script);
-        assert_eq!(quiet.asked(), [], "{script}");
+        assert_eq!(quiet.take_requests(), [], "{script}");
         assert!(quiet.state.toast.as_ref().is_some_and(|toast| toast.text.contains("nothing to stop")), "{script}");
     }
 }
@@ -185,9 +185,9 @@ fn production_drill_always_requires_cluster_name() {
     let mut screen = Screen::new(120, 40, views::drill());
     screen.state.session.attachment_mut().is_production = true;
     screen.keys("Djjjj<enter><enter>");
-    assert!(screen.effects.is_empty() && screen.shows(&["type prod-eu"]), "{}", screen.picture());
-    screen.at(2_000);
+    assert!(screen.effects.is_empty() && screen.shows(&["type prod-eu"]), "{}", screen.text());
+    screen.tick(2_000);
     screen.keys("prod-eu<enter>");
     let wanted = DrillRequest { name: "isolate-follower", ..drill_request(false, true) };
-    assert_eq!(screen.effects, [Effect::StartDrill(wanted)], "{}", screen.picture());
+    assert_eq!(screen.effects, [Effect::StartDrill(wanted)], "{}", screen.text());
 }

@@ -44,7 +44,7 @@ fn first_screen(width: u16, height: u16, view: &ClusterView) -> Screen {
 /// Asserts that the table has each value of `rows` below its label.
 fn assert_table(screen: &Screen, rows: &[[String; 7]]) {
     const LABELS: [&str; 7] = ["role", "term", "log", "commit", "applied", "sent", "received"];
-    let text = screen.picture();
+    let text = screen.text();
     let mut lines = text.lines().skip_while(|line| !line.contains("#  role"));
     let heading: Vec<char> = lines.next().unwrap_or_else(|| panic!("there is no table:\n{text}")).chars().collect();
     let end_of = |label: &str| {
@@ -69,7 +69,7 @@ fn main_columns_are_visible_from_80x24_with_3_to_9_nodes() {
     let heights = (24..=38).chain([40, 43, 48, 60]);
     let sizes = heights.flat_map(|height| widths.map(|width| (width, height)));
     for count in 3..=9 {
-        let clusters = [cluster(count, Pace::PEOPLE, 1), cluster(count, Pace::REAL, 1_000)];
+        let clusters = [cluster(count, Pace::INTERACTIVE, 1), cluster(count, Pace::REAL, 1_000)];
         for (width, height) in sizes.clone() {
             for (view, rows) in &clusters {
                 assert_table(&first_screen(width, height, view), rows);
@@ -80,15 +80,15 @@ fn main_columns_are_visible_from_80x24_with_3_to_9_nodes() {
 
 #[test]
 fn large_numbers_fit_beside_the_log() {
-    let (view, rows) = cluster(5, Pace::PEOPLE, 1_000);
+    let (view, rows) = cluster(5, Pace::INTERACTIVE, 1_000);
     let screen = first_screen(100, 32, &view);
-    assert!(screen.shows(&["Cluster"]) && screen.shows(&["Nodes and their logs"]), "{}", screen.picture());
+    assert!(screen.shows(&["Cluster"]) && screen.shows(&["Nodes and their logs"]), "{}", screen.text());
     assert_table(&screen, &rows);
 }
 
 #[test]
 fn small_terminal_hides_diagram_unless_user_chose_it() {
-    let (view, rows) = cluster(9, Pace::PEOPLE, 1);
+    let (view, rows) = cluster(9, Pace::INTERACTIVE, 1);
     let mut screen = first_screen(120, 40, &view);
     assert!(screen.shows(&["Cluster"]));
     screen.event(UiEvent::Resize { width: 80, height: 24 });

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::insight::{forecast, judge};
-use crate::model::{ForecastLog, ObservedOutcome, PastForecast, Score, grammar};
+use crate::insight::{evaluate_forecast, forecast};
+use crate::model::{ForecastLog, ForecastScore, ObservedOutcome, PastForecast, grammar};
 use crate::support::screen::Screen;
 use crate::support::views::healthy;
 
@@ -14,20 +14,20 @@ fn wrong_forecasts_can_be_opened() {
         let forecast = forecast(&view, &grammar::parse(line).expect("the operation should parse"))
             .expect("the fault should have a forecast");
         let leader = forecast.leader.filter(|_| commits);
-        let judged = judge(&forecast, ObservedOutcome { leader, commits, waited_us: 0 });
-        PastForecast { number, at_us: number * 1_000_000, forecast, judged: Some(judged) }
+        let judged = evaluate_forecast(&forecast, ObservedOutcome { leader, commits, waited_us: 0 });
+        PastForecast { number, at_us: number * 1_000_000, forecast, result: Some(judged) }
     };
     let forecasts = vec![past(1, "crash n1", true), past(2, "crash n2", false), past(3, "isolate n4", true)];
-    let score = Score { right: 2, wrong: 1, ..Score::default() };
+    let score = ForecastScore { correct: 2, wrong: 1, ..ForecastScore::default() };
     view.forecast_log = Arc::new(ForecastLog { forecasts, score });
     let mut screen = Screen::new(120, 40, view);
     screen.keys("gf");
     for text in ["2 right, 1 wrong", "crash n1: as expected, n3 stayed leader", "crash n2: the forecast was WRONG"] {
-        assert!(screen.shows(&[text]), "{text}:\n{}", screen.picture());
+        assert!(screen.shows(&[text]), "{text}:\n{}", screen.text());
     }
     screen.keys("<enter>");
-    assert!(screen.shows(&["expected", "n3 stays leader, writes continue"]), "{}", screen.picture());
-    assert!(!screen.shows(&["isolate n4"]), "{}", screen.picture());
+    assert!(screen.shows(&["expected", "n3 stays leader, writes continue"]), "{}", screen.text());
+    assert!(!screen.shows(&["isolate n4"]), "{}", screen.text());
     screen.keys("<enter>");
-    assert!(screen.shows(&["2 right, 1 wrong"]), "{}", screen.picture());
+    assert!(screen.shows(&["2 right, 1 wrong"]), "{}", screen.text());
 }

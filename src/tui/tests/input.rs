@@ -12,7 +12,7 @@ fn parse_keys(pieces: &[&[u8]], apart_ms: u64) -> Vec<String> {
         now_ms += apart_ms;
         input.read(piece, now_ms, &mut events);
     }
-    while let Some(due_ms) = input.due_ms() {
+    while let Some(due_ms) = input.deadline_ms() {
         now_ms = due_ms.max(now_ms);
         input.expire(now_ms, &mut events);
     }

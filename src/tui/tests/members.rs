@@ -10,10 +10,10 @@ use crate::support::views;
 fn learner_and_joint_screens_match_snapshots() {
     for (width, height) in [(80, 24), (120, 40), (200, 60)] {
         for (name, view) in [("learner", views::replacing(false)), ("joint", views::replacing(true))] {
-            let mut screen = Screen::new(width, height, view).story();
-            snapshot(&format!("members_{name}_{width}x{height}"), &screen.picture());
+            let mut screen = Screen::new(width, height, view).with_sample_events();
+            snapshot(&format!("members_{name}_{width}x{height}"), &screen.text());
             screen.keys("M");
-            snapshot(&format!("members_{name}_editor_{width}x{height}"), &screen.picture());
+            snapshot(&format!("members_{name}_editor_{width}x{height}"), &screen.text());
         }
     }
 }
@@ -21,16 +21,16 @@ fn learner_and_joint_screens_match_snapshots() {
 #[test]
 fn replacement_draft_matches_snapshots() {
     for (width, height) in [(80, 24), (200, 60)] {
-        let mut screen = Screen::new(width, height, views::healthy(5)).story();
+        let mut screen = Screen::new(width, height, views::healthy(5)).with_sample_events();
         screen.keys("2Mr");
-        snapshot(&format!("members_replace_{width}x{height}"), &screen.picture_and_styles());
+        snapshot(&format!("members_replace_{width}x{height}"), &screen.text_with_styles());
     }
 }
 
 /// Returns the membership operation requested by the keys in `script`.
 fn requested(view: ClusterView, script: &str) -> Option<MemberOperation> {
     let mut screen = Screen::new(120, 40, view);
-    match screen.keys(script).asked().pop() {
+    match screen.keys(script).take_requests().pop() {
         Some(Operation::Members(operation)) => Some(operation),
         None => None,
         other => panic!("{other:?}"),
@@ -67,7 +67,7 @@ fn editor_rejects_invalid_or_unsafe_changes() {
         assert_eq!(requested(view.clone(), script), None);
         let mut screen = Screen::new(80, 24, view);
         screen.keys(script);
-        assert!(screen.shows(&[says]), "{script}:\n{}", screen.picture());
+        assert!(screen.shows(&[says]), "{script}:\n{}", screen.text());
     }
 }
 
@@ -75,11 +75,11 @@ fn editor_rejects_invalid_or_unsafe_changes() {
 fn adding_to_attached_cluster_prompts_for_address() {
     let view = views::in_session(views::healthy(5), |session| {
         session.hosting = Hosting::Attached;
-        session.mode = SessionMode::Own;
+        session.mode = SessionMode::Owner;
     });
     let mut screen = Screen::new(120, 40, view.clone());
     screen.keys("Ma<enter>");
-    assert!(screen.shows(&[":member add n6 "]), "{}", screen.picture());
+    assert!(screen.shows(&[":member add n6 "]), "{}", screen.text());
     let wanted = MemberOperation::Add { node: NodeId(6), address: Some("10.0.0.6:7001".into()), learner: false };
     assert_eq!(requested(view, "Ma<enter>10.0.0.6:7001<enter>"), Some(wanted));
 }

@@ -10,7 +10,7 @@ use crate::tui::effect::{ClipboardContent, Effect};
 use crate::tui::panels::prompt::candidates;
 
 fn console() -> Screen {
-    Screen::new(80, 24, views::healthy(5)).story()
+    Screen::new(80, 24, views::healthy(5)).with_sample_events()
 }
 
 #[test]
@@ -25,7 +25,11 @@ fn node_menu_sends_same_operation_as_typed_command() {
         ("4xd<ctrl-w>1s<enter>", "delay n4 1s"),
         ("x<pgdn><enter><enter>", "fail-disk n1"),
     ] {
-        assert_eq!(console().keys(script).asked(), [parse(line).expect("the operation should parse")], "{script}");
+        assert_eq!(
+            console().keys(script).take_requests(),
+            [parse(line).expect("the operation should parse")],
+            "{script}"
+        );
     }
     for script in ["x<esc>", "x<ctrl-c>", "xq", "xd<esc>", "x/disk<esc>", "x/zzz<enter>"] {
         let mut screen = console();
@@ -37,8 +41,8 @@ fn node_menu_sends_same_operation_as_typed_command() {
 #[test]
 fn unavailable_menu_item_shows_reason_and_sends_nothing() {
     let mut screen = Screen::new(80, 24, views::attached());
-    assert!(screen.keys("x").shows(&["d delay", "read-only: press A"]), "{}", screen.picture());
-    assert_eq!(screen.keys("d<enter><esc>xc<enter>").asked(), []);
+    assert!(screen.keys("x").shows(&["d delay", "read-only: press A"]), "{}", screen.text());
+    assert_eq!(screen.keys("d<enter><esc>xc<enter>").take_requests(), []);
 }
 
 #[test]
@@ -76,18 +80,18 @@ fn tab_cycles_through_completions() {
         (":iso<tab><tab><shift-tab>", Target::All),
         (":iso n4<left><left><left><tab>", Target::Node(NodeId(4))),
     ] {
-        assert_eq!(console().keys(script).keys("<enter>").asked(), [Operation::Isolate(target)], "{script}");
+        assert_eq!(console().keys(script).keys("<enter>").take_requests(), [Operation::Isolate(target)], "{script}");
     }
 }
 
 #[test]
 fn page_search_captures_keys_and_ends_with_page() {
     let mut screen = console();
-    let whole = screen.keys("<enter>").picture();
-    assert_eq!(screen.keys("/crash!").asked(), []);
-    assert!(screen.shows(&["no matching rows"]), "{}", screen.picture());
-    assert_eq!(screen.keys("<esc>").picture(), whole);
-    assert_eq!(screen.keys("/crash<enter>q<enter>").picture(), whole);
+    let whole = screen.keys("<enter>").text();
+    assert_eq!(screen.keys("/crash!").take_requests(), []);
+    assert!(screen.shows(&["no matching rows"]), "{}", screen.text());
+    assert_eq!(screen.keys("<esc>").text(), whole);
+    assert_eq!(screen.keys("/crash<enter>q<enter>").text(), whole);
 }
 
 #[test]
@@ -135,7 +139,7 @@ fn header_marks_production_and_faults_page_lists_all() {
     let mut screen = Screen::new(80, 24, views::drill());
     assert!(!screen.shows(&["PROD"]));
     screen.state.session.attachment_mut().is_production = true;
-    assert!(screen.shows(&["PROD"]), "{}", screen.picture());
+    assert!(screen.shows(&["PROD"]), "{}", screen.text());
     screen.keys("gF");
     assert!(views::drill().faults.iter().all(|fault| screen.shows(&[&format!("#{} {}", fault.number, fault.text)])));
 }
@@ -145,6 +149,6 @@ fn menus_completion_and_search_match_snapshots() {
     for (name, script) in
         [("menu_node", "2x"), ("menu_go", "g"), ("completion", ":crash <tab><tab><tab>"), ("search", "gs/leader")]
     {
-        snapshot(&format!("{name}_80x24"), &console().keys(script).picture());
+        snapshot(&format!("{name}_80x24"), &console().keys(script).text());
     }
 }

@@ -16,7 +16,7 @@ fn mouse(screen: &mut Screen, (column, row): (u16, u16), action: MouseAction) {
 
 /// Returns the screen position of `text`.
 fn position_of(screen: &Screen, text: &str) -> (u16, u16) {
-    let rendered = screen.picture();
+    let rendered = screen.text();
     let (row, line) =
         rendered.lines().enumerate().find(|(_, line)| line.contains(text)).expect("the text should be on screen");
     let column = line.split(text).next().map_or(0, |before| before.chars().count());
@@ -33,11 +33,11 @@ fn click_selects_node_and_second_click_opens_it() {
         screen.state.layout.show_diagram(diagram);
         let there = position_of(&screen, if diagram { "n4 ○" } else { "n4 " });
         mouse(&mut screen, there, MouseAction::Click);
-        assert_eq!(screen.state.panels.nodes.selected(), NodeId(4), "{}", screen.picture());
+        assert_eq!(screen.state.panels.nodes.selected(), NodeId(4), "{}", screen.text());
         assert!(matches!(screen.state.mode, InputMode::Browse));
         mouse(&mut screen, there, MouseAction::Click);
-        assert!(matches!(screen.state.mode, InputMode::Detail { of: Detail::Node, .. }), "{}", screen.picture());
-        assert_eq!(screen.asked(), [], "nothing happens to the cluster");
+        assert!(matches!(screen.state.mode, InputMode::Detail { of: Detail::Node, .. }), "{}", screen.text());
+        assert_eq!(screen.take_requests(), [], "nothing happens to the cluster");
     }
 }
 
@@ -47,11 +47,11 @@ fn a_right_click_opens_the_menu_of_a_node() {
     let node = position_of(&screen, "n4 ");
     mouse(&mut screen, node, MouseAction::RightClick);
     mouse(&mut screen, (119, 0), MouseAction::Click);
-    assert!(screen.state.menu.is_none() && screen.asked().is_empty(), "a click beside it only closes it");
+    assert!(screen.state.menu.is_none() && screen.take_requests().is_empty(), "a click beside it only closes it");
     mouse(&mut screen, node, MouseAction::RightClick);
     let item = position_of(&screen, "i isolate");
     mouse(&mut screen, item, MouseAction::Click);
-    assert_eq!(screen.asked(), [Operation::Isolate(Target::Node(NodeId(4)))]);
+    assert_eq!(screen.take_requests(), [Operation::Isolate(Target::Node(NodeId(4)))]);
 }
 
 #[test]
@@ -66,24 +66,24 @@ fn dragging_moves_node_between_partition_groups() {
     // A drag that starts outside the node rows moves no node.
     mouse(&mut screen, (0, 0), MouseAction::Click);
     mouse(&mut screen, (a + 8, heading + 1), MouseAction::Drag);
-    assert_eq!(screen.asked(), []);
+    assert_eq!(screen.take_requests(), []);
     let expected = crate::model::grammar::parse("partition 1,3,4/2,5").expect("the operation should parse");
-    assert_eq!(screen.keys("<enter>").asked(), [expected]);
+    assert_eq!(screen.keys("<enter>").take_requests(), [expected]);
 }
 
 #[test]
 fn wheel_scrolls_pane_under_pointer() {
-    let mut screen = Screen::new(120, 40, views::busy()).story();
+    let mut screen = Screen::new(120, 40, views::busy()).with_sample_events();
     let areas = layout::areas(120, 40, &screen.state);
     let inside = (areas.events.x + 3, areas.events.y + 2);
     mouse(&mut screen, inside, MouseAction::Down);
-    assert!(screen.state.layout.focus() == Pane::Events && screen.state.events.at.is_some());
+    assert!(screen.state.layout.focus() == Pane::Events && screen.state.events.cursor.is_some());
     let log = (areas.log.x + areas.log_label_width(&screen.state) + 3, areas.log.y + 3);
     mouse(&mut screen, log, MouseAction::Click);
     assert!(
         screen.state.layout.focus() == Pane::Log && screen.state.panels.log.cursor().is_some(),
         "{}",
-        screen.picture()
+        screen.text()
     );
     // Mouse events outside the panes must not panic.
     for at in [(0, 0), (119, 39), (500, 500)] {
@@ -117,7 +117,7 @@ fn sgr_mouse_reports_are_parsed() {
 /// Types an operation and delivers a successful answer.
 fn run_command(screen: &mut Screen, line: &str) {
     screen.keys(&format!(":{line}<enter>"));
-    assert_eq!(screen.asked().len(), 1, "{line}");
+    assert_eq!(screen.take_requests().len(), 1, "{line}");
     let id = screen.state.requests.next_id() - 1;
     screen.observe(Observation::Answered { id, answer: Answer::Done(String::new()) });
 }
@@ -136,9 +136,9 @@ fn undo_reverts_newest_active_fault() {
     // Undo skips the pause, which has ended. It then heals the delay, and finally restarts the
     // crashed former leader.
     screen.keys("u");
-    assert_eq!(screen.asked(), [crate::model::grammar::parse("heal n1").expect("the operation should parse")]);
+    assert_eq!(screen.take_requests(), [crate::model::grammar::parse("heal n1").expect("the operation should parse")]);
     screen.keys("u");
-    assert_eq!(screen.asked(), [Operation::Restart(Target::Node(leader))]);
+    assert_eq!(screen.take_requests(), [Operation::Restart(Target::Node(leader))]);
     screen.keys("u");
-    assert!(screen.asked().is_empty() && screen.shows(&["nothing to undo"]), "{}", screen.picture());
+    assert!(screen.take_requests().is_empty() && screen.shows(&["nothing to undo"]), "{}", screen.text());
 }

@@ -28,7 +28,7 @@ fn sort_key_cycles_through_id_health_and_lag() {
     assert_eq!(ids(&screen), [1, 2, 3, 4, 5]);
     screen.keys("os");
     assert_eq!((screen.state.panels.nodes.order(), ids(&screen)), (NodeOrder::Health, vec![3, 5, 1, 2, 4]));
-    assert!(screen.shows(&["Nodes", "by health"]), "{}", screen.picture());
+    assert!(screen.shows(&["Nodes", "by health"]), "{}", screen.text());
     screen.keys("ggj");
     assert_eq!(screen.state.panels.nodes.selected(), NodeId(5), "keys follow the order that is shown");
     screen.keys("os");
@@ -49,7 +49,7 @@ fn leader_row_is_always_visible() {
         }
     }
     screen.keys("G");
-    assert!(screen.shows(&["n3", "LEADER"]) && screen.shows(&["n25"]), "{}", screen.picture());
+    assert!(screen.shows(&["n3", "LEADER"]) && screen.shows(&["n25"]), "{}", screen.text());
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn node_filter_applies_while_typing_and_esc_clears_it() {
     assert_eq!(ids(&screen), [5]);
     screen.keys("<enter>j");
     assert_eq!((ids(&screen), screen.state.panels.nodes.selected()), (vec![5], NodeId(5)));
-    assert!(screen.shows(&["Nodes", "/down", "1 of 5"]), "{}", screen.picture());
+    assert!(screen.shows(&["Nodes", "/down", "1 of 5"]), "{}", screen.text());
     screen.keys("<esc>");
     assert_eq!(ids(&screen).len(), 5);
     screen.keys("/follower<esc>");
@@ -69,16 +69,16 @@ fn node_filter_applies_while_typing_and_esc_clears_it() {
 
 #[test]
 fn event_navigation_follows_filter() {
-    let mut screen = Screen::new(120, 40, busy()).story();
+    let mut screen = Screen::new(120, 40, busy()).with_sample_events();
     let all = screen.state.events.lines.len();
     screen.keys("E<tab><tab>/APPLIES k9<enter>");
-    assert!(screen.shows(&["What happened", "/APPLIES k9"]), "{}", screen.picture());
+    assert!(screen.shows(&["What happened", "/APPLIES k9"]), "{}", screen.text());
     assert!(screen.shows(&["SET k9 v9"]) && !screen.shows(&["SET k8 v8"]) && !screen.shows(&["commits up to"]));
     screen.keys("<esc>/applies<enter>jjj<enter>");
     let InputMode::Detail { .. } = screen.state.mode else { panic!("{:?}", screen.state.mode) };
-    assert!(screen.shows(&["applies entry 129"]), "the third that is shown: {}", screen.picture());
+    assert!(screen.shows(&["applies entry 129"]), "the third that is shown: {}", screen.text());
     screen.keys("<esc>GG");
-    let at = screen.state.events.at.expect("an event should be selected");
+    let at = screen.state.events.cursor.expect("an event should be selected");
     assert!(screen.state.events.line(at.selected).is_some_and(|line| line.text.contains("applies")));
     screen.keys("<esc><esc>");
     assert_eq!((screen.state.events.lines.len(), screen.state.panels.events.filter()), (all, ""));
@@ -86,12 +86,12 @@ fn event_navigation_follows_filter() {
 
 #[test]
 fn wide_header_shows_throughput_chart() {
-    let mut view = past::lived();
+    let mut view = past::view_with_history();
     view.session.hosting = crate::model::Hosting::Attached;
     let wide = Screen::new(200, 60, view.clone());
-    assert!(wide.shows(&["writes work", "last 60 s ", "/s p50 31ms p99 48ms"]), "{}", wide.picture());
+    assert!(wide.shows(&["writes work", "last 60 s ", "/s p50 31ms p99 48ms"]), "{}", wide.text());
     let small = Screen::new(80, 24, view);
-    assert!(!small.shows(&["last 60 s"]), "{}", small.picture());
+    assert!(!small.shows(&["last 60 s"]), "{}", small.text());
     assert!(!Screen::new(200, 60, crate::support::views::attached()).shows(&["last 60 s"]), "nothing was seen yet");
 }
 
@@ -100,7 +100,7 @@ fn chosen_columns_appear_in_given_order() {
     let heading = |width: u16, columns: &[&str]| {
         let mut screen = Screen::new(width, 24, crate::support::views::attached());
         screen.state.panels.nodes.set_columns(columns.iter().map(ToString::to_string).collect());
-        let line = screen.picture().lines().nth(3).expect("there is a heading").replace('/', " ");
+        let line = screen.text().lines().nth(3).expect("there is a heading").replace('/', " ");
         line.split_whitespace()
             .skip(2)
             .collect::<Vec<_>>()
@@ -119,19 +119,19 @@ fn chosen_columns_appear_in_given_order() {
 
 #[test]
 fn pins_stay_on_top_when_scrolling_and_filtering() {
-    let mut screen = Screen::new(120, 40, healthy(25)).story();
+    let mut screen = Screen::new(120, 40, healthy(25)).with_sample_events();
     let rows = |screen: &Screen| visible_nodes(&screen.state, 4).iter().map(|node| node.id.0).collect::<Vec<_>>();
     screen.keys("7*G");
     assert_eq!(rows(&screen), [7, 3, 24, 25]);
     screen.keys("/n12<enter>");
     assert_eq!(rows(&screen), [7, 12]);
-    assert!(screen.shows(&["pinned n7"]), "{}", screen.picture());
+    assert!(screen.shows(&["pinned n7"]), "{}", screen.text());
     screen.state.panels.nodes.select(NodeId(7));
     assert_eq!(rows(screen.keys("*")), [12]);
 
     screen.keys("E<tab><tab>*/nothing-has-this<enter>");
     let pinned: String =
         screen.state.events.lines.back().expect("the event log should not be empty").text.chars().take(20).collect();
-    assert!(screen.shows(&[&pinned]), "{}", screen.picture());
+    assert!(screen.shows(&[&pinned]), "{}", screen.text());
     assert!(!screen.keys("*").shows(&[&pinned]));
 }

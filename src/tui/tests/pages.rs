@@ -21,7 +21,7 @@ fn troubled_links() -> ClusterView {
     silence(&mut view, 1, 2, 12_000_000);
     silence(&mut view, 4, 5, 8_000_000);
     silence(&mut view, 5, 4, 8_000_000);
-    view.nodes[2].surroundings.links[0].lost_from.lost = 6;
+    view.nodes[2].environment.links[0].lost_from.lost = 6;
     let one = |from, to| Links::One { from: NodeId(from), to: NodeId(to) };
     view.links = vec![
         LinkState { links: one(1, 2), rule: LinkRule::Cut { kind: None } },
@@ -35,11 +35,11 @@ fn links_page_matches_snapshots() {
     for (width, height) in [(80, 24), (120, 40)] {
         let mut screen = Screen::new(width, height, troubled_links());
         screen.keys("gk");
-        snapshot(&format!("links_{width}x{height}"), &screen.picture());
+        snapshot(&format!("links_{width}x{height}"), &screen.text());
     }
     let mut screen = Screen::new(80, 24, views::healthy(25));
     screen.keys("gk");
-    snapshot("links_of_many_80x24", &screen.picture());
+    snapshot("links_of_many_80x24", &screen.text());
 }
 
 /// Returns a cluster in which a stale leader's log diverges at index 123, and the current leader's
@@ -60,16 +60,16 @@ fn long_partition(end: u64) -> ClusterView {
 #[test]
 fn conflict_stays_visible_while_following_log() {
     let screen = Screen::new(120, 40, long_partition(500));
-    assert!(screen.shows(&["n1", "!6!", "…"]) && screen.shows(&["123", "126", "500"]), "{}", screen.picture());
+    assert!(screen.shows(&["n1", "!6!", "…"]) && screen.shows(&["123", "126", "500"]), "{}", screen.text());
 
-    snapshot("log_conflict_120x40", &screen.picture());
-    snapshot("log_conflict_80x24", &Screen::new(80, 24, long_partition(500)).picture());
+    snapshot("log_conflict_120x40", &screen.text());
+    snapshot("log_conflict_80x24", &Screen::new(80, 24, long_partition(500)).text());
 }
 
 #[test]
 fn log_indexes_are_not_truncated() {
     let screen = Screen::new(120, 40, long_partition(23_694));
-    let rendered = screen.picture();
+    let rendered = screen.text();
     let heads = rendered
         .lines()
         .skip_while(|line| !line.contains("─ Log "))
@@ -87,20 +87,20 @@ fn next_entry_key_jumps_between_conflicts() {
         (screen.state.panels.log.cursor(), screen.state.panels.nodes.selected()),
         (Some(Index(123)), NodeId(1)),
         "{}",
-        screen.picture()
+        screen.text()
     );
     screen.keys("e");
     assert_eq!((screen.state.panels.log.cursor(), screen.state.panels.nodes.selected()), (Some(Index(123)), NodeId(2)));
     screen.keys("<enter>");
-    assert!(screen.shows(&["Entry 123"]) && screen.shows(&["n1", "in conflict"]), "{}", screen.picture());
-    snapshot("entry_in_conflict_120x40", &screen.picture());
+    assert!(screen.shows(&["Entry 123"]) && screen.shows(&["n1", "in conflict"]), "{}", screen.text());
+    snapshot("entry_in_conflict_120x40", &screen.text());
     // After scrolling past the conflict, an arrow at the edge points to it.
     screen.keys("<esc>F");
     screen.state.panels.log.set_scroll(LogScroll::From(Index(300)));
-    assert!(screen.shows(&["n1", "‹"]), "{}", screen.picture());
+    assert!(screen.shows(&["n1", "‹"]), "{}", screen.text());
     let mut calm = Screen::new(120, 40, views::healthy(3));
     calm.keys("<tab>e");
-    assert!(calm.shows(&["no entry is missing, uncommitted or in conflict"]), "{}", calm.picture());
+    assert!(calm.shows(&["no entry is missing, uncommitted or in conflict"]), "{}", calm.text());
 }
 
 #[test]
@@ -127,20 +127,16 @@ fn clients_page_shows_unknown_outcome_as_open_bar() {
     let unknown = Answer::Client {
         outcome: ClientOutcome::Unknown { reason: "the leader failed".into() },
         node: None,
-        took_us: 400_000,
+        elapsed_us: 400_000,
     };
     let answers = [views::applied_answer(b"OK", 31_000), unknown, views::value_answer(b"1", 900_000)];
     for (id, answer) in (1..).zip(answers) {
         screen.observe(Observation::Answered { id, answer });
     }
     screen.keys("<esc>gw");
-    assert!(
-        screen.shows(&["SET b 2", "?", "unknown"]) && screen.shows(&["SET a 1", "ok 31ms"]),
-        "{}",
-        screen.picture()
-    );
-    assert!(screen.shows(&["linearizable: so far"]), "{}", screen.picture());
-    snapshot("clients_120x40", &screen.picture());
+    assert!(screen.shows(&["SET b 2", "?", "unknown"]) && screen.shows(&["SET a 1", "ok 31ms"]), "{}", screen.text());
+    assert!(screen.shows(&["linearizable: so far"]), "{}", screen.text());
+    snapshot("clients_120x40", &screen.text());
 }
 
 #[test]
@@ -149,10 +145,10 @@ fn node_page_scrolls_to_all_reported_values() {
     probe(&mut view);
     let mut screen = Screen::new(80, 24, view);
     screen.keys("3<enter>");
-    assert!(screen.shows(&["more: PgDn"]), "{}", screen.picture());
+    assert!(screen.shows(&["more: PgDn"]), "{}", screen.text());
     let mut seen = String::new();
     for _ in 0..6 {
-        seen += &screen.picture();
+        seen += &screen.text();
         screen.keys("<pgdn>");
     }
     for wanted in ["reported", "voters n1 n2 n3", "waiting", "entries up to version", "last known", "probes"] {
@@ -165,7 +161,7 @@ fn help_finds_operations_symbols_and_terms() {
     let found = |typed: &str, wanted: &[&str]| {
         let mut screen = Screen::new(120, 40, views::healthy(3));
         screen.keys(&format!("?{typed}"));
-        assert!(screen.shows(wanted), "{typed}: {}", screen.picture());
+        assert!(screen.shows(wanted), "{typed}: {}", screen.text());
         screen
     };
     found("disk", &["slow-disk NODE", "delay each disk write"]);
@@ -178,25 +174,21 @@ fn help_finds_operations_symbols_and_terms() {
         screen.keys("<down>");
     }
     screen.keys("<enter>n2 20%<enter>");
-    assert_eq!(screen.asked().len(), 1);
+    assert_eq!(screen.take_requests().len(), 1);
 }
 
 #[test]
 fn heal_answer_lists_nodes_that_are_still_stopped() {
     let mut view = views::healthy(5);
     view.nodes[4].run_state = RunState::Crashed { at_us: 1 };
-    view.nodes[3].run_state = RunState::Halted { why: String::from("the disk failed: replace it") };
+    view.nodes[3].run_state = RunState::Halted { reason: String::from("the disk failed: replace it") };
     let mut screen = Screen::new(120, 40, view);
     screen.keys("H");
     screen.observe(Observation::Answered { id: 1, answer: Answer::Done(String::from("healed")) });
-    assert!(
-        screen.shows(&["n4 is still halted: r restarts it; n5 is still down: r restarts it"]),
-        "{}",
-        screen.picture()
-    );
-    assert!(screen.shows(&["? help", "q quit"]), "{}", screen.picture());
-    assert!(screen.shows(&["n4", "HALTED", "the disk failed: replace it"]), "{}", screen.picture());
-    assert!(!screen.shows(&["no faults"]), "{}", screen.picture());
+    assert!(screen.shows(&["n4 is still halted: r restarts it; n5 is still down: r restarts it"]), "{}", screen.text());
+    assert!(screen.shows(&["? help", "q quit"]), "{}", screen.text());
+    assert!(screen.shows(&["n4", "HALTED", "the disk failed: replace it"]), "{}", screen.text());
+    assert!(!screen.shows(&["no faults"]), "{}", screen.text());
     assert_eq!(screen.state.layout.focus(), Pane::Nodes);
 }
 
@@ -218,14 +210,14 @@ fn detail_pages_match_snapshots() {
     ];
     for (name, keys, view) in pages {
         for (width, height) in [(80, 24), (120, 40), (200, 60)] {
-            let mut screen = Screen::new(width, height, view()).story();
+            let mut screen = Screen::new(width, height, view()).with_sample_events();
             screen.keys(keys);
-            snapshot(&format!("page_{name}_{width}x{height}"), &screen.picture());
+            snapshot(&format!("page_{name}_{width}x{height}"), &screen.text());
         }
         for (theme, depth, end) in [("default", Depth::Mono, "mono"), ("light", Depth::True, "light")] {
-            let mut screen = Screen::new(80, 24, view()).story().theme(theme, depth);
+            let mut screen = Screen::new(80, 24, view()).with_sample_events().theme(theme, depth);
             screen.keys(keys);
-            snapshot(&format!("page_{name}_80x24_{end}"), &screen.picture_and_styles());
+            snapshot(&format!("page_{name}_80x24_{end}"), &screen.text_with_styles());
         }
     }
 }
@@ -255,7 +247,7 @@ fn entry_page_shows_when_each_node_persisted_it() {
     report(&mut view, 61_200_000, end + 1, end + 1, end + 1);
     screen.state.panels.log.set_cursor(Some(Index(end + 1)));
     screen.keys("<tab><enter>");
-    let rendered = screen.picture();
+    let rendered = screen.text();
     assert!(screen.shows(&["times", "proposed 01:01.000"]), "{rendered}");
     assert!(screen.shows(&["on disk", &format!("{leader} by 01:01.100"), "by 01:01.200"]), "{rendered}");
 }

@@ -1,33 +1,33 @@
 //! A sample cluster history, built from session observations and a node's journal.
 
-use crate::insight::History;
+use crate::insight::HistoryTracker;
 use crate::model::journal::{JournalEntry, JournalPart};
 use crate::model::{ActiveFault, ClusterEventKind, ClusterView, RunState};
 use crate::raft::{Cause, Event, EventKind, NodeId, Term};
 use crate::support::views::{change, election, healthy};
 
 /// The time of day when the session began.
-pub(super) const BEGAN_UNIX_US: u64 = 1_797_951_600_000_000;
+pub(super) const START_UNIX_US: u64 = 1_797_951_600_000_000;
 
 const SECOND: u64 = 1_000_000;
 
 /// Returns the journal of n1, which led for a minute and shut down before the session began.
 pub(super) fn journal() -> JournalPart {
     let entry = |before_s: u64, last: bool, event: ClusterEventKind| JournalEntry {
-        unix_us: BEGAN_UNIX_US - before_s * SECOND,
+        unix_us: START_UNIX_US - before_s * SECOND,
         at_us: 0,
-        last,
-        what: event,
+        is_last: last,
+        kind: event,
     };
     let node =
         |kind| ClusterEventKind::Node { node: NodeId(1), event: Event { term: Term(6), cause: Cause::Tick, kind } };
     let ends = ClusterEventKind::Note { node: NodeId(1), note: "it is shutting down on request".into() };
     JournalPart {
-        now_unix_us: BEGAN_UNIX_US,
+        now_unix_us: START_UNIX_US,
         entries: vec![
             entry(90, false, node(EventKind::BecameCandidate)),
             entry(89, false, node(EventKind::BecameLeader)),
-            entry(60, false, ClusterEventKind::Faults { what: "isolate n2 (by cora)".into() }),
+            entry(60, false, ClusterEventKind::Faults { message: "isolate n2 (by cora)".into() }),
             entry(20, true, ends),
         ],
         missing: 0,
@@ -36,9 +36,9 @@ pub(super) fn journal() -> JournalPart {
 
 /// Returns a view with five minutes of history. n1 crashed at 100 s, the link n3>n5 was slow from
 /// 180 s to 220 s, and n2's disk has been slow since 280 s.
-pub(super) fn lived() -> ClusterView {
-    let mut history = History::default();
-    history.journal(NodeId(1), journal(), BEGAN_UNIX_US, BEGAN_UNIX_US);
+pub(super) fn view_with_history() -> ClusterView {
+    let mut history = HistoryTracker::default();
+    history.add_journal(NodeId(1), journal(), START_UNIX_US, START_UNIX_US);
     let fault = |text: &str| ActiveFault { text: text.into(), ..ActiveFault::default() };
     let mut last = healthy(5);
     for half in 0..=600_u64 {
@@ -64,9 +64,9 @@ pub(super) fn lived() -> ClusterView {
         }
         view.now_us = half * SECOND / 2;
         view.real_us = view.now_us;
-        view.unix_us = BEGAN_UNIX_US + view.now_us;
+        view.unix_us = START_UNIX_US + view.now_us;
         view.pace = crate::model::Pace::REAL;
-        history.see(&mut view);
+        history.record_view(&mut view);
         last = view;
     }
     last

@@ -60,32 +60,35 @@ fn after_the_crash() -> ClusterView {
 #[test]
 fn advancing_runs_scene_steps_and_scores_guess() {
     let mut screen = presenting(80, 24);
-    assert!(screen.shows(&["1/2", "Lose the leader", "PgDn: next"]), "{}", screen.picture());
-    assert!(screen.shows(&["n3 leads."]), "{}", screen.picture());
+    assert!(screen.shows(&["1/2", "Lose the leader", "PgDn: next"]), "{}", screen.text());
+    assert!(screen.shows(&["n3 leads."]), "{}", screen.text());
     screen.keys("<pgdn>");
     assert!(screen.shows(&["n3 crashes. Who leads next?"]) && screen.shows(&["1 n1", "5 n5", "0 nobody"]));
-    assert_eq!(screen.asked(), [], "waiting for the audience first");
+    assert_eq!(screen.take_requests(), [], "waiting for the audience first");
     screen.keys("9").keys("4");
-    assert!(screen.shows(&["You say: n4"]), "{}", screen.picture());
+    assert!(screen.shows(&["You say: n4"]), "{}", screen.text());
     screen.keys("<pgdn>");
-    assert_eq!(screen.asked(), [Operation::Crash(Target::Node(NodeId(3)))]);
+    assert_eq!(screen.take_requests(), [Operation::Crash(Target::Node(NodeId(3)))]);
     let id = screen.state.requests.next_id() - 1;
     screen.observe(Observation::Answered { id, answer: Answer::Done("n3 crashed".into()) });
     // A view from before the crash must not complete the step.
     screen.view(ClusterView { version: 3, ..healthy_cluster() });
     screen.keys("<pgdn>");
-    assert!(screen.shows(&["not yet", "leader != n3"]), "{}", screen.picture());
+    assert!(screen.shows(&["not yet", "leader != n3"]), "{}", screen.text());
     screen.view(after_the_crash());
-    assert!(screen.shows(&["n4 leads term 8."]) && screen.shows(&["You said n4"]), "{}", screen.picture());
-    assert!(screen.shows(&["guesses 1 of 1"]), "{}", screen.picture());
+    assert!(screen.shows(&["n4 leads term 8."]) && screen.shows(&["You said n4"]), "{}", screen.text());
+    assert!(screen.shows(&["guesses 1 of 1"]), "{}", screen.text());
 }
 
 #[test]
 fn speaker_notes_are_written_but_not_displayed() {
     let mut screen = presenting(80, 24);
     screen.keys("<pgdn>");
-    let notes =
-        screen.effects.iter().rev().find_map(|effect| if let Effect::Notes(text) = effect { Some(text) } else { None });
+    let notes = screen
+        .effects
+        .iter()
+        .rev()
+        .find_map(|effect| if let Effect::WriteNotes(text) = effect { Some(text) } else { None });
     let notes = notes.expect("speaker notes should be written");
     assert!(notes.contains("Look at the bars.") && notes.contains("Next scene: Lose the leader"), "{notes}");
     assert!(!screen.shows(&["Look at the bars."]));
@@ -95,32 +98,32 @@ fn speaker_notes_are_written_but_not_displayed() {
 fn speaker_can_skip_stuck_step_and_go_back() {
     let mut screen = presenting(80, 24);
     screen.keys("<pgdn><pgdn>");
-    assert_eq!(screen.asked().len(), 1);
+    assert_eq!(screen.take_requests().len(), 1);
     // The crash is never answered.
     screen.keys("<pgdn>");
-    assert!(screen.shows(&["not yet"]), "{}", screen.picture());
+    assert!(screen.shows(&["not yet"]), "{}", screen.text());
     screen.keys("<pgdn>");
-    assert!(screen.shows(&["2/2"]), "{}", screen.picture());
+    assert!(screen.shows(&["2/2"]), "{}", screen.text());
     // The cluster is repaired before a scene starts.
     screen.view(ClusterView { version: 10, stopped: true, ..after_the_crash() });
     screen.keys("<pgup>");
-    assert!(screen.shows(&["1/2"]), "{}", screen.picture());
-    assert_eq!(screen.asked(), [Operation::Resume]);
+    assert!(screen.shows(&["1/2"]), "{}", screen.text());
+    assert_eq!(screen.take_requests(), [Operation::Resume]);
 }
 
 #[test]
 fn esc_shows_dashboard_and_f5_resumes_scenes() {
     let mut screen = presenting(120, 40);
     screen.keys("<esc>");
-    assert!(screen.shows(&["What happened"]) && !screen.shows(&["PgDn: next"]), "{}", screen.picture());
+    assert!(screen.shows(&["What happened"]) && !screen.shows(&["PgDn: next"]), "{}", screen.text());
     screen.keys("<f5>");
-    assert!(screen.shows(&["PgDn: next"]), "{}", screen.picture());
+    assert!(screen.shows(&["PgDn: next"]), "{}", screen.text());
     // Other keys work as they do on the main screen.
     screen.keys("2c");
-    assert_eq!(screen.asked(), [Operation::Crash(Target::Node(NodeId(2)))]);
+    assert_eq!(screen.take_requests(), [Operation::Crash(Target::Node(NodeId(2)))]);
     let mut plain = Screen::new(120, 40, healthy_cluster());
     plain.keys("<f5>");
-    assert!(plain.shows(&["raft-tui --present"]), "{}", plain.picture());
+    assert!(plain.shows(&["raft-tui --present"]), "{}", plain.text());
 }
 
 #[test]
@@ -135,7 +138,7 @@ fn presentation_draws_at_every_size() {
         {
             screen.state.display.resize(width, height);
             assert_eq!(screen.buffer().area.width, width);
-            assert!(!ascii || screen.picture().is_ascii(), "{}", screen.picture());
+            assert!(!ascii || screen.text().is_ascii(), "{}", screen.text());
         }
     }
 }
@@ -147,7 +150,7 @@ fn log_scene_shows_all_logs_on_small_screens() {
         let mut screen = Screen::new(width, height, healthy_cluster());
         screen.state.presentation = Presentation::begin(vec![scene.clone()]);
         screen.view(healthy_cluster());
-        assert!(["n1", "n5"].iter().all(|node| screen.shows(&[node, "[7]"])), "{}", screen.picture());
-        assert!(screen.keys("gc").shows(&["press Esc"]), "{}", screen.picture());
+        assert!(["n1", "n5"].iter().all(|node| screen.shows(&[node, "[7]"])), "{}", screen.text());
+        assert!(screen.keys("gc").shows(&["press Esc"]), "{}", screen.text());
     }
 }

@@ -17,7 +17,7 @@ fn n(number: u64) -> Target {
 fn armed(script: &str) -> Screen {
     let mut screen = Screen::new(80, 24, views::drill());
     screen.keys(script);
-    screen.at(1_000);
+    screen.tick(1_000);
     screen
 }
 
@@ -28,21 +28,21 @@ fn fault_key_shows_preview_until_enter() {
         ("2i", Operation::Isolate(n(2)), ["isolate n2", "n2: 8 links", "until it is healed (H)"]),
     ] {
         let mut screen = armed(keys);
-        assert_eq!(screen.asked(), []);
-        let rendered = screen.picture();
+        assert_eq!(screen.take_requests(), []);
+        let rendered = screen.text();
         for text in words.into_iter().chain(["prod-eu", "DRILL", "n3 stays leader, writes continue"]) {
             assert!(rendered.contains(text), "{keys}: {text} is missing:\n{rendered}");
         }
         // Repeating the key, pressing a choice key or pasting must not confirm the fault.
         screen.keys("ciyd ");
         screen.event(UiEvent::Paste(String::from("\n")));
-        screen.at(2_000);
+        screen.tick(2_000);
         assert!(
             screen.effects.is_empty() && matches!(screen.state.mode, InputMode::Dialog(Dialog::Preview(_))),
             "{keys}"
         );
         screen.keys("<enter>");
-        assert_eq!(screen.asked(), [operation]);
+        assert_eq!(screen.take_requests(), [operation]);
         for close in ["<esc>", "q", "<ctrl-c>"] {
             let mut screen = armed(keys);
             screen.keys(close);
@@ -50,26 +50,26 @@ fn fault_key_shows_preview_until_enter() {
         }
     }
     let mut screen = Screen::new(80, 24, views::drill());
-    screen.at(5_000);
+    screen.tick(5_000);
     screen.keys("1c<enter><esc>");
-    screen.at(5_199);
+    screen.tick(5_199);
     screen.keys("<enter><esc>");
     assert!(screen.effects.is_empty() && matches!(screen.state.mode, InputMode::Dialog(_)), "too soon");
-    screen.at(5_200);
+    screen.tick(5_200);
     screen.keys("<enter>");
-    assert_eq!(screen.asked(), [Operation::Crash(n(1))]);
+    assert_eq!(screen.take_requests(), [Operation::Crash(n(1))]);
 }
 
 #[test]
 fn preview_forecast_updates_with_cluster() {
     let mut screen = armed("1c");
-    assert!(screen.shows(&["writes continue"]), "{}", screen.picture());
+    assert!(screen.shows(&["writes continue"]), "{}", screen.text());
     let mut view = views::drill();
     for place in [1, 3] {
         view.nodes[place].run_state = RunState::Crashed { at_us: 0 };
     }
     screen.view(view);
-    assert!(!screen.shows(&["writes continue"]), "only two of five would be left:\n{}", screen.picture());
+    assert!(!screen.shows(&["writes continue"]), "only two of five would be left:\n{}", screen.text());
 }
 
 #[test]
@@ -80,12 +80,12 @@ fn previewed_fault_is_cancelled_if_cluster_changes() {
     view.nodes[0] = views::leader(1, 5);
     screen.view(view);
     screen.keys("<enter>");
-    assert_eq!(screen.asked(), []);
-    assert!(screen.shows(&["the cluster has changed, nothing was done"]), "{}", screen.picture());
+    assert_eq!(screen.take_requests(), []);
+    assert!(screen.shows(&["the cluster has changed, nothing was done"]), "{}", screen.text());
     let mut screen = armed("1c");
     screen.view(views::attached());
     screen.keys("<enter>");
-    assert!(screen.asked().is_empty() && screen.shows(&["no longer armed"]), "{}", screen.picture());
+    assert!(screen.take_requests().is_empty() && screen.shows(&["no longer armed"]), "{}", screen.text());
     // Repairs need no confirmation.
     let mut view = views::drill();
     let cut = |to| LinkState { links: Links::Between(NodeId(2), NodeId(to)), rule: LinkRule::Cut { kind: None } };
@@ -93,5 +93,5 @@ fn previewed_fault_is_cancelled_if_cluster_changes() {
     let mut screen = Screen::new(80, 24, view);
     screen.keys("2irH");
     let mended = [Operation::HealLinks(Links::Of(NodeId(2))), Operation::Restart(n(2)), Operation::Heal];
-    assert_eq!(screen.asked(), mended);
+    assert_eq!(screen.take_requests(), mended);
 }

@@ -38,16 +38,16 @@ const ATTACHED: [&str; 6] = ["", "A", "Adbecause", "3c", ":crash all<enter>", "q
 
 /// Returns the dashboard after `script`, with one more key pressed once dialogs accept input.
 fn opened(view: &ClusterView, script: &str) -> Screen {
-    let mut screen = Screen::new(80, 24, view.clone()).story();
+    let mut screen = Screen::new(80, 24, view.clone()).with_sample_events();
     screen.keys(script);
-    screen.at(1_000);
+    screen.tick(1_000);
     screen.keys("x");
     screen
 }
 
 fn attached() -> Vec<Screen> {
     let mut screens = Vec::new();
-    for view in [views::half_heard(), views::drill(), views::never_heard()] {
+    for view in [views::partly_unreachable(), views::drill(), views::never_reached()] {
         screens.extend(ATTACHED.iter().map(|script| opened(&view, script)));
     }
     screens
@@ -62,7 +62,7 @@ fn clusters() -> Vec<ClusterView> {
         views::healthy(1),
         views::healthy(25),
         views::healthy(31),
-        past::lived(),
+        past::view_with_history(),
     ]
 }
 
@@ -73,7 +73,7 @@ fn drawing_does_not_panic_at_any_size() {
     let mut screens: Vec<Screen> = Vec::new();
     for view in clusters() {
         for mode in MODES {
-            let mut screen = Screen::new(80, 24, view.clone()).story();
+            let mut screen = Screen::new(80, 24, view.clone()).with_sample_events();
             screen.keys(mode);
             screens.push(screen);
         }
@@ -98,7 +98,7 @@ fn drawing_does_not_panic_at_layout_breakpoints() {
     let mut screens = attached();
     for view in clusters() {
         for mode in MODES {
-            let mut screen = Screen::new(80, 24, view.clone()).story();
+            let mut screen = Screen::new(80, 24, view.clone()).with_sample_events();
             screen.keys(mode);
             screens.push(screen);
         }
@@ -172,9 +172,9 @@ fn panels_cover_screen_without_overlap() {
 #[test]
 fn tiny_screens_show_leader_and_write_status() {
     let line = Screen::new(39, 1, views::busy());
-    assert_eq!(line.picture().trim_end(), "n3 leads, 4/5 up, writes work");
+    assert_eq!(line.text().trim_end(), "n3 leads, 4/5 up, writes work");
     let wide = Screen::new(70, 3, views::busy());
-    assert!(wide.shows(&["raft-tui n3 leads, 4/5 up, writes work, enlarge to 60x16"]), "{}", wide.picture());
+    assert!(wide.shows(&["raft-tui n3 leads, 4/5 up, writes work, enlarge to 60x16"]), "{}", wide.text());
     let single = Screen::new(45, 12, views::partitioned());
-    assert!(single.shows(&["2 LEADERS"]) && single.shows(&["n1", "EX-LEADER"]), "{}", single.picture());
+    assert!(single.shows(&["2 LEADERS"]) && single.shows(&["n1", "EX-LEADER"]), "{}", single.text());
 }

@@ -100,10 +100,10 @@ fn no_color_overrides_terminal_depth() {
 
 #[test]
 fn config_directory_is_searched_first() {
-    use crate::tui::theme::usual_folders;
-    let none = usual_folders(|_| None);
+    use crate::tui::theme::default_dirs;
+    let none = default_dirs(|_| None);
     assert_eq!(none, [std::path::PathBuf::from("themes")]);
-    let home = usual_folders(|name| (name == "HOME").then(|| String::from("/home/ann")));
+    let home = default_dirs(|name| (name == "HOME").then(|| String::from("/home/ann")));
     assert_eq!(home[0], std::path::PathBuf::from("/home/ann/.config/raft-tui/themes"));
 }
 

@@ -1,6 +1,6 @@
 //! Tests of the timeline's rendering and navigation.
 
-use super::past::lived;
+use super::past::view_with_history;
 use super::snapshot;
 use crate::support::screen::Screen;
 use crate::tui::elements::Pane;
@@ -9,8 +9,8 @@ use crate::tui::state::InputMode;
 use crate::tui::theme::Depth;
 
 fn opened(width: u16, height: u16, keys: &str) -> Screen {
-    let mut screen = Screen::new(width, height, lived());
-    screen.view(lived());
+    let mut screen = Screen::new(width, height, view_with_history());
+    screen.view(view_with_history());
     screen.keys("gt").keys(keys);
     screen
 }
@@ -23,17 +23,17 @@ fn timeline(screen: &Screen) -> Timeline {
 #[test]
 fn timeline_matches_snapshots() {
     for (width, height) in [(80, 24), (120, 40), (200, 60)] {
-        snapshot(&format!("timeline_{width}x{height}"), &opened(width, height, "").picture());
+        snapshot(&format!("timeline_{width}x{height}"), &opened(width, height, "").text());
     }
-    let mut ascii = Screen::new(80, 24, lived()).theme("default", Depth::Mono);
+    let mut ascii = Screen::new(80, 24, view_with_history()).theme("default", Depth::Mono);
     ascii.keys("oggt");
-    snapshot("timeline_80x24_mono_ascii", &ascii.picture_and_styles());
-    assert!(ascii.picture().is_ascii(), "{}", ascii.picture());
-    let mut light = Screen::new(80, 24, lived()).theme("light", Depth::True);
-    light.view(lived());
+    snapshot("timeline_80x24_mono_ascii", &ascii.text_with_styles());
+    assert!(ascii.text().is_ascii(), "{}", ascii.text());
+    let mut light = Screen::new(80, 24, view_with_history()).theme("light", Depth::True);
+    light.view(view_with_history());
     light.keys("gt");
-    snapshot("timeline_80x24_light", &light.picture_and_styles());
-    snapshot("timeline_before_120x40", &opened(120, 40, "-<pgup><pgup>m").picture());
+    snapshot("timeline_80x24_light", &light.text_with_styles());
+    snapshot("timeline_before_120x40", &opened(120, 40, "-<pgup><pgup>m").text());
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn lanes_show_terms_faults_and_outages() {
         &["marks", "stopped"],
         &["now", "n3 leads term 8", "writes ok"],
     ] {
-        assert!(screen.shows(texts), "{texts:?}\n{}", screen.picture());
+        assert!(screen.shows(texts), "{texts:?}\n{}", screen.text());
     }
 }
 
@@ -60,19 +60,22 @@ fn cursor_moves_marks_and_jumps_to_events() {
     assert_eq!(timeline(&screen).at_us, Some(289_000_000), "and of a minute");
     screen.keys("m<right>m");
     assert_eq!(screen.state.panels.timeline.marks(), [(1, 289_000_000), (2, 290_000_000)]);
-    assert!(screen.shows(&["marks", "m1"]), "{}", screen.picture());
+    assert!(screen.shows(&["marks", "m1"]), "{}", screen.text());
     screen.keys("--<pgup>");
     let (from_us, to_us) = timeline(&screen).window(300_000_000);
     let at_us = timeline(&screen).at_us.expect("the cursor should be set");
     assert!(from_us <= at_us && at_us <= to_us && to_us - from_us == 900_000_000, "{from_us} {at_us} {to_us}");
-    assert!(screen.shows(&["before attaching"]), "{}", screen.picture());
+    assert!(screen.shows(&["before attaching"]), "{}", screen.text());
     screen.keys("<pgup><pgup><pgup>");
     assert_eq!(timeline(&screen).at_us, Some(-90_000_000), "nothing is known of the time before");
-    assert!(screen.shows(&["n1 starts an election for term 6"]), "{}", screen.picture());
+    assert!(screen.shows(&["n1 starts an election for term 6"]), "{}", screen.text());
     screen.keys("<enter>");
     assert_eq!(screen.state.layout.focus(), Pane::Events);
-    let selected = screen.state.events.at.and_then(|at| screen.state.events.line(at.selected));
-    assert!(selected.is_some_and(|line| line.earlier && line.text.contains("starts an election")), "{selected:?}");
+    let selected = screen.state.events.cursor.and_then(|at| screen.state.events.line(at.selected));
+    assert!(
+        selected.is_some_and(|line| line.is_from_journal && line.text.contains("starts an election")),
+        "{selected:?}"
+    );
     screen.keys("gt<left>F");
     assert_eq!(timeline(&screen).at_us, None);
     screen.keys("<esc>");

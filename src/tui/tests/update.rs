@@ -14,18 +14,18 @@ use crate::tui::event::UiEvent;
 use crate::tui::event_log::MAX_EVENTS;
 
 fn applied(number: u64, at_us: u64) -> Observation {
-    let what = ClusterEventKind::Applied {
+    let kind = ClusterEventKind::Applied {
         node: NodeId(3),
         index: Index(number),
-        after: Index::ZERO,
+        previous_index: Index::ZERO,
         command: format!("SET k{number} v"),
     };
-    Observation::Event(Arc::new(ClusterEvent { number, at_us, what }))
+    Observation::Event(Arc::new(ClusterEvent { number, at_us, kind }))
 }
 
-fn fault_event(number: u64, what: &str) -> Observation {
-    let what = ClusterEventKind::Faults { what: what.to_owned() };
-    Observation::Event(Arc::new(ClusterEvent { number, at_us: number * 1_000_000, what }))
+fn fault_event(number: u64, kind: &str) -> Observation {
+    let kind = ClusterEventKind::Faults { message: kind.to_owned() };
+    Observation::Event(Arc::new(ClusterEvent { number, at_us: number * 1_000_000, kind }))
 }
 
 #[test]
@@ -38,9 +38,9 @@ fn idle_cluster_is_not_redrawn() {
     later.now_us += 8_000;
     screen.view(later.clone());
     assert!(!screen.state.display.is_dirty(), "nothing that is drawn has changed");
-    screen.at(400);
+    screen.tick(400);
     assert!(!screen.state.display.is_dirty());
-    screen.at(3_001);
+    screen.tick(3_001);
     assert!(screen.state.display.is_dirty(), "without new views, the ages on the screen still advance");
     screen.state.display.mark_drawn();
     views::change(&mut later.nodes[0], |own| own.status.election_elapsed += 1);
@@ -64,8 +64,8 @@ fn downtime_advances_between_views() {
     view.session.hosting = crate::model::Hosting::Attached;
     let mut screen = Screen::new(80, 24, view);
     assert!(screen.shows(&["n5", "DOWN 12s"]));
-    screen.at(3_000);
-    assert!(screen.shows(&["n5", "DOWN 15s"]), "{}", screen.picture());
+    screen.tick(3_000);
+    assert!(screen.shows(&["n5", "DOWN 15s"]), "{}", screen.text());
 }
 
 #[test]
@@ -77,11 +77,7 @@ fn load_events_merge_into_one_line() {
     }
     assert_eq!(screen.state.events.lines.len(), 2);
     assert!(!screen.shows(&["entry 499"]), "a routine event is not a milestone");
-    assert!(
-        screen.keys("E").shows(&["entry 499", "x500"]) && screen.shows(&["n3>n2 is delayed"]),
-        "{}",
-        screen.picture()
-    );
+    assert!(screen.keys("E").shows(&["entry 499", "x500"]) && screen.shows(&["n3>n2 is delayed"]), "{}", screen.text());
     screen.observe(applied(500, 60_000_000));
     assert_eq!(screen.state.events.lines.len(), 3, "a single command has its own line");
 }
@@ -102,9 +98,9 @@ fn full_event_log_drops_oldest_lines() {
 fn refusal_is_shown_with_reason() {
     let mut screen = Screen::new(80, 24, views::healthy(5));
     screen.keys("1r");
-    let why = String::from("n1 runs already");
-    screen.observe(Observation::Answered { id: 1, answer: Answer::Refused { code: RefusalCode::Invalid, why } });
-    assert!(screen.shows(&["restart n1", "refused", "n1 runs already"]), "{}", screen.picture());
+    let message = String::from("n1 runs already");
+    screen.observe(Observation::Answered { id: 1, answer: Answer::Refused { code: RefusalCode::Invalid, message } });
+    assert!(screen.shows(&["restart n1", "refused", "n1 runs already"]), "{}", screen.text());
     assert!(screen.state.requests.pending().is_empty());
 }
 
@@ -118,8 +114,8 @@ fn answer_to_unknown_request_is_ignored() {
 #[test]
 fn header_shows_ended_cluster() {
     let mut screen = Screen::new(80, 24, views::healthy(5));
-    screen.event(UiEvent::ClusterGone);
-    assert!(screen.shows(&["CLUSTER ENDED"]), "{}", screen.picture());
+    screen.event(UiEvent::SessionEnded);
+    assert!(screen.shows(&["CLUSTER ENDED"]), "{}", screen.text());
 }
 
 #[test]
@@ -147,10 +143,10 @@ fn submit_prompt_uses_state_machines_syntax() {
     let mut screen = Screen::new(80, 24, views::healthy(3));
     screen.state.session.set_grammar(Grammar::new(Ledger::default().commands()));
     screen.keys("s");
-    assert!(screen.shows(&["-30"]), "{}", screen.picture());
+    assert!(screen.shows(&["-30"]), "{}", screen.text());
     screen.keys("12<enter>");
     let command = bytes::Bytes::copy_from_slice(&12_i64.to_le_bytes());
-    assert_eq!(screen.asked(), [Operation::Submit { command, via: None }]);
+    assert_eq!(screen.take_requests(), [Operation::Submit { command, via: None }]);
 }
 
 #[test]
@@ -167,7 +163,7 @@ fn echoed_operations_parse_back() {
 fn repeated_election_attempts_merge_into_one_line() {
     let of = |node, number: u64, at_us, cause, kind| {
         let what = ClusterEventKind::Node { node: NodeId(node), event: raft::Event { term: Term(7), cause, kind } };
-        Observation::Event(Arc::new(ClusterEvent { number, at_us, what }))
+        Observation::Event(Arc::new(ClusterEvent { number, at_us, kind: what }))
     };
     let mut screen = Screen::new(120, 40, views::healthy(5));
     for number in 0..14 {
@@ -181,17 +177,17 @@ fn repeated_election_attempts_merge_into_one_line() {
     }
     let lines = &screen.keys("E").state.events.lines.clone();
     let attempts: Vec<_> = lines.iter().filter(|line| line.node != Some(NodeId(3))).collect();
-    let reported: Vec<_> = attempts.iter().map(|line| (line.node, line.times, line.at_us, line.last_us)).collect();
+    let reported: Vec<_> = attempts.iter().map(|line| (line.node, line.count, line.at_us, line.last_us)).collect();
     let of_all = |node| (Some(NodeId(node)), 14, 3_000_000, 5_600_000);
     assert_eq!(reported, [of_all(4), of_all(4), of_all(5)]);
-    assert!(screen.shows(&["n4 asks whether it could win term", "x14 in 2.6s"]), "{}", screen.picture());
+    assert!(screen.shows(&["n4 asks whether it could win term", "x14 in 2.6s"]), "{}", screen.text());
     assert!(lines.iter().zip(lines.iter().skip(1)).all(|(one, next)| one.at_us <= next.at_us), "in their order");
 
     // A different event or a long pause starts a new line.
     screen.observe(of(4, 90, 5_700_000, Cause::Tick, EventKind::BecameCandidate));
     screen.observe(of(4, 91, 5_800_000, Cause::Tick, EventKind::BecamePreCandidate { campaign_term: Term(8) }));
     screen.observe(of(4, 92, 7_800_000, Cause::Tick, EventKind::BecamePreCandidate { campaign_term: Term(8) }));
-    assert!(screen.state.events.lines.iter().rev().take(3).all(|line| line.times == 1));
+    assert!(screen.state.events.lines.iter().rev().take(3).all(|line| line.count == 1));
 }
 
 #[test]
@@ -202,7 +198,7 @@ fn idle_attached_cluster_redraws_once_per_second() {
         let mut frames = 0;
         for now_ms in (50..=10_000).step_by(50) {
             screen.state.display.mark_drawn();
-            screen.at(now_ms);
+            screen.tick(now_ms);
             if reports {
                 view.now_us += 50_000;
                 screen.view(view.clone());

@@ -7,7 +7,9 @@ use ratatui::backend::CrosstermBackend;
 use ratatui::style::Color;
 
 use super::snapshot;
-use crate::model::{Answer, ClusterEvent, ClusterEventKind, ClusterView, Observation, Reach, RefusalCode, RunState};
+use crate::model::{
+    Answer, ClusterEvent, ClusterEventKind, ClusterView, ConnectionInfo, Observation, RefusalCode, RunState,
+};
 use crate::raft::{Index, NodeId, Role, Term};
 use crate::support::screen::Screen;
 use crate::support::{board, views};
@@ -22,8 +24,8 @@ const THEMES: [(&str, &str, Depth); 3] =
 fn main_screen_matches_snapshots() {
     for (width, height) in SIZES {
         for (name, theme, depth) in THEMES {
-            let screen = Screen::new(width, height, views::busy()).story().theme(theme, depth);
-            snapshot(&format!("busy_{width}x{height}_{name}"), &screen.picture_and_styles());
+            let screen = Screen::new(width, height, views::busy()).with_sample_events().theme(theme, depth);
+            snapshot(&format!("busy_{width}x{height}_{name}"), &screen.text_with_styles());
         }
     }
 }
@@ -31,12 +33,12 @@ fn main_screen_matches_snapshots() {
 #[test]
 fn partitioned_cluster_matches_snapshots() {
     for (width, height) in SIZES {
-        let mut screen = Screen::new(width, height, views::partitioned()).story();
+        let mut screen = Screen::new(width, height, views::partitioned()).with_sample_events();
         screen.keys("1");
-        snapshot(&format!("partitioned_{width}x{height}"), &screen.picture());
+        snapshot(&format!("partitioned_{width}x{height}"), &screen.text());
     }
     let screen = Screen::new(80, 24, views::partitioned()).theme("default", Depth::Mono);
-    snapshot("partitioned_80x24_mono", &screen.picture_and_styles());
+    snapshot("partitioned_80x24_mono", &screen.text_with_styles());
 }
 
 #[test]
@@ -51,8 +53,8 @@ fn cluster_states_match_snapshots() {
         ("many_nodes", views::healthy(25)),
     ];
     for (name, view) in states {
-        snapshot(&format!("{name}_80x24"), &Screen::new(80, 24, view.clone()).story().picture());
-        snapshot(&format!("{name}_120x40"), &Screen::new(120, 40, view).story().picture());
+        snapshot(&format!("{name}_80x24"), &Screen::new(80, 24, view.clone()).with_sample_events().text());
+        snapshot(&format!("{name}_120x40"), &Screen::new(120, 40, view).with_sample_events().text());
     }
 }
 
@@ -69,34 +71,38 @@ fn popups_and_prompts_match_snapshots() {
     ];
     for (name, script) in scripts {
         for (theme, depth) in [("default", Depth::Sixteen), ("mono", Depth::Mono)] {
-            let mut screen = Screen::new(80, 24, views::busy()).story().theme("default", depth);
+            let mut screen = Screen::new(80, 24, views::busy()).with_sample_events().theme("default", depth);
             screen.keys(script);
-            snapshot(&format!("{name}_80x24_{theme}"), &screen.picture_and_styles());
+            snapshot(&format!("{name}_80x24_{theme}"), &screen.text_with_styles());
         }
-        let mut screen = Screen::new(120, 40, views::busy()).story();
+        let mut screen = Screen::new(120, 40, views::busy()).with_sample_events();
         screen.keys(script);
-        snapshot(&format!("{name}_120x40"), &screen.picture());
+        snapshot(&format!("{name}_120x40"), &screen.text());
     }
 }
 
 #[test]
 fn safety_page_matches_snapshots() {
-    for (name, view) in [("safety_violated", board::unsafe_cluster()), ("safety_unknown", views::half_heard())] {
+    for (name, view) in [("safety_violated", board::unsafe_cluster()), ("safety_unknown", views::partly_unreachable())]
+    {
         for (width, height) in SIZES {
-            let mut screen = Screen::new(width, height, view.clone()).story();
+            let mut screen = Screen::new(width, height, view.clone()).with_sample_events();
             screen.keys("gs");
-            snapshot(&format!("{name}_{width}x{height}"), &screen.picture());
+            snapshot(&format!("{name}_{width}x{height}"), &screen.text());
         }
         let mut screen = Screen::new(80, 24, view).theme("default", Depth::Mono);
         screen.keys("gs");
-        snapshot(&format!("{name}_80x24_mono"), &screen.picture_and_styles());
+        snapshot(&format!("{name}_80x24_mono"), &screen.text_with_styles());
     }
 }
 
 #[test]
 fn small_screens_match_snapshots() {
     for (width, height) in [(72, 20), (60, 16), (50, 12), (40, 10), (30, 4)] {
-        snapshot(&format!("busy_{width}x{height}"), &Screen::new(width, height, views::busy()).story().picture());
+        snapshot(
+            &format!("busy_{width}x{height}"),
+            &Screen::new(width, height, views::busy()).with_sample_events().text(),
+        );
     }
 }
 
@@ -109,9 +115,9 @@ fn ascii_mode_draws_only_ascii() {
         views::election(),
         views::fresh(),
         views::healthy(25),
-        views::half_heard(),
+        views::partly_unreachable(),
         views::drill(),
-        views::never_heard(),
+        views::never_reached(),
         views::replacing(false),
         views::replacing(true),
     ] {
@@ -120,7 +126,7 @@ fn ascii_mode_draws_only_ascii() {
                 let mut screen = Screen::new(width, height, view.clone());
                 screen.state.display.set_ascii(true);
                 screen.keys(script);
-                let rendered = screen.picture();
+                let rendered = screen.text();
                 let odd: Vec<char> = rendered.chars().filter(|c| !c.is_ascii()).collect();
                 assert!(odd.is_empty(), "{odd:?} in {width}x{height} after {script}:\n{rendered}");
             }
@@ -128,7 +134,7 @@ fn ascii_mode_draws_only_ascii() {
     }
     let mut screen = Screen::new(80, 24, views::partitioned());
     screen.state.display.set_ascii(true);
-    snapshot("partitioned_80x24_ascii", &screen.picture());
+    snapshot("partitioned_80x24_ascii", &screen.text());
 }
 
 #[test]
@@ -139,12 +145,12 @@ fn monochrome_mode_draws_no_colors() {
             views::partitioned(),
             views::broken_disks(),
             views::stopped(),
-            views::half_heard(),
+            views::partly_unreachable(),
             views::drill(),
         ] {
             let theme = if name == "mono" { "dark" } else { name };
             for script in ["", "pbb", "<enter>", "?", "sSET k"] {
-                let mut screen = Screen::new(120, 40, view.clone()).story().theme(theme, Depth::Mono);
+                let mut screen = Screen::new(120, 40, view.clone()).with_sample_events().theme(theme, Depth::Mono);
                 screen.keys(script);
                 for cell in screen.buffer().content() {
                     assert_eq!((cell.fg, cell.bg), (Color::Reset, Color::Reset), "{:?}", cell.symbol());
@@ -180,18 +186,20 @@ fn node_states_differ_in_monochrome() {
             views::change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(6));
         }),
         ("crashed", |view| view.nodes[0].run_state = RunState::Crashed { at_us: 0 }),
-        ("halted", |view| view.nodes[0].run_state = RunState::Halted { why: String::from("disk") }),
+        ("halted", |view| view.nodes[0].run_state = RunState::Halted { reason: String::from("disk") }),
         ("starting", |view| view.nodes[0].run_state = RunState::Starting),
         ("quarantined", |view| views::change(&mut view.nodes[0], |own| own.status.quarantined = true)),
         ("paused", |view| view.nodes[0].run_state = RunState::Paused),
         ("unreachable", |view| {
-            view.nodes[0].run_state = RunState::Unreachable { since_us: 0, why: String::from("timed out") };
+            view.nodes[0].run_state = RunState::Unreachable { since_us: 0, reason: String::from("timed out") };
         }),
-        ("stale", |view| view.nodes[0].reach = Some(Reach { age_us: Some(3_000_000), ..Reach::default() })),
+        ("stale", |view| {
+            view.nodes[0].connection = Some(ConnectionInfo { age_us: Some(3_000_000), ..ConnectionInfo::default() })
+        }),
         ("old and leader", |view| {
             view.nodes[0] = views::leader(1, 5);
             views::change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(8));
-            view.nodes[0].reach = Some(Reach { age_us: Some(3_000_000), ..Reach::default() });
+            view.nodes[0].connection = Some(ConnectionInfo { age_us: Some(3_000_000), ..ConnectionInfo::default() });
         }),
     ];
     let mut seen: Vec<(&str, String)> = Vec::new();
@@ -215,7 +223,7 @@ fn entry_states_differ_in_monochrome() {
     let mut screen = Screen::new(80, 24, view).theme("default", Depth::Mono);
     screen.keys("<tab>");
     for form in ["[7]", "(7)", " 7 ", "!6!", "·", "=="] {
-        assert!(screen.picture().contains(form), "{form} is missing:\n{}", screen.picture());
+        assert!(screen.text().contains(form), "{form} is missing:\n{}", screen.text());
     }
 }
 
@@ -229,7 +237,7 @@ fn unknown_values_are_drawn_as_dashes() {
         .panels
         .nodes
         .set_columns(["term", "log", "commit", "apply", "lag", "timer", "in-out", "sync-p99"].map(String::from).into());
-    let rendered = screen.picture();
+    let rendered = screen.text();
     let row = rendered.lines().find(|line| line.contains("n4") && line.contains("CANDIDATE")).unwrap_or_default();
     assert!(row.trim_end().ends_with('–'), "its sync time: {row}");
     let down = rendered.lines().find(|line| line.contains("DOWN")).unwrap_or_default();
@@ -244,29 +252,29 @@ fn unknown_values_are_drawn_as_dashes() {
 #[test]
 fn header_names_both_competing_leaders() {
     let screen = Screen::new(120, 40, views::partitioned());
-    assert!(screen.shows(&["2 LEADERS: n3 in term 7, n1 in term 6"]), "{}", screen.picture());
+    assert!(screen.shows(&["2 LEADERS: n3 in term 7, n1 in term 6"]), "{}", screen.text());
     assert!(screen.shows(&["n1", "OLD LEADER"]));
     assert!(screen.shows(&["none may fail"]), "the side that leads has three of five");
 }
 
 /// Returns a dashboard that has received `text` through every source of strings.
 fn hostile(view: ClusterView, text: &str, width: u16, height: u16, script: &str) -> Screen {
-    let mut screen = Screen::new(width, height, view).story();
-    let cluster_event = |what| Observation::Event(Arc::new(ClusterEvent { number: 99, at_us: 42_000_000, what }));
+    let mut screen = Screen::new(width, height, view).with_sample_events();
+    let cluster_event = |kind| Observation::Event(Arc::new(ClusterEvent { number: 99, at_us: 42_000_000, kind }));
     screen.observe(cluster_event(ClusterEventKind::Note { node: NodeId(1), note: text.to_owned() }));
-    screen.observe(cluster_event(ClusterEventKind::Faults { what: text.to_owned() }));
+    screen.observe(cluster_event(ClusterEventKind::Faults { message: text.to_owned() }));
     screen.observe(cluster_event(ClusterEventKind::Applied {
         node: NodeId(1),
         index: Index(1),
-        after: Index::ZERO,
+        previous_index: Index::ZERO,
         command: text.to_owned(),
     }));
     screen.keys("c");
     screen.observe(Observation::Answered {
         id: 1,
-        answer: Answer::Refused { code: RefusalCode::Invalid, why: text.to_owned() },
+        answer: Answer::Refused { code: RefusalCode::Invalid, message: text.to_owned() },
     });
-    screen.at(20_000);
+    screen.tick(20_000);
     screen.keys(script);
     screen.event(UiEvent::Paste(text.to_owned()));
     screen
@@ -324,7 +332,7 @@ fn hostile_text_never_reaches_the_terminal() {
                 parser.process(&bytes);
                 let seen: Vec<String> =
                     parser.screen().contents().lines().map(|line| line.trim_end().to_owned()).collect();
-                let drawn: Vec<String> = screen.picture().lines().map(str::to_owned).collect();
+                let drawn: Vec<String> = screen.text().lines().map(str::to_owned).collect();
                 for (row, line) in seen.iter().enumerate() {
                     assert_eq!(Some(line), drawn.get(row), "row {row} at {width}x{height} after {script}");
                 }

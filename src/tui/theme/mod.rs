@@ -228,7 +228,7 @@ pub enum ThemeError {
 /// Returns the default theme directories: `themes` in the config directory, then in the working
 /// directory. `env_var` reads an environment variable.
 #[must_use]
-pub fn usual_folders(env_var: impl Fn(&str) -> Option<String>) -> Vec<PathBuf> {
+pub fn default_dirs(env_var: impl Fn(&str) -> Option<String>) -> Vec<PathBuf> {
     settings::config_dir(env_var)
         .map(|config| config.join("themes"))
         .into_iter()
@@ -255,7 +255,7 @@ impl Theme {
             if chain.len() >= MAX_INHERITANCE_DEPTH || chain.iter().any(|earlier| earlier.source == file.source) {
                 return Err(ThemeError::Cycle(name));
             }
-            next = file.inherits.as_ref().map(|parent| named_in(Path::new(&file.source), parent).0);
+            next = file.inherits.as_ref().map(|parent| resolve_name(Path::new(&file.source), parent).0);
             chain.push(file);
         }
         let mut theme = Self::resolve(&chain, depth);
@@ -378,7 +378,7 @@ fn is_path(name: &str) -> bool {
 /// Resolves a theme name found in the settings file `file`. A relative path is relative to that
 /// file. Also returns a warning if the path exists only in the working directory.
 #[must_use]
-pub fn named_in(file: &Path, name: &str) -> (String, Option<String>) {
+pub fn resolve_name(file: &Path, name: &str) -> (String, Option<String>) {
     if !is_path(name) {
         return (name.to_owned(), None);
     }

@@ -101,7 +101,7 @@ pub(crate) fn handle_action(state: &mut State, action: BrowseAction, key: Key) -
 
 fn follow(state: &mut State) {
     log::jump_to_edge(state, false);
-    state.events.at = None;
+    state.events.cursor = None;
 }
 
 fn open_page(state: &mut State, of: Detail) {
@@ -143,7 +143,7 @@ fn open(state: &mut State) {
 
 /// Returns the detail page for the selection in the focused pane.
 fn selected_page(state: &State) -> Option<Detail> {
-    match (state.layout.focus(), state.events.at) {
+    match (state.layout.focus(), state.events.cursor) {
         (Pane::Events, Some(at)) => Some(Detail::Event(at.selected)),
         (Pane::Events, None) => events::newest_event(state).map(Detail::Event),
         (Pane::Log, _) => log::selected_entry(state).map(Detail::Entry),
@@ -197,7 +197,7 @@ fn back(state: &mut State) {
     } else if !state.panels.nodes.filter().is_empty() || !state.panels.events.filter().is_empty() {
         state.panels.nodes.filter_mut().clear();
         state.panels.events.filter_mut().clear();
-    } else if state.events.at.is_some()
+    } else if state.events.cursor.is_some()
         || state.panels.log.scroll() != LogScroll::Follow
         || state.panels.log.cursor().is_some()
     {
@@ -279,7 +279,7 @@ fn jump_to_edge(state: &mut State, first: bool) {
             }
         }
         Pane::Log => log::jump_to_edge(state, first),
-        Pane::Events if first => state.events.at = None,
+        Pane::Events if first => state.events.cursor = None,
         Pane::Events => events::move_selection(state, i64::MAX / 2),
     }
 }

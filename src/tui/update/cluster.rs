@@ -53,8 +53,8 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     state.entry_history.reported(&view);
     state.view = view;
     dialog::refresh_forecast(state);
-    let known = &state.events.before;
-    let reported = &state.view.past.before;
+    let known = &state.events.journal;
+    let reported = &state.view.history.journals;
     if !Arc::ptr_eq(known, reported) && known != reported {
         load_journal_events(state);
     }
@@ -62,14 +62,14 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
 
 /// Inserts the journal events from before this session at the old end of the event log.
 fn load_journal_events(state: &mut State) {
-    let before = Arc::clone(&state.view.past.before);
+    let before = Arc::clone(&state.view.history.journals);
     let line = |event: &EarlierEvent| {
-        let text = narrate::sentence(&event.happened)?;
-        let line = event_line(&state.view, &event.happened, &text, Some(event.unix_us), None);
-        Some(EventLine { at_us: event.since_us, earlier: true, routine: None, ..line })
+        let text = narrate::describe_event(&event.event)?;
+        let line = event_line(&state.view, &event.event, &text, Some(event.unix_us), None);
+        Some(EventLine { at_us: event.before_start_us, is_from_journal: true, routine: None, ..line })
     };
-    state.events.before = Arc::clone(&before);
-    let moved = state.events.set_earlier(before.events.iter().filter_map(line).collect());
+    state.events.journal = Arc::clone(&before);
+    let moved = state.events.replace_journal_lines(before.events.iter().filter_map(line).collect());
     if let InputMode::Detail { of: Detail::Event(serial), .. } = &mut state.mode {
         *serial = serial.saturating_add_signed(moved);
     }
@@ -91,25 +91,25 @@ fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect>
     let Some(pending) = state.requests.finish(id, answer, state.view.now_us) else { return Vec::new() };
     state.display.invalidate();
     let is_from_scene = presentation::on_answer(state, id, answer);
-    if state.requests.quits_after(id) && answer.is_good() {
+    if state.requests.quits_after(id) && answer.is_ok() {
         return vec![Effect::Quit];
     }
     let (mut message, tone) = command::answer(state.session.grammar(), answer);
-    if matches!(pending.operation, Operation::Heal) && answer.is_good() {
+    if matches!(pending.operation, Operation::Heal) && answer.is_ok() {
         message += &command::stopped_nodes_suffix(&state.view);
     }
     // The view's clock can lag behind events, so date the answer no earlier than the last event.
-    let latest = state.events.lines.back().filter(|line| !line.earlier).map_or(0, |line| line.at_us);
+    let latest = state.events.lines.back().filter(|line| !line.is_from_journal).map_or(0, |line| line.at_us);
     let at_us = state.view.now_us.max(latest);
     let text = format!("$ {}: {message}", pending.line);
     let is_milestone = !milestones::is_echo(&pending.operation, answer);
     let line = masked(state, &pending, &text);
-    let mut effects = vec![Effect::Record(Record::Answer { at_us, line, is_good: answer.is_good(), is_milestone })];
+    let mut effects = vec![Effect::Record(Record::Answer { at_us, line, is_ok: answer.is_ok(), is_milestone })];
     state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), text, tone, is_milestone));
-    if is_from_scene || (milestones::changes_clock(&pending.operation) && answer.is_good()) {
+    if is_from_scene || (milestones::changes_clock(&pending.operation) && answer.is_ok()) {
         // Keep a warning, because it may concern a key pressed after this operation.
         state.toast.take_if(|toast| is_from_scene || toast.tone != Tone::Warn);
-    } else if !answer.is_good() {
+    } else if !answer.is_ok() {
         toast(state, tone, format!("{}: {message}", pending.line));
     } else if let Operation::Simulation(SimulationOperation::Compare(branch)) = pending.operation {
         effects.push(Effect::Compare(branch));
@@ -130,7 +130,7 @@ fn masked(state: &State, pending: &PendingOperation, text: &str) -> String {
 
 fn on_event(state: &mut State, cluster_event: &ClusterEvent) {
     let mut dropped = None;
-    match &cluster_event.what {
+    match &cluster_event.kind {
         ClusterEventKind::Node { node, event } => {
             if let EventKind::Committed { index } = event.kind {
                 state.entry_history.committed(index, cluster_event.at_us);
@@ -150,10 +150,10 @@ fn on_event(state: &mut State, cluster_event: &ClusterEvent) {
         | ClusterEventKind::Forecast { .. }
         | ClusterEventKind::Clock { .. } => {}
     }
-    let returned = match &cluster_event.what {
+    let returned = match &cluster_event.kind {
         ClusterEventKind::RunState { node, run_state } => {
             let before = state.session.replace_run_state(*node, run_state.clone());
-            before.and_then(|before| narrate::returned(*node, &before, run_state))
+            before.and_then(|before| narrate::describe_return(*node, &before, run_state))
         }
         ClusterEventKind::Node { .. }
         | ClusterEventKind::Note { .. }
@@ -165,7 +165,7 @@ fn on_event(state: &mut State, cluster_event: &ClusterEvent) {
         | ClusterEventKind::Clock { .. }
         | ClusterEventKind::Outage(_) => None,
     };
-    let Some(message) = narrate::sentence(cluster_event).or(returned) else { return };
+    let Some(message) = narrate::describe_event(cluster_event).or(returned) else { return };
     state.events.push(event_line(
         &state.view,
         cluster_event,
@@ -183,7 +183,7 @@ fn event_line(
     unix_us: Option<u64>,
     dropped: Option<&str>,
 ) -> EventLine {
-    let cause = match &cluster_event.what {
+    let cause = match &cluster_event.kind {
         ClusterEventKind::Node { event, .. } => Some(event.cause.to_string()),
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
@@ -199,15 +199,15 @@ fn event_line(
         serial: 0,
         at_us: cluster_event.at_us,
         unix_us,
-        earlier: false,
+        is_from_journal: false,
         last_us: cluster_event.at_us,
-        node: node(&cluster_event.what),
+        node: node(&cluster_event.kind),
         text: sanitize(message),
         milestone: milestones::describe(view, cluster_event, message, dropped).map(|text| sanitize(&text)),
         cause,
         tone: tone(cluster_event),
         routine: routine(cluster_event),
-        times: 1,
+        count: 1,
     }
 }
 
@@ -228,10 +228,10 @@ fn node(what: &ClusterEventKind) -> Option<NodeId> {
 
 /// Classifies recurring events, so that repetitions can be merged into one line.
 fn routine(cluster_event: &ClusterEvent) -> Option<Routine> {
-    if let Some((_, term, attempts)) = narrate::in_vain(cluster_event) {
-        return Some(Routine::Vain(attempts, term));
+    if let Some((_, term, attempts)) = narrate::election_retry(cluster_event) {
+        return Some(Routine::FailedElection(attempts, term));
     }
-    match &cluster_event.what {
+    match &cluster_event.kind {
         ClusterEventKind::Applied { .. } => Some(Routine::Applied),
         ClusterEventKind::Node { event, .. } if matches!(event.kind, EventKind::Committed { .. }) => {
             Some(Routine::Committed)
@@ -252,7 +252,7 @@ fn tone(cluster_event: &ClusterEvent) -> Tone {
     if routine(cluster_event) == Some(Routine::Committed) {
         return Tone::Quiet;
     }
-    let good = match &cluster_event.what {
+    let good = match &cluster_event.kind {
         ClusterEventKind::Node { event, .. } => {
             matches!(event.kind, EventKind::BecameLeader | EventKind::QuarantineLeft)
         }

@@ -20,7 +20,7 @@ use super::panels::presentation::{self, active_show};
 use super::panels::{groups, help, members, page, partition, prompt, search, timeline, tour};
 use super::state::{InputMode, State};
 use super::{command, layout, replay};
-use crate::model::{Can, Operation, Pace, SimulationOperation, Topic};
+use crate::model::{Operation, Pace, SimulationOperation, Supported, Topic};
 
 /// How long a toast is shown, in milliseconds.
 const TOAST_MS: u64 = 4_000;
@@ -81,7 +81,7 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
         }
         // The event loop handles terminal replies, because they only affect how frames are drawn.
         UiEvent::Terminal(_) => Vec::new(),
-        UiEvent::ClusterGone => {
+        UiEvent::SessionEnded => {
             state.session.close();
             state.display.invalidate();
             Vec::new()
@@ -113,9 +113,9 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
     }
     // The emergency stop always works, even in a dialog that has just opened.
     let has_no_text = matches!(context, Context::Partition | Context::Members | Context::Choice);
-    let found = state.keymap.look_up(context, key);
+    let found = state.keymap.lookup(context, key);
     if found == KeyMatch::Action(Action::Global(GlobalAction::StopAll))
-        || (has_no_text && found == KeyMatch::Nothing && state.keymap.means(key, BrowseAction::StopAll))
+        || (has_no_text && found == KeyMatch::Nothing && state.keymap.is_bound_to(key, BrowseAction::StopAll))
     {
         state.menu = None;
         state.display.invalidate();
@@ -132,11 +132,11 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
         return Vec::new();
     }
     let is_presenting = matches!(state.mode, InputMode::Browse) && active_show(state).is_some();
-    if is_presenting && let KeyMatch::Action(action) = state.keymap.look_up(Context::Presentation, key) {
+    if is_presenting && let KeyMatch::Action(action) = state.keymap.lookup(Context::Presentation, key) {
         return perform(state, action, key);
     }
     let is_replaying = matches!(state.mode, InputMode::Browse) && state.replay.is_some();
-    if is_replaying && let KeyMatch::Action(action) = state.keymap.look_up(Context::Replay, key) {
+    if is_replaying && let KeyMatch::Action(action) = state.keymap.lookup(Context::Replay, key) {
         return perform(state, action, key);
     }
     match found {
@@ -171,12 +171,12 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
 
 /// Performs an action that was chosen by a key, a menu or the help.
 pub(crate) fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect> {
-    let need = action::binding(action).map_or(Requirement::Nothing, |row| row.need);
+    let need = action::binding(action).map_or(Requirement::Nothing, |row| row.requirement);
     let is_live = !matches!(action, Action::Replay(_)) && need != Requirement::Nothing;
     if is_live && state.replay.is_some() {
         return replay::refuse(state);
     }
-    if let Can::No(reason) = need.met(state.session.capabilities(), &state.view.session.mode) {
+    if let Supported::No(reason) = need.check(state.session.capabilities(), &state.view.session.mode) {
         toast(state, Tone::Warn, format!("{key}: {reason}"));
         return Vec::new();
     }
@@ -266,8 +266,8 @@ pub fn toast(state: &mut State, tone: Tone, text: String) {
 /// Resumes a simulated cluster from an earlier time.
 pub fn rewind(state: &mut State, to_us: u64) -> Vec<Effect> {
     match state.session.capabilities().simulation {
-        Can::Yes => send(state, Operation::Simulation(SimulationOperation::Rewind { to_us, branch: None })),
-        Can::No(reason) => warn(state, reason),
+        Supported::Yes => send(state, Operation::Simulation(SimulationOperation::Rewind { to_us, branch: None })),
+        Supported::No(reason) => warn(state, reason),
     }
 }
 
@@ -299,7 +299,7 @@ pub(crate) fn send(state: &mut State, operation: Operation) -> Vec<Effect> {
     }
     let line = command::line(state.session.grammar(), &operation);
     state.display.invalidate();
-    vec![Effect::Ask(state.requests.begin(operation, line, &state.view))]
+    vec![Effect::Send(state.requests.begin(operation, line, &state.view))]
 }
 
 /// Shows a warning that explains why an action was refused.

@@ -25,7 +25,14 @@ pub(crate) struct DrawContext<'a> {
 impl<'a> DrawContext<'a> {
     pub(crate) fn new(state: &'a State, theme: &'a Theme) -> Self {
         let view = &state.view;
-        Self { state, view, theme, glyphs: state.glyphs(), leader: view.leader(), groups: insight::groups(view) }
+        Self {
+            state,
+            view,
+            theme,
+            glyphs: state.glyphs(),
+            leader: view.leader(),
+            groups: insight::connected_groups(view),
+        }
     }
 
     pub(crate) fn unknown(&self) -> Span {

@@ -51,10 +51,10 @@ pub(crate) fn draw_frame(state: &State, theme: &Theme, area: Rect, buf: &mut Buf
         plain(buf, area.right().saturating_sub(2 + wanted), wanted);
     }
     let mut writer = LineWriter::new(buf, Rect { x: start, width: area.width.saturating_sub(4), ..area }, 0, state);
-    writer.put(&title, title_style);
+    writer.write(&title, title_style);
     if note_fits && wanted <= writer.remaining() {
         let column = writer.column() + writer.remaining() - wanted;
-        writer.to(column).put(" ", style).spans(frame.note).put(" ", style);
+        writer.advance_to(column).write(" ", style).spans(frame.note).write(" ", style);
     }
     layout::inner(area, frame.boxed)
 }

@@ -28,7 +28,7 @@ use super::theme::{Slot, Theme};
 
 /// Returns the marker that starts a selectable row, which is blank unless the row is selected.
 pub(crate) fn selection_marker(state: &State, theme: &Theme, is_selected: bool) -> Span {
-    span(if is_selected { state.glyphs().mark } else { " " }, theme.style(Slot::Key))
+    span(if is_selected { state.glyphs().marker } else { " " }, theme.style(Slot::Key))
 }
 
 /// Formats a label and a value as lines of at most `columns`, wrapping the value beside the label.

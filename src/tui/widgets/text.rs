@@ -116,7 +116,7 @@ pub(crate) fn tone_style(theme: &Theme, tone: Tone) -> Style {
 
 /// Converts `text` to the symbol set and truncates it to `columns`, preferably between words.
 pub(crate) fn fit<'a>(text: &'a str, columns: u16, glyphs: &Glyphs) -> Cow<'a, str> {
-    let text = glyphs.spell(text);
+    let text = glyphs.transliterate(text);
     if width(&text) <= columns {
         return text;
     }

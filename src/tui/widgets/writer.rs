@@ -54,7 +54,7 @@ impl<'b> LineWriter<'b> {
     }
 
     /// Writes `text`, truncating it at the end of the line.
-    pub(crate) fn put(&mut self, text: &str, style: Style) -> &mut Self {
+    pub(crate) fn write(&mut self, text: &str, style: Style) -> &mut Self {
         let available = self.remaining();
         // Fast path: printable ASCII that fits needs no grapheme or width lookup.
         if text.len() <= usize::from(available) && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
@@ -74,7 +74,7 @@ impl<'b> LineWriter<'b> {
 
     pub(crate) fn spans(&mut self, spans: &[Span]) -> &mut Self {
         for span in spans {
-            self.put(&span.content, span.style);
+            self.write(&span.content, span.style);
         }
         self
     }
@@ -85,7 +85,7 @@ impl<'b> LineWriter<'b> {
     }
 
     /// Advances to `column`, but never moves backward.
-    pub(crate) fn to(&mut self, column: u16) -> &mut Self {
+    pub(crate) fn advance_to(&mut self, column: u16) -> &mut Self {
         self.x = column.clamp(self.x, self.right.max(self.x));
         self
     }
@@ -97,7 +97,7 @@ impl<'b> LineWriter<'b> {
         self.right = self.right.min(end);
         self.spans(spans);
         self.right = right;
-        self.to(end)
+        self.advance_to(end)
     }
 }
 
@@ -121,5 +121,5 @@ pub(crate) fn draw_input(writer: &mut LineWriter<'_>, input: &tui_input::Input, 
         }
         seen += wide;
     }
-    writer.put(&before, style).put(&under, theme.style(Slot::Cursor)).put(&after, style);
+    writer.write(&before, style).write(&under, theme.style(Slot::Cursor)).write(&after, style);
 }

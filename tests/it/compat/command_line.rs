@@ -48,7 +48,7 @@ fn subcommands_and_flags_are_only_added() {
 
 #[test]
 fn operations_are_only_added() {
-    let release = Release::examined();
+    let release = Release::under_test();
     let directory = tempfile::tempdir().expect("the temp dir should be created");
     let help = run(&release.program, directory.path(), &["--plain", "--memory", "--nodes", "1"], "help\n").stdout;
     let verb = |line: &str| Some(line.strip_prefix("= ")?.split(' ').next()?.to_owned());
@@ -58,20 +58,20 @@ fn operations_are_only_added() {
 #[test]
 fn exit_codes_keep_their_numbers() {
     let codes = [
-        (Exit::Fine, 0),
+        (Exit::Success, 0),
         (Exit::Failed, 1),
         (Exit::Critical, 2),
         (Exit::UNKNOWN, 3),
         (Exit::Degraded, 3),
         (Exit::NoQuorum, 4),
-        (Exit::NotReached, 5),
+        (Exit::Unreachable, 5),
         (Exit::Aborted, 6),
         (Exit::Inconclusive, 7),
         (Exit::Usage, 64),
         (Exit::CorruptData, 65),
         (Exit::AddressInUse, 69),
-        (Exit::Broken, 70),
-        (Exit::NoDataFolder, 73),
+        (Exit::Violation, 70),
+        (Exit::DataDirUnavailable, 73),
         (Exit::Io, 74),
         (Exit::NoSpace, 75),
         (Exit::WrongIdentity, 76),
@@ -109,7 +109,7 @@ fn commands_keep_their_exit_codes() {
         "sim --history missing/history",
         "ctl crash leader --endpoints lab:3",
     ];
-    let release = Release::examined();
+    let release = Release::under_test();
     let directory = tempfile::tempdir().expect("the temp dir should be created");
     std::fs::write(directory.path().join("garbage"), "neither TOML nor a recording")
         .expect("the file should be writable");
@@ -138,7 +138,7 @@ fn get(address: &str, route: &str) -> Option<String> {
 
 #[test]
 fn metrics_and_routes_are_only_added() {
-    let release = Release::examined();
+    let release = Release::under_test();
     let address = format!("127.0.0.1:{}", free_ports(1)[0]);
     let mut nodes = Nodes::prepare(1, &["--metrics", &address]);
     nodes.use_program(&release.program);

@@ -65,8 +65,8 @@ fn count_broken_databases(data: &Path) -> usize {
 /// Checks the data that `make.sh` wrote, then increments a counter that the next call checks.
 /// `start` is the number of earlier calls.
 fn check_content(console: &mut Program, start: u64) {
-    console.all_good(&["wait leader", "wait converged"]);
-    let status = console.good("status")["status"].clone();
+    console.request_all_ok(&["wait leader", "wait converged"]);
+    let status = console.request_ok("status")["status"].clone();
     let members = status["nodes"]
         .as_array()
         .expect("the field should be an array")
@@ -82,7 +82,7 @@ fn check_content(console: &mut Program, start: u64) {
     }
     assert!(!console.value("read key7").contains("value7"), "key7 should stay deleted");
     assert_eq!(console.value("read visits"), (3 + start).to_string());
-    console.good("submit INCR visits");
+    console.request_ok("submit INCR visits");
 }
 
 fn start_in_process(data: &Path) -> Program {
@@ -101,7 +101,7 @@ fn assert_opens_in_process(release: &str, count: usize) {
             if archive.ends_with("lab-tables-killed.tar.gz") {
                 assert!(console.value("read large").contains("0000000000"));
             }
-            assert!(console.end().success());
+            assert!(console.finish().success());
         }
         assert_eq!(count_broken_databases(data.path()), before);
     }
@@ -227,8 +227,8 @@ fn membership_changes_from_old_releases_are_kept() {
         println!("release {release}");
         let data = unpacked(&fixture(&format!("{release}/lab-members-closed.tar.gz")));
         let mut console = start_in_process(data.path());
-        console.all_good(&["wait leader", "wait converged"]);
-        let cluster = console.good("status")["status"]["cluster"].clone();
+        console.request_all_ok(&["wait leader", "wait converged"]);
+        let cluster = console.request_ok("status")["status"]["cluster"].clone();
         assert_eq!((&cluster["voters"], &cluster["learners"]), (&json!(["n2", "n3", "n4"]), &json!(["n5"])));
     }
 }

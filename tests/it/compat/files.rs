@@ -95,7 +95,7 @@ fn settings_from_old_releases_take_effect() {
             assert!(context.contains(value), "{value}: {context}");
         }
         let settings = [("XDG_CONFIG_HOME", home.path().to_str().expect("the path should be UTF-8"))];
-        let terminal = Terminal::start_in(120, 40, &["--memory"], &settings);
+        let terminal = Terminal::start_with_env(120, 40, &["--memory"], &settings);
         terminal.until("three nodes at pace 1/10, with the chosen columns", |screen| {
             let has_columns =
                 |line: &str| line.split_whitespace().skip(2).take(4).eq(["role", "term", "commit", "lag"]);

@@ -16,7 +16,7 @@ pub struct Release {
 
 impl Release {
     /// Returns the current build, or with `FREEZE=DIR` the debug build in that checkout.
-    pub fn examined() -> Self {
+    pub fn under_test() -> Self {
         match std::env::var_os("FREEZE").map(PathBuf::from) {
             Some(checkout) => Self { program: checkout.join("target/debug/raft-tui"), checkout, is_earlier: true },
             None => Self::current(),

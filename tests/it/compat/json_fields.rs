@@ -93,7 +93,7 @@ fn golden_files(golden: &Path, prefix: &str) -> Vec<String> {
 
 #[test]
 fn json_fields_are_only_added() {
-    let release = Release::examined();
+    let release = Release::under_test();
     let directory = tempfile::tempdir().expect("the temp dir should be created");
     let mut lines = BTreeSet::new();
     for (format, prefix) in GOLDEN {
@@ -124,7 +124,7 @@ fn json_fields_are_only_added() {
 #[ignore = "needs etcd"]
 fn json_fields_of_etcd_operations_are_only_added() {
     let Some(etcd) = crate::support::etcd::Etcd::start(&[]) else { return };
-    let release = Release::examined();
+    let release = Release::under_test();
     let mut lines = BTreeSet::new();
     for (format, command) in [
         ("plan", "ctl defrag --dry-run"),

@@ -71,7 +71,7 @@ fn rolling_upgrade_under_load_applies_every_write_once() {
         let upgrade = scope.spawn(|| {
             for id in nodes.ids() {
                 write_more();
-                assert!(nodes.terminate(id).success(), "{}", nodes.said(id));
+                assert!(nodes.terminate(id).success(), "{}", nodes.stderr_tail(id));
                 write_more();
                 nodes.restart(id);
                 let versions =

@@ -58,14 +58,16 @@ fn run(shell: &Shell, script: &str) {
         "an example address has no cluster:\n{script}"
     );
     shell.write("page.sh", format!("{PRELUDE}{setup}{script}"));
-    let mut terminal = Terminal::other(120, 40, "bash", &["-eo", "pipefail", &format!("{home}page.sh")]);
+    let mut terminal = Terminal::start_program(120, 40, "bash", &["-eo", "pipefail", &format!("{home}page.sh")]);
     let started = Instant::now();
     let status = loop {
-        if let Some(status) = terminal.ended() {
+        if let Some(status) = terminal.try_wait() {
             break status;
         }
-        assert!(started.elapsed() < 4 * TIMEOUT, "the script does not end:\n{}", terminal.picture());
-        if terminal.is_taken() && terminal.picture().lines().filter(|line| !line.trim().is_empty()).count() > 5 {
+        assert!(started.elapsed() < 4 * TIMEOUT, "the script does not end:\n{}", terminal.screen());
+        if terminal.is_alternate_screen()
+            && terminal.screen().lines().filter(|line| !line.trim().is_empty()).count() > 5
+        {
             // Press Esc to close any tour or dialog, then `q`. This encoding of Esc cannot merge
             // with the `q`.
             terminal.press("\x1b[27uq");
@@ -74,7 +76,7 @@ fn run(shell: &Shell, script: &str) {
     };
     // Ignore forbidden terminal output, which may come from other programs in the script.
     let _ = terminal.take_violation();
-    assert!(status.success(), "{}", terminal.picture());
+    assert!(status.success(), "{}", terminal.screen());
 }
 
 fn run_page(page: &str) {

@@ -6,7 +6,7 @@ use raft_tui::cli::{definition, help};
 use raft_tui::model::grammar::Grammar;
 
 use super::{files, read, subcommands};
-use crate::support::golden::same_file;
+use crate::support::golden::assert_generated_file;
 use crate::support::shell::Shell;
 
 const GENERATED: &str =
@@ -17,7 +17,7 @@ const SHARED: [&str; 3] = ["Connection", "Other engines", "Dashboard"];
 fn check_generated(page: &str, text: &str) {
     let written = read(page);
     let lines: Vec<_> = text.lines().map(str::trim_end).collect();
-    same_file(
+    assert_generated_file(
         page,
         &format!("{}{GENERATED}{}\n", written.split(GENERATED).next().unwrap_or_default(), lines.join("\n")),
     );

@@ -7,17 +7,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use raft_tui::cli::headless::check::{CheckArguments, judge};
+use raft_tui::cli::headless::check::{CheckArguments, evaluate};
 use raft_tui::engine::native::Spec;
 use raft_tui::engine::polled::reading::{RaftPosition, SourceError, SourceReading};
-use raft_tui::engine::polled::track::{SourceRole, SourceSpec, TrackSpec};
+use raft_tui::engine::polled::track::{SourceRole, SourceSpec, TrackerConfig};
 use raft_tui::engine::polled::{self, Source};
-use raft_tui::engine::{AttachSpec, ForeignEngine, attach, native};
+use raft_tui::engine::{AttachSpec, ExternalEngine, attach, native};
 use raft_tui::insight::report::status::StatusDocument;
 use raft_tui::insight::report::table::table;
 use raft_tui::insight::report::why::WhyDocument;
 use raft_tui::insight::{self, Verdict};
-use raft_tui::model::{Can, Capabilities, ClusterView, EngineInfo, Target, Topic};
+use raft_tui::model::{Capabilities, ClusterView, EngineInfo, Supported, Target, Topic};
 use raft_tui::raft::{Index, Role};
 use raft_tui::recording::{Record, Recording, SessionRecorder};
 use raft_tui::session::Session;
@@ -42,14 +42,14 @@ impl Source for Minimal {
         SourceSpec { name: "state", provides: "everything", role: SourceRole::Position }
     }
 
-    fn every(&self) -> Duration {
+    fn interval(&self) -> Duration {
         Duration::from_millis(500)
     }
 
     fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>> {
         self.commit += self.step.load(Ordering::Relaxed);
         let role = if self.member == "alpha" { Role::Leader } else { Role::Follower };
-        let position = RaftPosition { term: Some(4), commit: Some(self.commit), ..RaftPosition::of(role) };
+        let position = RaftPosition { term: Some(4), commit: Some(self.commit), ..RaftPosition::with_role(role) };
         let reading =
             SourceReading { member: Some(self.member.clone()), position: Some(position), ..SourceReading::default() };
         Box::pin(std::future::ready(Ok(reading)))
@@ -59,9 +59,9 @@ impl Source for Minimal {
 async fn minimal(step: &Arc<AtomicU64>) -> Session {
     let step = Arc::clone(step);
     let connect = move || {
-        let spec = TrackSpec {
+        let spec = TrackerConfig {
             engine: "minimal".into(),
-            every_us: 500_000,
+            interval_us: 500_000,
             election_timeout_us: None,
             default_election_timeout_us: 1_000_000,
             oldest_version: "1",
@@ -71,7 +71,7 @@ async fn minimal(step: &Arc<AtomicU64>) -> Session {
             vec![Box::new(Minimal { member: address.into(), step: Arc::clone(&step), commit: 7 })]
         })
     };
-    let engine = ForeignEngine {
+    let engine = ExternalEngine {
         groups: None,
         info: EngineInfo { name: "minimal".into(), procedures: Vec::new() },
         connect: Arc::new(connect),
@@ -91,7 +91,7 @@ async fn view_when(session: &Session, holds: impl Fn(&ClusterView) -> bool) -> A
 }
 
 fn is_healthy(view: &ClusterView) -> bool {
-    insight::verdict(view).is_good() && insight::up(view) == Some(3)
+    insight::verdict(view).is_healthy() && insight::count_up(view) == Some(3)
 }
 
 fn document(view: &ClusterView) -> Value {
@@ -117,8 +117,8 @@ fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
         assert!(why["text"].as_str().is_some_and(|text| !text.is_empty()), "{topic}: {why}");
         shown += &why.to_string();
     }
-    let check = judge(view, &CheckArguments { expect: 3, ..CheckArguments::default() });
-    let expected = if insight::verdict(view).is_good() { ["OK", "WARNING"] } else { ["UNKNOWN"; 2] };
+    let check = evaluate(view, &CheckArguments { expect: 3, ..CheckArguments::default() });
+    let expected = if insight::verdict(view).is_healthy() { ["OK", "WARNING"] } else { ["UNKNOWN"; 2] };
     assert!(expected.iter().any(|word| check.line.starts_with(word)), "{}", check.line);
 
     let mut recorder = SessionRecorder::new(1 << 20);
@@ -133,12 +133,12 @@ fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
     for label in recorded.iter_mut().filter_map(|node| node.label.as_mut()) {
         label.verbatim = None;
     }
-    assert_eq!((&replayed.nodes, insight::sentence(replayed)), (&recorded, insight::sentence(view)));
+    assert_eq!((&replayed.nodes, insight::describe_writes(replayed)), (&recorded, insight::describe_writes(view)));
 
     for (keys, (width, height)) in
         PANES.iter().flat_map(|keys| [(80, 24), (200, 60), (30, 10)].map(|size| (keys, size)))
     {
-        let picture = Screen::with(width, height, view.clone(), capabilities).keys(keys).picture();
+        let picture = Screen::with(width, height, view.clone(), capabilities).keys(keys).text();
         assert!(
             !picture.contains("does nothing here") && (width < 200 || picture.contains(&name)),
             "{keys}:\n{picture}"
@@ -155,7 +155,7 @@ async fn native_nodes_conform_with_and_without_native_details() {
     let view = view_when(&session, is_healthy).await;
     conforms(&view, session.capabilities);
     let mut bare = (*view).clone();
-    bare.nodes.iter_mut().for_each(|node| node.own = None);
+    bare.nodes.iter_mut().for_each(|node| node.native = None);
     assert_eq!(insight::verdict(&bare), insight::verdict(&view));
     conforms(&bare, session.capabilities);
 }
@@ -168,7 +168,7 @@ async fn minimal_engine_is_healthy_only_when_commits_advance() {
     assert!(
         [clients, admin, crash, links, arm]
             .iter()
-            .all(|can| matches!(can, Can::No(why) if why.contains("cluster is read-only")))
+            .all(|can| matches!(can, Supported::No(why) if why.contains("cluster is read-only")))
     );
 
     let view = view_when(&session, |_| true).await;

@@ -1,7 +1,7 @@
 //! Certificates, passwords and missing sources, on real etcd members.
 
 use crate::support::command::{run, run_with};
-use crate::support::etcd::{ADMIN_PORT, CLIENT_PORT, Etcd, until_ran};
+use crate::support::etcd::{ADMIN_PORT, CLIENT_PORT, Etcd, run_until};
 use crate::support::secured_etcd::{certificates, enable_auth, write_private};
 
 /// Whether `Status` needs the user root in this version.
@@ -16,11 +16,11 @@ fn client_certificates_work_and_tls_errors_are_explained() {
     let [ca, cert, key] = certificates(etcd.directory.path(), "etcd", (0..3).map(|member| etcd.host(member)).collect());
     let [other_ca, other_cert, other_key] = certificates(etcd.directory.path(), "other", vec![]);
     let flags = [format!("--trusted-ca-file={ca}"), format!("--cert-file={cert}"), format!("--key-file={key}")];
-    let etcd = etcd.with(&[&flags[0], &flags[1], &flags[2], "--client-cert-auth"]);
+    let etcd = etcd.start_members(&[&flags[0], &flags[1], &flags[2], "--client-cert-auth"]);
     let endpoint = format!("etcd+tls://{}", etcd.address(0, CLIENT_PORT));
     let check = ["check", "--expect", "3", "--endpoints", &endpoint];
     let with = |flags: &[&'_ str], code: i32, words: &[&str]| {
-        until_ran(&[&check[..], flags].concat(), |ran| ran.code == code && ran.has(words));
+        run_until(&[&check[..], flags].concat(), |ran| ran.code == code && ran.contains_all(words));
     };
     let own = ["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &key];
     with(&own, 0, &["OK", "certificate_days="]);
@@ -32,20 +32,20 @@ fn client_certificates_work_and_tls_errors_are_explained() {
         &["rejects the client certificate"],
     );
     with(&["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &other_key], 3, &["its matching key"]);
-    etcd.until(0, &["check", "--expect", "3"], |ran| ran.code == 3 && ran.has(&["+tls"]));
+    etcd.until(0, &["check", "--expect", "3"], |ran| ran.code == 3 && ran.contains_all(&["+tls"]));
 
     let url = format!("https://{}", etcd.address(1, CLIENT_PORT));
     let variables =
         [("ETCDCTL_ENDPOINTS", &url), ("ETCDCTL_CACERT", &ca), ("ETCDCTL_CERT", &cert), ("ETCDCTL_KEY", &key)];
     let ran = run_with(&["status", "--endpoints", "etcd://"], &variables.map(|(name, value)| (name, value.as_str())));
-    assert!(ran.code == 0 && ran.has(&["cp-a", "cp-c"]), "{ran:?}");
+    assert!(ran.code == 0 && ran.contains_all(&["cp-a", "cp-c"]), "{ran:?}");
 
     // The common name of the certificate is now a user who is not root.
     enable_auth(&etcd);
     with(&own, 0, &["OK"]);
     let missing: &[&str] = if guards_status(&etcd) { &["Status is missing on cp-a cp-b cp-c", "root"] } else { &[] };
-    until_ran(&[&["status", "--endpoints", &endpoint], &own[..]].concat(), |ran| {
-        ran.has(&["writes idle", "1 may fail"]) && ran.has(missing)
+    run_until(&[&["status", "--endpoints", &endpoint], &own[..]].concat(), |ran| {
+        ran.contains_all(&["writes idle", "1 may fail"]) && ran.contains_all(missing)
     });
 }
 
@@ -62,24 +62,25 @@ fn password_login_happens_once_and_is_never_printed() {
             .and_then(|status| status["commit"].as_u64())
             .expect("the server should respond")
     };
-    until_ran(&status, |ran| ran.has(&["3 voters; 1 may fail"]) && !ran.has(&["Status is missing"]));
+    run_until(&status, |ran| ran.contains_all(&["3 voters; 1 may fail"]) && !ran.contains_all(&["Status is missing"]));
     let before = commit();
     let ran = run(&[&status[..], &["-o", "json"]].concat());
     // A member that has not applied the login yet may reject its token, which causes one more.
-    assert!(commit() <= before + 2 && !ran.has(&["secret-of"]), "{ran:?}");
+    assert!(commit() <= before + 2 && !ran.contains_all(&["secret-of"]), "{ran:?}");
 
     let ran = run_with(&["status", "--endpoints", &all], &[("ETCDCTL_USER", "watcher:secret-of-watcher")]);
-    assert!(ran.has(&["3 voters"]), "{ran:?}");
+    assert!(ran.contains_all(&["3 voters"]), "{ran:?}");
     if guards_status(&etcd) {
         let ran = run_with(&["status", "--endpoints", &all], &[("ETCDCTL_USER", "root:wrong")]);
         assert!(
-            ran.has(&["MemberList is missing", "check --user and its password"]) && !ran.has(&["may fail"]),
+            ran.contains_all(&["MemberList is missing", "check --user and its password"])
+                && !ran.contains_all(&["may fail"]),
             "{ran:?}"
         );
         let ran = run_with(&["check", "--expect", "3", "--endpoints", &all], &[("ETCDCTL_USER", "root:wrong")]);
-        assert!(ran.code == 1 && ran.has(&["the membership is unknown", "its password"]), "{ran:?}");
+        assert!(ran.code == 1 && ran.contains_all(&["the membership is unknown", "its password"]), "{ran:?}");
         let ran = run(&["status", "--endpoints", &etcd.endpoint(0), "--user", "root", "--password-file", &file]);
-        assert!(ran.has(&["missing on cp-b cp-c", "only to addresses in --endpoints"]), "{ran:?}");
+        assert!(ran.contains_all(&["missing on cp-b cp-c", "only to addresses in --endpoints"]), "{ran:?}");
     }
 }
 
@@ -90,7 +91,7 @@ fn polling_needs_no_gateway_and_skips_health_check_with_v2_api() {
     etcd.until(0, &["check", "--expect", "3"], |ran| ran.code == 0);
     let commit = || etcd.raft_status(etcd.leader().0).expect("the server should respond")["commit"].take();
     let before = commit();
-    etcd.until(0, &["status"], |ran| ran.has(&["writes idle", "/health is missing", "adds a log entry"]));
+    etcd.until(0, &["status"], |ran| ran.contains_all(&["writes idle", "/health is missing", "adds a log entry"]));
     assert_eq!(commit(), before);
 }
 
@@ -101,9 +102,9 @@ fn a_separate_http_port_is_used_when_it_is_given() {
     if etcd.version() < vec![3, 5, 8] {
         return println!("this version has no --listen-client-http-urls");
     }
-    let etcd = etcd.with(&[&format!("--listen-client-http-urls=http://{{host}}:{ADMIN_PORT}")]);
-    etcd.until(0, &["status"], |ran| ran.has(&["leads", "/debug/vars is missing", "/metrics is missing"]));
+    let etcd = etcd.start_members(&[&format!("--listen-client-http-urls=http://{{host}}:{ADMIN_PORT}")]);
+    etcd.until(0, &["status"], |ran| ran.contains_all(&["leads", "/debug/vars is missing", "/metrics is missing"]));
     etcd.until(0, &["status", "--http-port", &ADMIN_PORT.to_string()], |ran| {
-        ran.has(&["leads term", "writes idle"]) && !ran.has(&["missing"])
+        ran.contains_all(&["leads term", "writes idle"]) && !ran.contains_all(&["missing"])
     });
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::support::command::Owned;
+use crate::support::command::ChildGuard;
 use crate::support::etcd::{CLIENT_PORT, Etcd};
 use crate::support::secured_etcd::{ARMED, SecuredEtcd};
 use crate::support::shell::Shell;
@@ -17,7 +17,7 @@ fn assert_c_is_never_trusted(cluster: &SecuredEtcd) {
         cluster.expect(&format!("ctl {operation} --dry-run"), 1, &["cp-c is not healthy (its data differs"]);
     }
     let saved = cluster.expect(&format!("snapshot save backup --force {ARMED}"), 0, &["cp-c: its data differs"]);
-    assert!(!saved.has(&["from cp-c"]), "{saved:?}");
+    assert!(!saved.contains_all(&["from cp-c"]), "{saved:?}");
 }
 
 #[test]
@@ -41,14 +41,16 @@ fn a_member_restored_from_old_snapshot_is_blamed_only_if_majority_agrees() {
 
     cluster.make_leader(2);
     let writes = format!("for _ in {{1..5000}}; do {}; done &>/dev/null", cluster.etcdctl_line(0, "put key value"));
-    let writer = Owned(cluster.shell.command(&writes).spawn().unwrap());
+    let writer = ChildGuard(cluster.shell.command(&writes).spawn().unwrap());
     let why = cluster.expect("why -o json", 0, &["writes ok", "the data of cp-c differs", "member replace"]).json();
     drop(writer);
     assert_eq!(cluster.until(why["command"].as_str().unwrap(), 0, &[]).stdout.lines().count(), 3);
     cluster.expect(&format!("ctl member remove cp-c {ARMED} --yes"), 0, &["cp-c is removed"]);
 
     cluster.restore(&["new", "middle", "old"]);
-    assert!(!cluster.expect("why", 0, &["no majority is known to agree", "remove no member"]).has(&["replace"]));
+    assert!(
+        !cluster.expect("why", 0, &["no majority is known to agree", "remove no member"]).contains_all(&["replace"])
+    );
     for operation in ["snapshot save other", "ctl step-down", "ctl member remove cp-c"] {
         cluster.expect(&format!("{operation} --dry-run"), 1, &["no majority is known to agree"]);
     }
@@ -65,13 +67,13 @@ fn a_damaged_value_is_found_by_its_hash_with_or_without_an_alarm() {
     let database = cluster.etcd.directory.path().join("cp-c/member/snap/db");
     cluster.shell.ok(&format!("LC_ALL=C sed -i s/intact-value/broken-value/g {}", database.display()));
     cluster.etcd.restart(2);
-    assert!(cluster.etcdctl(2, "get key").has(&["broken-value"]));
+    assert!(cluster.etcdctl(2, "get key").contains_all(&["broken-value"]));
     assert_c_is_never_trusted(&cluster);
 
     cluster.etcd.restart_with(1, "--experimental-corrupt-check-time=1s");
     cluster.make_leader(1);
     let why = cluster.expect("why", 0, &["CORRUPT", "remove no member", "endpoint hashkv"]);
-    assert!(!why.has(&["member remove"]), "{why:?}");
+    assert!(!why.contains_all(&["member remove"]), "{why:?}");
     assert_c_is_never_trusted(&cluster);
     cluster.shell.ok("grep -q intact-value backup && ! grep -q broken-value backup");
 }
@@ -84,7 +86,7 @@ fn maintenance_under_writes_raises_no_alarm() {
     let shell = Shell::new();
     let (leader, slow) = etcd.leader();
     let watch = format!("exec raft-tui watch --endpoints {} > events", etcd.endpoint(leader));
-    let mut watcher = Owned(shell.command(&watch).spawn().unwrap());
+    let mut watcher = ChildGuard(shell.command(&watch).spawn().unwrap());
     let _writers = [0, 1, 2].map(|member| etcd.keep_writing(member));
     until("the watch to start", || shell.run("grep cp- events").code == 0);
     etcd.add_learner();
@@ -102,10 +104,10 @@ fn maintenance_under_writes_raises_no_alarm() {
         etcd.post(leader, "/v3/kv/compaction", &json!({"revision": revision()}));
         let plan = shell
             .run(&format!("raft-tui ctl step-down --dry-run --endpoints etcd://{}", etcd.address(leader, CLIENT_PORT)));
-        assert!(!plan.has(&["differs"]), "{plan:?}");
+        assert!(!plan.contains_all(&["differs"]), "{plan:?}");
         etcd.post(round % 3, "/v3/maintenance/defragment", &json!({}));
     }
-    etcd.until(leader, &["status", "-o", "json"], |ran| ran.has(&["revisions are equal"]));
+    etcd.until(leader, &["status", "-o", "json"], |ran| ran.contains_all(&["revisions are equal"]));
     let events = shell.read("events");
     assert!(watcher.0.try_wait().unwrap().is_none() && !events.contains("differ"), "{events}");
 }

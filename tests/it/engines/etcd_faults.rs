@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::support::command::{Ran, run};
+use crate::support::command::{CommandOutput, run};
 use crate::support::etcd::{Etcd, METRICS_PORT};
 use crate::support::require::{Need, require};
 use crate::support::terminal::Terminal;
@@ -14,7 +14,7 @@ use crate::support::wait::until;
 
 const CHECK: &[&str] = &["check", "--expect", "3"];
 
-fn blames_no_link(ran: &Ran) -> bool {
+fn blames_no_link(ran: &CommandOutput) -> bool {
     !["is blocked", "are blocked", "cut off", "network"].iter().any(|words| ran.text.contains(words))
 }
 
@@ -23,10 +23,12 @@ fn blames_no_link(ran: &Ran) -> bool {
 fn a_healthy_cluster_is_found_from_one_member_and_watching_writes_nothing() {
     let Some(etcd) = Etcd::start(&[]) else { return };
     let (leader, follower) = etcd.leader();
-    etcd.until(follower, CHECK, |ran| ran.code == 0 && ran.has(&["OK", "3/3 nodes"]));
+    etcd.until(follower, CHECK, |ran| ran.code == 0 && ran.contains_all(&["OK", "3/3 nodes"]));
     let before = etcd.raft_status(leader).expect("the server should respond");
     let leads = format!("{} leads term {}", Etcd::name(leader), before["term"]);
-    etcd.until(follower, &["status"], |ran| ran.has(&[&leads, "writes idle", "3 voters; 1 may fail", "of a quota of"]));
+    etcd.until(follower, &["status"], |ran| {
+        ran.contains_all(&[&leads, "writes idle", "3 voters; 1 may fail", "of a quota of"])
+    });
     let status = etcd.until(follower, &["status", "-o", "json"], |ran| ran.code == 0).json();
     let node = &status["nodes"][leader];
     let other = &status["nodes"][follower];
@@ -43,14 +45,14 @@ fn a_healthy_cluster_is_found_from_one_member_and_watching_writes_nothing() {
     );
 
     let name = Etcd::name(follower);
-    etcd.until(leader, &["why", &name], |ran| ran.has(&[&name, "is up"]));
+    etcd.until(leader, &["why", &name], |ran| ran.contains_all(&[&name, "is up"]));
     let other = Etcd::name((follower + 1) % 3);
-    etcd.until(leader, &["why", &format!("{name}>{other}")], |ran| ran.has(&["unknown whether"]));
+    etcd.until(leader, &["why", &format!("{name}>{other}")], |ran| ran.contains_all(&["unknown whether"]));
     assert_eq!(run(&["why", "nobody", "--endpoints", &etcd.endpoint(0)]).code, 1);
     let refused = run(&["submit", "SET a b", "--endpoints", &etcd.endpoint(0)]);
-    assert!(refused.code == 77 && refused.has(&["cluster is read-only"]), "{refused:?}");
+    assert!(refused.code == 77 && refused.contains_all(&["cluster is read-only"]), "{refused:?}");
     let _writer = etcd.keep_writing(leader);
-    etcd.until(follower, &["why"], |ran| ran.has(&["writes ok"]));
+    etcd.until(follower, &["why"], |ran| ran.contains_all(&["writes ok"]));
 }
 
 #[test]
@@ -62,24 +64,26 @@ fn killed_members_are_reported_before_and_after_quorum_loss() {
     let last = (follower + 1) % 3;
     etcd.kill(follower);
     let refused = format!("{dead} does not respond (connection refused)");
-    etcd.until(leader, &["why"], |ran| ran.has(&["writes idle", &refused, &format!("next: start {dead}")]));
-    etcd.until(leader, &["status"], |ran| ran.has(&[&refused, "none may fail"]));
+    etcd.until(leader, &["why"], |ran| ran.contains_all(&["writes idle", &refused, &format!("next: start {dead}")]));
+    etcd.until(leader, &["status"], |ran| ran.contains_all(&[&refused, "none may fail"]));
     etcd.until(leader, CHECK, |ran| ran.code == 1);
 
     etcd.kill(leader);
     let survivor = format!("back up {}", Etcd::name(last));
     etcd.until(last, &["why"], |ran| {
-        ran.has(&["1 of 3 voters is reachable, 2 needed", &dead, &Etcd::name(leader), &survivor])
+        ran.contains_all(&["1 of 3 voters is reachable, 2 needed", &dead, &Etcd::name(leader), &survivor])
     });
     etcd.until(last, CHECK, |ran| ran.code == 2);
 
     etcd.restart(last);
-    etcd.until(last, CHECK, |ran| ran.code == 3 && ran.has(&["frozen", "waiting for a majority", "--metrics-port"]));
+    etcd.until(last, CHECK, |ran| {
+        ran.code == 3 && ran.contains_all(&["frozen", "waiting for a majority", "--metrics-port"])
+    });
     let port = METRICS_PORT.to_string();
     // etcd 3.4 opens this port only when it has joined a majority.
     if etcd.version() >= vec![3, 5] {
         etcd.until(last, &[CHECK, &["--metrics-port", &port]].concat(), |ran| {
-            ran.code == 2 && ran.has(&["waiting for a majority"])
+            ran.code == 2 && ran.contains_all(&["waiting for a majority"])
         });
     }
 }
@@ -91,7 +95,7 @@ fn status_reports_frozen_leader_and_new_leader() {
     let (leader, follower) = etcd.leader();
     etcd.signal(leader, Signal::STOP);
     let frozen = format!("{} does not respond (connected, but timed out)", Etcd::name(leader));
-    etcd.until(follower, &["status"], |ran| ran.has(&["leads term", "writes idle", &frozen, "none may fail"]));
+    etcd.until(follower, &["status"], |ran| ran.contains_all(&["leads term", "writes idle", &frozen, "none may fail"]));
     etcd.until(follower, CHECK, |ran| ran.code == 1);
 }
 
@@ -107,9 +111,10 @@ fn cut_link_direction_is_reported_on_idle_cluster() {
         etcd.cut(&[(from, to)]);
         let link = format!("traffic from {} to {} is blocked", Etcd::name(from), Etcd::name(to));
         let unserved = format!("{} does not serve clients", Etcd::name(follower));
-        let why = etcd
-            .until(leader, &["why"], |ran| ran.has(&["writes idle", &link]) && (!has_probe || ran.has(&[&unserved])));
-        assert!(why.has(&["has received nothing from", "next: check the network"]), "{why:?}");
+        let why = etcd.until(leader, &["why"], |ran| {
+            ran.contains_all(&["writes idle", &link]) && (!has_probe || ran.contains_all(&[&unserved]))
+        });
+        assert!(why.contains_all(&["has received nothing from", "next: check the network"]), "{why:?}");
         etcd.until(leader, CHECK, |ran| ran.code == 1);
         etcd.cut(&[]);
         etcd.until(leader, CHECK, |ran| ran.code == 0);
@@ -119,9 +124,9 @@ fn cut_link_direction_is_reported_on_idle_cluster() {
     etcd.cut(&[(leader, follower), (follower, leader), (other, follower), (follower, other)]);
     let isolated =
         format!("{} is running but cut off from {} in both directions", Etcd::name(follower), Etcd::name(leader));
-    etcd.until(leader, &["status"], |ran| ran.has(&["writes idle", &isolated, "none may fail"]));
+    etcd.until(leader, &["status"], |ran| ran.contains_all(&["writes idle", &isolated, "none may fail"]));
     let second_link = format!("{} has received nothing from {}", Etcd::name(other), Etcd::name(follower));
-    etcd.until(leader, &["why"], |ran| ran.has(&[&second_link, "its links to several members fail"]));
+    etcd.until(leader, &["why"], |ran| ran.contains_all(&[&second_link, "its links to several members fail"]));
     etcd.until(leader, CHECK, |ran| ran.code == 1);
 }
 
@@ -136,9 +141,10 @@ fn slow_and_hanging_disks_are_not_mistaken_for_the_network() {
     let writer = etcd.keep_writing(leader);
     let slow = etcd.delay_syncs(leader, Duration::from_millis(300));
     let disk = format!("the disk of {} is slow", Etcd::name(leader));
-    let why = etcd.until(follower, &["why"], |ran| ran.has(&[&disk, "move-leader"]));
-    let check =
-        etcd.until(follower, &[CHECK, &["--sync-warning", "100ms"]].concat(), |ran| ran.code == 1 && ran.has(&[&disk]));
+    let why = etcd.until(follower, &["why"], |ran| ran.contains_all(&[&disk, "move-leader"]));
+    let check = etcd.until(follower, &[CHECK, &["--sync-warning", "100ms"]].concat(), |ran| {
+        ran.code == 1 && ran.contains_all(&[&disk])
+    });
     assert!(blames_no_link(&why) && blames_no_link(&check), "{why:?} {check:?}");
     drop((slow, writer));
 
@@ -146,8 +152,8 @@ fn slow_and_hanging_disks_are_not_mistaken_for_the_network() {
     let _writer = etcd.keep_writing(leader);
     let _hanging = etcd.delay_syncs(follower, Duration::from_mins(5));
     let disk = format!("the disk of {} has completed no sync", Etcd::name(follower));
-    let why = etcd.until(leader, &["why"], |ran| ran.has(&["writes ok", &disk]));
-    let check = etcd.until(leader, CHECK, |ran| ran.code == 1 && ran.has(&[&disk]));
+    let why = etcd.until(leader, &["why"], |ran| ran.contains_all(&["writes ok", &disk]));
+    let check = etcd.until(leader, CHECK, |ran| ran.code == 1 && ran.contains_all(&[&disk]));
     assert!(blames_no_link(&why) && blames_no_link(&check), "{why:?} {check:?}");
 }
 
@@ -157,7 +163,7 @@ fn a_learner_is_healthy_and_does_not_count_as_a_voter() {
     let Some(mut etcd) = Etcd::start(&[]) else { return };
     etcd.add_learner();
     etcd.until(0, &["check", "--expect", "4"], |ran| ran.code == 0);
-    etcd.until(0, &["status"], |ran| ran.has(&["cp-d learner", "3 voters and 1 learner; 1 may fail"]));
+    etcd.until(0, &["status"], |ran| ran.contains_all(&["cp-d learner", "3 voters and 1 learner; 1 may fail"]));
 }
 
 #[test]
@@ -170,9 +176,11 @@ fn a_voter_that_was_added_and_never_started_counts_against_the_majority() {
     let url = format!("http://{}", etcd.address(3, 2380));
     etcd.post(leader, "/v3/cluster/member/add", &json!({"peerURLs": [url]}));
     terminal.until_shown("was added as a voter");
-    etcd.until(leader, &["why"], |ran| ran.has(&["was added but never joined", &url, "member remove"]));
+    etcd.until(leader, &["why"], |ran| ran.contains_all(&["was added but never joined", &url, "member remove"]));
     etcd.kill(follower);
-    etcd.until(leader, &["check", "--expect", "4"], |ran| ran.code == 2 && ran.has(&["3 needed", "never joined"]));
+    etcd.until(leader, &["check", "--expect", "4"], |ran| {
+        ran.code == 2 && ran.contains_all(&["3 needed", "never joined"])
+    });
 }
 
 #[test]
@@ -180,8 +188,8 @@ fn a_voter_that_was_added_and_never_started_counts_against_the_majority() {
 fn a_full_database_stalls_writes_although_all_indices_look_healthy() {
     let Some(etcd) = Etcd::start(&["--quota-backend-bytes", "4000000"]) else { return };
     until("the quota is reached", || (!etcd.put(0, 300_000)).then_some(()));
-    let why = etcd.until(0, &["why"], |ran| ran.has(&["alarm NOSPACE", "of a quota of 3.8 MiB"]));
-    assert!(why.has(&["next: reclaim", "ctl reclaim"]), "{why:?}");
+    let why = etcd.until(0, &["why"], |ran| ran.contains_all(&["alarm NOSPACE", "of a quota of 3.8 MiB"]));
+    assert!(why.contains_all(&["next: reclaim", "ctl reclaim"]), "{why:?}");
     let check = etcd.until(0, CHECK, |ran| ran.code == 2);
     assert_eq!(check.text.matches("alarm NOSPACE").count(), 1, "{check:?}");
 
@@ -190,7 +198,7 @@ fn a_full_database_stalls_writes_although_all_indices_look_healthy() {
     until("the advice changes", || {
         (0..3).for_each(|member| drop(etcd.post(member, "/v3/maintenance/defragment", &json!({}))));
         run(&["why", "--endpoints", &etcd.endpoint(0)])
-            .has(&["next: all databases are below their quota again"])
+            .contains_all(&["next: all databases are below their quota again"])
             .then_some(())
     });
 }
@@ -208,14 +216,14 @@ fn dashboard_and_recording_show_one_way_cut() {
     let link = format!("traffic from {} to {} is blocked", Etcd::name(follower), Etcd::name(leader));
     terminal.until_shown(&format!("{}: {link}", Etcd::name(follower)));
     terminal.close();
-    assert!(terminal.end().success());
+    assert!(terminal.wait().success());
 
     let recording = raft_tui::recording::Recording::open(&path).expect("the file should have been saved").recording;
     let records: Vec<_> =
         recording.blocks.iter().flat_map(|block| block.records().expect("the recording should be intact")).collect();
     assert!(!format!("{records:?}").contains("a-secret-flag"));
     let replayed = run(&["replay", file, "--at", &format!("{}ms", recording.span_ms().1)]);
-    assert!(replayed.has(&["writes idle", &link]), "{replayed:?}");
+    assert!(replayed.contains_all(&["writes idle", &link]), "{replayed:?}");
     let report = format!("{file}.md");
     let exported = run(&["export", file, "--md", &report]);
     let text = std::fs::read_to_string(report).unwrap_or_default();

@@ -2,13 +2,13 @@
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::command::{Ran, run, run_with};
+use crate::support::command::{CommandOutput, run, run_with};
 use crate::support::etcd::program;
 use crate::support::processes::pids_matching;
 use crate::support::terminal::Terminal;
 use crate::support::wait::until;
 
-fn drill(name: &str, environment: &[(&str, &str)]) -> Option<Ran> {
+fn drill(name: &str, environment: &[(&str, &str)]) -> Option<CommandOutput> {
     let program = program()?.display().to_string();
     Some(run_with(&["drill", "run", name, "--engine", "etcd", "-n", "3", "--program", &program], environment))
 }
@@ -17,7 +17,7 @@ fn drill(name: &str, environment: &[(&str, &str)]) -> Option<Ran> {
 fn missing_etcd_prints_install_hint() {
     for program in ["/nonexistent/etcd", "/bin/true"] {
         let ran = run(&["--engine", "etcd", "--program", program]);
-        assert!(ran.code == 64 && ran.has(&[program, "apt install etcd-server"]), "{ran:?}");
+        assert!(ran.code == 64 && ran.contains_all(&[program, "apt install etcd-server"]), "{ran:?}");
     }
 }
 
@@ -28,8 +28,12 @@ fn dashboard_injects_faults_and_members_exit_with_console() {
     let directory = tempfile::tempdir().expect("the temporary directory should be created");
     let program = program.display().to_string();
     let data = directory.path().display().to_string();
-    let mut terminal =
-        Terminal::start_in(120, 50, &["--engine", "etcd", "-n", "3", "--program", &program], &[("TMPDIR", &data)]);
+    let mut terminal = Terminal::start_with_env(
+        120,
+        50,
+        &["--engine", "etcd", "-n", "3", "--program", &program],
+        &[("TMPDIR", &data)],
+    );
     for (keys, shown) in [
         ("", "1 more node may fail"),
         ("sSET city Oslo\r", "Oslo: stored (term"),
@@ -54,7 +58,7 @@ fn dashboard_injects_faults_and_members_exit_with_console() {
 fn drill_verifies_cut_with_etcd_counters() {
     let Some(ran) = drill("isolate-leader", &[]) else { return };
     assert!(
-        ran.code == 0 && ran.has(&["no message arrived", "bytes", "linearizable", "scaled by 1.5"]),
+        ran.code == 0 && ran.contains_all(&["no message arrived", "bytes", "linearizable", "scaled by 1.5"]),
         "{}",
         ran.text
     );
@@ -71,7 +75,7 @@ fn a_drill_whose_fault_is_left_out_is_inconclusive() {
         ("skip_overload", "overload"),
     ] {
         for ran in drills.split(' ').filter_map(|name| drill(name, &[("RAFT_TUI_VARIANT", variant)])) {
-            assert!(ran.code == 7 && ran.has(&["the fault could not be verified"]), "{}", ran.text);
+            assert!(ran.code == 7 && ran.contains_all(&["the fault could not be verified"]), "{}", ran.text);
         }
     }
 }

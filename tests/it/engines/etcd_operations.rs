@@ -8,7 +8,7 @@ use raft_tui::engine::EngineOptions;
 use raft_tui::engine::etcd::bolt;
 use raft_tui::engine::etcd::operate::{EtcdOperation, EtcdOperator};
 
-use crate::support::command::{Ran, finish, run};
+use crate::support::command::{CommandOutput, finish, run};
 use crate::support::etcd::{CLIENT_PORT, Etcd};
 use crate::support::require::{Need, require};
 use crate::support::wait::until;
@@ -22,14 +22,14 @@ fn start(flags: &[&str]) -> Option<Etcd> {
     Etcd::start(flags)
 }
 
-fn etcdctl(etcd: &Etcd, member: usize, line: &str) -> Ran {
+fn etcdctl(etcd: &Etcd, member: usize, line: &str) -> CommandOutput {
     finish(Command::new("etcdctl").args(["--endpoints", &etcd.address(member, CLIENT_PORT)]).args(line.split(' ')))
 }
 
 #[track_caller]
-fn expect(etcd: &Etcd, member: usize, line: &str, code: i32, parts: &[&str]) -> Ran {
+fn expect(etcd: &Etcd, member: usize, line: &str, code: i32, parts: &[&str]) -> CommandOutput {
     let ran = run(&format!("{line} --endpoints {}", etcd.endpoint(member)).split(' ').collect::<Vec<_>>());
-    assert!(ran.code == code && ran.has(parts), "{line}: {} {}", ran.code, ran.text);
+    assert!(ran.code == code && ran.contains_all(parts), "{line}: {} {}", ran.code, ran.text);
     ran
 }
 
@@ -82,7 +82,10 @@ fn dead_member_is_replaced_and_unsafe_operations_are_refused() {
     etcd.join(&replaced.stdout.lines().last().expect("the output should end with flags").replace('\'', ""));
     etcd.until(leader, &format!("ctl member promote cp-d {ARMED}").split(' ').collect::<Vec<_>>(), |ran| ran.code == 0);
     let list = etcdctl(&etcd, leader, "member list");
-    assert!(list.has(&["cp-d"]) && !list.has(&[&old]) && list.stdout.matches("false").count() == 3, "{list:?}");
+    assert!(
+        list.contains_all(&["cp-d"]) && !list.contains_all(&[&old]) && list.stdout.matches("false").count() == 3,
+        "{list:?}"
+    );
 
     // These releases do not store a promotion.
     let is_affected = (vec![3, 5, 1]..vec![3, 5, 20]).contains(&etcd.version());
@@ -105,7 +108,9 @@ fn dead_member_is_replaced_and_unsafe_operations_are_refused() {
 fn reclaim_ends_nospace_and_a_snapshot_can_be_restored() {
     let Some(etcd) = start(&["--quota-backend-bytes=4000000"]) else { return };
     assert_eq!(etcdctl(&etcd, 0, "put city Oslo").code, 0);
-    until("NOSPACE", || (!etcd.put(0, 200_000) && etcdctl(&etcd, 0, "alarm list").has(&["NOSPACE"])).then_some(()));
+    until("NOSPACE", || {
+        (!etcd.put(0, 200_000) && etcdctl(&etcd, 0, "alarm list").contains_all(&["NOSPACE"])).then_some(())
+    });
 
     let file = etcd.directory.path().join("backup.db");
     let save = format!("snapshot save {} {ARMED}", file.display());
@@ -124,7 +129,7 @@ fn reclaim_ends_nospace_and_a_snapshot_can_be_restored() {
             etcdctl(&etcd, member, "endpoint status -w json").json()[0]["Status"]["dbSize"].as_u64() < Some(1_000_000)
         );
     }
-    assert!(etcdctl(&etcd, 0, "alarm list").stdout.is_empty() && etcdctl(&etcd, 0, "get city").has(&["Oslo"]));
+    assert!(etcdctl(&etcd, 0, "alarm list").stdout.is_empty() && etcdctl(&etcd, 0, "get city").contains_all(&["Oslo"]));
 }
 
 #[test]

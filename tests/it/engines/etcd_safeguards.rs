@@ -58,7 +58,7 @@ async fn run_with_failures(cluster: &SecuredEtcd, operation: EtcdOperation) -> S
 async fn maintenance_stops_at_any_step_when_a_member_fails() {
     let Some(cluster) = SecuredEtcd::start(CALM) else { return };
     cluster.shell.write("backup", "the previous backup");
-    let save = EtcdOperation::SaveSnapshot { file: cluster.shell.path("backup"), replaces: true };
+    let save = EtcdOperation::SaveSnapshot { file: cluster.shell.path("backup"), overwrite: true };
     let (mut operator, plan) = plan(&cluster, &save).await;
     let source = (0..3).find(|member| plan.steps[0].text.contains(&Etcd::name(*member))).unwrap();
     cluster.etcd.signal(source, Signal::STOP);
@@ -211,7 +211,7 @@ async fn a_load_balancer_is_used_only_to_find_the_members() {
     });
     let before = changes(&cluster.etcd, 2);
     let ran = cluster.shell.expect(&cluster.line(&format!("ctl defrag {ARMED}")), 0, &["cp-a went", "cp-b went"]);
-    assert!(!ran.has(&[&balancer]) && changes(&cluster.etcd, 2) == before + 1, "{ran:?}");
+    assert!(!ran.contains_all(&[&balancer]) && changes(&cluster.etcd, 2) == before + 1, "{ran:?}");
     cluster.shell.expect(&cluster.line("ctl defrag --dry-run --no-discover"), 1, &["load balancer"]);
 }
 
@@ -224,7 +224,7 @@ fn printed_commands_work_as_printed() {
     let conflicting = "export ETCDCTL_ENDPOINTS=127.0.0.1:1 ETCDCTL_CACERT=none ETCDCTL_USER=nobody;";
     for (environment, operation) in [("", "ctl reclaim"), (conflicting, "snapshot save 'a file'"), ("", &add)] {
         let plan = cluster.until(&format!("{environment}{} --dry-run -o json", cluster.line(operation)), 0, &[]);
-        assert!(!plan.has(&["secret-of"]));
+        assert!(!plan.contains_all(&["secret-of"]));
         for step in plan.json()["steps"].as_array().unwrap() {
             cluster.until(&format!("{environment}{}", step["etcdctl"].as_str().unwrap()), 0, &[]);
         }
@@ -234,7 +234,7 @@ fn printed_commands_work_as_printed() {
     cluster.until(advice["command"].as_str().unwrap(), 0, &["removed"]);
     cluster.etcd.kill(1);
     cluster.endpoints.truncate(2);
-    assert!(!cluster.expect("why", 0, &["next: start"]).has(&["member remove"]));
+    assert!(!cluster.expect("why", 0, &["next: start"]).contains_all(&["member remove"]));
 }
 
 #[test]
@@ -249,7 +249,7 @@ fn reclaim_names_a_full_learner_and_works_without_a_stopped_voter() {
     cluster.until(&format!("while {}; do :; done", cluster.etcdctl_line(0, "put key < value")), 0, &["space exceeded"]);
     let name = cluster.expect("ctl reclaim --dry-run -o json", 0, &["running learner"]).json()["cluster"].take();
     let reclaim = format!("ctl reclaim {ARMED} --confirm {name}");
-    assert!(!cluster.expect(&reclaim, 1, &["cp-d still uses"]).has(&["delete keys"]));
+    assert!(!cluster.expect(&reclaim, 1, &["cp-d still uses"]).contains_all(&["delete keys"]));
     cluster.expect("why", 0, &["the database of cp-d", "remove cp-d"]);
     cluster.expect(&format!("ctl member remove cp-d {ARMED} --yes"), 0, &[]);
     cluster.etcd.kill(2);

@@ -4,24 +4,24 @@ use std::fs;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::command::Owned;
-use crate::support::hooked::Hooked;
+use crate::support::command::ChildGuard;
+use crate::support::hooked::HookCluster;
 
 const ALLOWED: &str = "--access chaos --arm test --yes --timeout 30s";
 
-fn holds(cluster: &Hooked, drill: &str, proof: &str) {
+fn holds(cluster: &HookCluster, drill: &str, proof: &str) {
     let ran = cluster.run(&format!("drill run {drill} {ALLOWED}"));
-    assert!(ran.code == 0 && ran.has(&["plan: ", proof, "linearizable"]), "{}", ran.text);
+    assert!(ran.code == 0 && ran.contains_all(&["plan: ", proof, "linearizable"]), "{}", ran.text);
     assert!(!cluster.has_fault());
 }
 
 /// Starts a drill, and returns when its fault is active.
-fn begin(cluster: &Hooked, fault: &str, ttl: &str) -> Owned {
+fn begin(cluster: &HookCluster, fault: &str, ttl: &str) -> ChildGuard {
     let text = format!(
         "[drill]\nname = 'd'\nhypothesis = 'h'\n[[step]]\nfault = '{fault}'\nttl = '{ttl}'\nexpect = ['leaders == 1']"
     );
     fs::write(cluster.0.path("d.toml"), text).expect("writing should succeed");
-    let drill = Owned(
+    let drill = ChildGuard(
         cluster.console(&format!("drill run d.toml {ALLOWED} --report out")).spawn().expect("startup should succeed"),
     );
     cluster.0.until("the fault", |_| cluster.has_fault());
@@ -31,27 +31,27 @@ fn begin(cluster: &Hooked, fault: &str, ttl: &str) -> Owned {
 #[test]
 #[ignore = "needs root, iproute2, nftables and etcd"]
 fn hooks_kill_the_leader_of_etcd_only_when_allowed() {
-    let Some(cluster) = Hooked::etcd() else { return };
+    let Some(cluster) = HookCluster::etcd() else { return };
     for (flags, missing) in [
         ("--yes --arm test", "--access chaos"),
         ("--yes --access chaos", "--arm"),
         ("--access chaos --arm test", "--yes"),
     ] {
         let ran = cluster.run(&format!("drill run kill-leader {flags}"));
-        assert!(ran.code == 77 && ran.has(&[missing]), "{ran:?}");
+        assert!(ran.code == 77 && ran.contains_all(&[missing]), "{ran:?}");
     }
     holds(&cluster, "kill-leader", "a new start time");
     let file = cluster.0.path("contexts.toml");
     fs::write(&file, fs::read_to_string(&file).expect("the file should exist") + "\nproduction = true")
         .expect("writing should succeed");
     let ran = cluster.run(&format!("ctl member remove cp-1 {ALLOWED}"));
-    assert!(ran.code == 77 && ran.has(&["in production", "add --confirm etcd-"]), "{ran:?}");
+    assert!(ran.code == 77 && ran.contains_all(&["in production", "add --confirm etcd-"]), "{ran:?}");
 }
 
 #[test]
 #[ignore = "needs root, iproute2, nftables and etcd"]
 fn a_killed_console_leaves_no_fault_but_a_journal_and_a_partial_report() {
-    let Some(cluster) = Hooked::native() else { return };
+    let Some(cluster) = HookCluster::native() else { return };
     for fault in ["crash follower", "isolate follower"] {
         drop(begin(&cluster, fault, "4m"));
         cluster.0.until("the end of the fault", |_| !cluster.has_fault());
@@ -59,15 +59,18 @@ fn a_killed_console_leaves_no_fault_but_a_journal_and_a_partial_report() {
         let report = fs::read_to_string(cluster.0.path("out/drill.json")).expect("the report should exist");
         assert!(report.contains("\"aborted\"") && report.contains("has not finished"), "{report}");
         let next = cluster.run(&format!("drill run kill-follower {ALLOWED}"));
-        assert!(next.code == 77 && next.has(&["drill undo --context lan"]), "{next:?}");
-        assert!(cluster.run("drill undo").has(&["is undone"]) && cluster.run("drill undo").has(&["no fault to undo"]));
+        assert!(next.code == 77 && next.contains_all(&["drill undo --context lan"]), "{next:?}");
+        assert!(
+            cluster.run("drill undo").contains_all(&["is undone"])
+                && cluster.run("drill undo").contains_all(&["no fault to undo"])
+        );
     }
 }
 
 #[test]
 #[ignore = "takes minutes; runs nightly"]
 fn shipped_drills_hold_with_hooks_on_both_engines() {
-    for cluster in [Hooked::native, Hooked::etcd].into_iter().filter_map(|start| start()) {
+    for cluster in [HookCluster::native, HookCluster::etcd].into_iter().filter_map(|start| start()) {
         for drill in ["kill-leader", "rolling-restart"] {
             holds(&cluster, drill, "has restarted");
         }
@@ -79,19 +82,19 @@ fn shipped_drills_hold_with_hooks_on_both_engines() {
         fs::write(&file, fs::read_to_string(&file).expect("the file should exist").replace("'undo'", "'typo'"))
             .expect("writing should succeed");
         let ran = cluster.run(&format!("drill run kill-follower {ALLOWED}"));
-        assert!(ran.code == 7 && ran.has(&["usage: raft-fault", "drill undo --context lan"]), "{ran:?}");
+        assert!(ran.code == 7 && ran.contains_all(&["usage: raft-fault", "drill undo --context lan"]), "{ran:?}");
     }
 }
 
 #[test]
 #[ignore = "takes minutes; runs nightly"]
 fn a_hook_that_does_nothing_is_inconclusive_and_a_frozen_console_leaves_no_fault() {
-    let Some(cluster) = Hooked::etcd() else { return };
+    let Some(cluster) = HookCluster::etcd() else { return };
     let file = cluster.0.path("contexts.toml");
     fs::write(&file, fs::read_to_string(&file).expect("the file should exist").replace("./service", "true"))
         .expect("writing should succeed");
     let ran = cluster.run(&format!("drill run kill-follower {ALLOWED}"));
-    assert!(ran.code == 7 && ran.has(&["was not reported down"]), "{ran:?}");
+    assert!(ran.code == 7 && ran.contains_all(&["was not reported down"]), "{ran:?}");
     let drill = begin(&cluster, "isolate follower", "10s");
     kill_process(Pid::from_child(&drill.0), Signal::STOP).expect("the child should accept the signal");
     cluster.0.until("the end of the fault", |_| !cluster.has_fault());

@@ -6,13 +6,13 @@ use std::net::{TcpListener, TcpStream};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::command::{Ran, run};
+use crate::support::command::{CommandOutput, run};
 
 const VARS: &str = r#"{"cmdline": ["etcd", "--name=a\u001b[31m b"], "raft.status": {"id": "1", "term": 2, "vote": "1", "commit": 18446744073709551615,
     "lead": "1", "raftState": "StateLeader", "progress": {"1": {"match": 18446744073709551615, "next": 0, "state": "?"}}}}"#;
 
 /// Runs `status` against a mock server that calls `answer` with the path of each request.
-fn status_of(answer: fn(&str, &mut TcpStream) -> std::io::Result<()>) -> Ran {
+fn status_of(answer: fn(&str, &mut TcpStream) -> std::io::Result<()>) -> CommandOutput {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("the listener should have an address");
     let server = thread::spawn(move || {
@@ -76,9 +76,9 @@ fn bad_replies_are_reported_as_missing_sources() {
     ];
     for (ran, why) in cases {
         assert!(
-            ran.code == 0 && ran.has(&["leads term 2", "/metrics is missing", "Status is missing", why]),
+            ran.code == 0 && ran.contains_all(&["leads term 2", "/metrics is missing", "Status is missing", why]),
             "{ran:?}"
         );
-        assert!(!ran.stdout.contains('\u{1b}') && !ran.has(&["may fail"]), "{ran:?}");
+        assert!(!ran.stdout.contains('\u{1b}') && !ran.contains_all(&["may fail"]), "{ran:?}");
     }
 }

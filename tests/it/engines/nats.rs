@@ -26,7 +26,7 @@ fn check_reports_dead_server_once_and_detects_quorum_loss() {
 
     nats.kill(other);
     let check = nats.run("check --expect 3");
-    assert!(check.code == 2 && check.has(&["writes are stalled in 4 groups"]), "{check:?}");
+    assert!(check.code == 2 && check.contains_all(&["writes are stalled in 4 groups"]), "{check:?}");
     assert_eq!(nats.run("groups -o json").json()["groups"][3]["state"], "critical");
     record("quorum-lost", &nats.addresses());
 }
@@ -46,16 +46,16 @@ fn a_group_is_opened_from_the_list_and_its_leader_is_moved() {
 
     let leader = || nats.expect("status --group ORDERS -o json", 0, &[]).json()["cluster"]["leader"].take();
     let to = if leader() == "s0" { "s1" } else { "s0" };
-    assert!(nats.run(&format!("ctl --group ORDERS --arm test transfer {to}")).has(&["--access operator"]));
+    assert!(nats.run(&format!("ctl --group ORDERS --arm test transfer {to}")).contains_all(&["--access operator"]));
     let moved = nats.run(&format!("ctl --group ORDERS --access operator --arm test transfer {to}"));
     assert!(moved.code == 0 && leader() == to, "{moved:?}");
 
     let [_, to, _] = nats.by_role();
     let line = format!("ctl --access operator --arm test transfer s{to} --endpoints {}", nats.endpoints());
-    assert!(nats.run(&line).has(&["needs a user of $SYS"]));
+    assert!(nats.run(&line).contains_all(&["needs a user of $SYS"]));
     let moved = run_with(&line.split(' ').collect::<Vec<_>>(), &[("NATS_USER", "admin"), ("NATS_PASSWORD", "secret")]);
     assert!(moved.code == 0 && nats.by_role()[0] == to, "{moved:?}");
-    assert!(nats.run("check --expect 3 --group ORDER").has(&["no Raft group `ORDER`"]));
+    assert!(nats.run("check --expect 3 --group ORDER").contains_all(&["no Raft group `ORDER`"]));
 }
 
 #[test]
@@ -63,20 +63,20 @@ fn a_group_is_opened_from_the_list_and_its_leader_is_moved() {
 fn a_cluster_that_the_console_starts_stores_keys_and_shows_a_cut_link() {
     let Some(server) = program(&nats::ENGINE) else { return };
     let mut console = Program::start(&["--engine", "nats", "--program", &server.to_string_lossy(), "--nodes", "3"]);
-    console.good("wait converged timeout 120s");
-    console.good_soon("submit SET city Oslo");
-    assert!(console.read_soon("read GET city").to_string().contains("Oslo"));
+    console.request_ok("wait converged timeout 120s");
+    console.transfer_with_retries("submit SET city Oslo");
+    assert!(console.read_with_retries("read GET city").to_string().contains("Oslo"));
     let leader = console.leader();
-    let status = console.good("status").to_string();
+    let status = console.request_ok("status").to_string();
     let addresses: std::collections::BTreeSet<_> =
         status.split('"').filter(|word| word.starts_with("127.0.0.1:")).collect();
     let endpoints = format!("nats://{}", Vec::from_iter(addresses).join(","));
     let follower = if leader == "n1" { "n2" } else { "n1" };
-    console.good(&format!("cut {follower}>{leader}"));
+    console.request_ok(&format!("cut {follower}>{leader}"));
     retry(|| {
         let check = run(&["check", "--expect", "3", "--endpoints", &endpoints]);
-        let is_named = check.has(&[&format!("{follower} cannot reach {leader}")])
-            || check.has(&[&format!("{follower} has lost contact")]);
-        if check.code == 1 && is_named && check.has(&["RAFT_TUI"]) { Ok(()) } else { Err(check.text) }
+        let is_named = check.contains_all(&[&format!("{follower} cannot reach {leader}")])
+            || check.contains_all(&[&format!("{follower} has lost contact")]);
+        if check.code == 1 && is_named && check.contains_all(&["RAFT_TUI"]) { Ok(()) } else { Err(check.text) }
     });
 }

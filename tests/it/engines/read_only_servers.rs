@@ -28,7 +28,7 @@ fn text(value: &Value) -> String {
 /// no secret is stored.
 fn is_watched_safely(servers: &Servers) {
     servers_conform(servers);
-    assert!(servers.run("submit --access operator SET a 1").has(&["only watches"]));
+    assert!(servers.run("submit --access operator SET a 1").contains_all(&["only watches"]));
     let names = servers.engine.variables;
     let url = format!("http://{}", servers.addresses()[2]);
     let home = servers.directory.path();
@@ -37,10 +37,10 @@ fn is_watched_safely(servers: &Servers) {
     let check = run_with(&["check", "--expect", "3", "--endpoints", &scheme], &environment);
     assert_eq!(check.code, 0, "{check:?}");
     let without_token = run_with(&["check", "--expect", "3", "--endpoints", &scheme], &environment[..1]);
-    assert!(without_token.code != 0 && without_token.has(&[names.token]), "{without_token:?}");
+    assert!(without_token.code != 0 && without_token.contains_all(&[names.token]), "{without_token:?}");
 
     let [file, logs] = ["session.rtd", "logs"].map(|name| home.join(name).display().to_string());
-    let mut terminal = Terminal::start_in(
+    let mut terminal = Terminal::start_with_env(
         120,
         30,
         &["attach", &scheme, "--record", &file, "--log-file", &logs, "--log-level", "trace"],
@@ -48,7 +48,7 @@ fn is_watched_safely(servers: &Servers) {
     );
     terminal.until_shown("may fail");
     terminal.press("q");
-    assert!(terminal.end().success());
+    assert!(terminal.wait().success());
     let blocks = Recording::read(file.as_ref(), &std::fs::read(&file).expect("the file should have been saved"))
         .expect("the recording should be intact")
         .recording
@@ -92,15 +92,15 @@ fn a_sealed_vault_member_is_shown_as_sealed() {
     vault.http(sealed, "PUT /v1/sys/seal", &Value::Null);
     vault.expect("check --expect 3 -o json", 1, &[&format!("s{sealed} is sealed")]);
     let why = vault.run("why");
-    assert!(why.has(&["is sealed", "vault operator unseal"]), "{why:?}");
+    assert!(why.contains_all(&["is sealed", "vault operator unseal"]), "{why:?}");
     assert_eq!(vault.run("status -o json").json()["cluster"]["tolerates"], 0);
     for command in ["why", CHECK] {
         let alone = vault.run(&format!("{command} --endpoints vault://{}", vault.addresses()[sealed]));
-        assert!(alone.has(&["is sealed"]) && !alone.has(&["API calls"]), "{alone:?}");
+        assert!(alone.contains_all(&["is sealed"]) && !alone.contains_all(&["API calls"]), "{alone:?}");
     }
     vault.kill((sealed + 1) % 3);
     vault.expect(CHECK, 2, &["sealed"]);
-    assert!(!vault.expect("why", 0, &["next:"]).has(&["peers.json"]));
+    assert!(!vault.expect("why", 0, &["next:"]).contains_all(&["peers.json"]));
 }
 
 fn loses_its_followers(mut servers: Servers) {
@@ -110,7 +110,9 @@ fn loses_its_followers(mut servers: Servers) {
     // Check immediately, while autopilot still reports a healthy cluster.
     let check = servers.run("check --expect 3 -o json");
     assert!(
-        check.code == 1 && check.has(&[&format!("s{one}"), "is unreachable"]) && check.json()["tolerates"] == 0,
+        check.code == 1
+            && check.contains_all(&[&format!("s{one}"), "is unreachable"])
+            && check.json()["tolerates"] == 0,
         "{check:?}"
     );
     servers.kill(other);

@@ -18,7 +18,7 @@ fn nats_consumer_is_found_by_name() {
     let nats = RecordedNats::start("healthy");
     let status = run(&["status", "--group", "ORDERS/billing", "--endpoints", &nats.endpoints()]);
     assert!(
-        status.has(&["shop:ORDERS/billing", "leader", "s0", "s1", "s2", "synced to disk only every 2m"]),
+        status.contains_all(&["shop:ORDERS/billing", "leader", "s0", "s1", "s2", "synced to disk only every 2m"]),
         "{status:?}"
     );
 }

@@ -18,7 +18,10 @@ fn invalid_engine_settings_are_rejected_with_hint() {
     ];
     for (flags, code, words) in cases {
         let ran = run(&[&["status"], flags].concat());
-        assert!(ran.code == code && ran.has(&[words]) && !ran.has(&["hunter2"]), "{flags:?}: {ran:?}");
+        assert!(
+            ran.code == code && ran.contains_all(&[words]) && !ran.contains_all(&["hunter2"]),
+            "{flags:?}: {ran:?}"
+        );
     }
 }
 
@@ -37,8 +40,14 @@ fn a_context_stores_the_settings_of_an_engine_and_of_a_preset() {
     let shown = context(&["show", "k"]);
     let settings =
         ["etcd+tls://127.0.0.1:2379", "k3s/server/tls/etcd/client.key", "http port 2382", "metrics port 2381"];
-    assert!(shown.has(&settings) && shown.has(&["election timeout 5s", "no discover yes"]), "{shown:?}");
+    assert!(
+        shown.contains_all(&settings) && shown.contains_all(&["election timeout 5s", "no discover yes"]),
+        "{shown:?}"
+    );
     assert_eq!(context(&["set", "k", "--preset", "kubeadm"]).code, 0);
     let shown = context(&["show", "k"]);
-    assert!(shown.has(&["/etc/kubernetes/pki/etcd/healthcheck-client.crt"]) && !shown.has(&["2382"]), "{shown:?}");
+    assert!(
+        shown.contains_all(&["/etc/kubernetes/pki/etcd/healthcheck-client.crt"]) && !shown.contains_all(&["2382"]),
+        "{shown:?}"
+    );
 }

@@ -29,7 +29,7 @@ fn mistyped_move_raises_alarm_and_keeps_node_reachable() {
     wait_for_value(&nodes, 3, "1");
     nodes.terminate(3);
     let typo = format!("127.0.0.1:{}", free_ports(1)[0]);
-    nodes.console().good(&format!("member move n2 {typo}"));
+    nodes.console().request_ok(&format!("member move n2 {typo}"));
     wait_for_alarm(&nodes, &format!("n2 is reachable at {}, not at {typo}", nodes.peer_address(2)));
     write(&nodes, "2");
     for id in [1, 2] {
@@ -45,7 +45,7 @@ fn cluster_recovers_after_all_addresses_change() {
     let mut console = nodes.console();
     for _ in 0..2 {
         let id = nodes.join();
-        console.good(&format!("member add n{id} {}", nodes.peer_address(id)));
+        console.request_ok(&format!("member add n{id} {}", nodes.peer_address(id)));
     }
     write(&nodes, "1");
     for id in 1..=3 {

@@ -15,11 +15,11 @@ fn attach(addresses: &str, extra_args: &[&str]) -> Program {
 /// Polls `status` until `condition` holds, and returns the last answer.
 fn wait_for_status(program: &mut Program, what: &str, condition: impl Fn(&Value) -> bool) -> Value {
     retry(|| {
-        let status = program.good("status");
+        let status = program.request_ok("status");
         if condition(&status) {
             return Ok(status);
         }
-        Err(format!("waiting for {what}: {status}; recent output: {:#?}", program.last()))
+        Err(format!("waiting for {what}: {status}; recent output: {:#?}", program.recent_output()))
     })
 }
 
@@ -42,15 +42,15 @@ fn attach_discovers_all_members_and_tracks_kill_and_restart() {
     nodes.kill(leader as usize);
     // A remote console cannot tell a crash from a network failure, so it must report `unreachable`.
     wait_for_status(&mut console, "an unreachable leader", |status| state(status, leader) == "unreachable");
-    assert_eq!(console.told("crashed"), 0, "{:#?}", console.last());
+    assert_eq!(console.count_lines("crashed"), 0, "{:#?}", console.recent_output());
     let next = console.leader();
     assert_ne!(next, format!("n{leader}"));
-    nodes.run(leader as usize);
+    nodes.start_node(leader as usize);
     wait_for_status(&mut console, "the restarted node", |status| all_running(status, 3));
-    console.good("wait converged");
-    assert!(console.end().success());
+    console.request_ok("wait converged");
+    assert!(console.finish().success());
     for id in 1..=3 {
-        assert!(nodes.runs(id), "n{id} should still be running");
+        assert!(nodes.is_running(id), "n{id} should still be running");
     }
 }
 
@@ -60,20 +60,20 @@ fn attached_console_is_read_only_until_armed() {
     let mut console = attach(&nodes.address(1), &[]);
     console.leader();
     for line in ["submit SET k v", "load 10/s 1s", "crash n1", "partition 1/2,3", "fail-disk n1"] {
-        let refused = console.ask(line);
+        let refused = console.request(line);
         assert_eq!(refused["ok"], false, "{line}: {refused}");
         assert!(refused.to_string().contains("arm first"), "{line}: {refused}");
     }
     for line in ["restart n1", "pause n1", "stop", "pace 2"] {
-        assert_eq!(console.ask(line)["ok"], false, "{line}");
+        assert_eq!(console.request(line)["ok"], false, "{line}");
     }
-    console.good("arm operate 5m a test");
-    console.good("submit SET k v");
+    console.request_ok("arm operate 5m a test");
+    console.request_ok("submit SET k v");
     // Without a token, the console cannot enable fault injection.
-    assert_eq!(console.ask("arm drill 5m a test")["ok"], false);
-    assert_eq!(console.ask("crash n1")["ok"], false);
-    console.good("disarm");
-    assert_eq!(console.ask("submit SET k w")["ok"], false);
+    assert_eq!(console.request("arm drill 5m a test")["ok"], false);
+    assert_eq!(console.request("crash n1")["ok"], false);
+    console.request_ok("disarm");
+    assert_eq!(console.request("submit SET k w")["ok"], false);
     assert_eq!(console.value("read k"), "v");
 }
 
@@ -85,16 +85,16 @@ fn faults_need_token_and_arming_and_show_on_all_consoles() {
     let mut drill = attach(&addresses, &["--token-file", &nodes.token("chaos")]);
     drill.leader();
     viewer.leader();
-    assert_eq!(viewer.ask("arm drill 5m a test")["ok"], false, "a viewer token should not allow drills");
-    assert!(drill.ask("isolate n2").to_string().contains("arm first"));
-    drill.good("arm drill 5m a test");
-    drill.good("isolate n2");
+    assert_eq!(viewer.request("arm drill 5m a test")["ok"], false, "a viewer token should not allow drills");
+    assert!(drill.request("isolate n2").to_string().contains("arm first"));
+    drill.request_ok("arm drill 5m a test");
+    drill.request_ok("isolate n2");
     let seen = wait_for_status(&mut viewer, "the fault", |status| status.to_string().contains("isolate n2"));
     assert!(seen.to_string().contains("isolate n2"), "{seen}");
-    drill.good("heal");
+    drill.request_ok("heal");
     wait_for_status(&mut viewer, "the fault to heal", |status| !status.to_string().contains("isolate n2"));
     let leader = drill.leader();
-    drill.good("crash leader");
+    drill.request_ok("crash leader");
     let id = leader.trim_start_matches('n').parse().expect("the number should parse");
     // The node announced the injected crash, so the console can report it as `crashed`.
     wait_for_status(&mut drill, "the crash", |status| state(status, id) == "crashed");
@@ -109,12 +109,12 @@ fn faults_heal_soon_after_their_console_is_killed() {
     let mut drill = attach(&nodes.address(1), &["--token-file", &token, "--fault-ttl", "9m"]);
     let mut watcher = attach(&nodes.address(2), &["--token-file", &token]);
     drill.leader();
-    drill.good("arm drill 5m a test");
-    drill.good("isolate n3");
+    drill.request_ok("arm drill 5m a test");
+    drill.request_ok("isolate n3");
     wait_for_status(&mut watcher, "the fault", |status| status.to_string().contains("isolate n3"));
     drill.kill();
     wait_for_status(&mut watcher, "the fault to heal", |status| !status.to_string().contains("isolate n3"));
-    watcher.good("wait converged");
+    watcher.request_ok("wait converged");
 }
 
 #[test]
@@ -151,25 +151,25 @@ fn attach_takes_endpoints_from_context_or_environment() {
     // The first context that was created becomes the current context.
     let mut drill = Program::spawn(program().args(["attach", "--json"]));
     drill.leader();
-    drill.good("arm drill 5m a test");
-    drill.good("isolate n3");
+    drill.request_ok("arm drill 5m a test");
+    drill.request_ok("isolate n3");
     let seen = wait_for_status(&mut drill, "the fault", |status| status.to_string().contains("isolate n3"));
     assert!(seen["status"]["cluster"]["faults"].to_string().contains("carl"), "{seen}");
-    drill.good("heal");
+    drill.request_ok("heal");
     let mut watcher = Program::spawn(program().args(["attach", "--json", "--context", "watch"]));
     watcher.leader();
-    assert_eq!(watcher.ask("arm operate 5m a test")["ok"], false, "the context should limit access");
+    assert_eq!(watcher.request("arm operate 5m a test")["ok"], false, "the context should limit access");
     // Environment variables override both the endpoints and the token of the current context.
     let mut other = program();
     other.args(["attach", "--json"]).env("RAFT_TUI_ENDPOINTS", nodes.address(3));
     let mut other = Program::spawn(other.env("RAFT_TUI_TOKEN_FILE", nodes.token("operator")));
     other.leader();
-    other.good("arm operate 5m a test");
-    assert_eq!(other.ask("arm drill 5m a test")["ok"], false, "an operator token should not allow drills");
+    other.request_ok("arm operate 5m a test");
+    assert_eq!(other.request("arm drill 5m a test")["ok"], false, "an operator token should not allow drills");
     let operator = nodes.token("operator");
     let mut flag = Program::spawn(program().args(["attach", "--json", "--token-file", &operator]));
     flag.leader();
-    assert_eq!(flag.ask("arm drill 5m a test")["ok"], false, "the flag should override the context");
+    assert_eq!(flag.request("arm drill 5m a test")["ok"], false, "the flag should override the context");
 }
 
 #[test]

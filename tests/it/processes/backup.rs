@@ -16,7 +16,9 @@ use raft_tui::session::{BackupError, BackupSpec};
 use raft_tui::transport::net::Tcp;
 use serde_json::Value;
 
-use crate::support::members::{Member, Running, alarm, ask, free_port, node, read, status, three, write};
+use crate::support::members::{
+    Member, NodeProcess, free_port, node, read, run_subcommand, status, three_members, wait_for_alarm, write,
+};
 use crate::support::node_dirs::tree;
 use crate::support::scripted::spec;
 use crate::support::wait::{TIMEOUT, until};
@@ -55,7 +57,7 @@ fn with_data_dir(member: &Member, dir: &Path) -> Member {
 #[test]
 fn restored_cluster_has_backup_data_and_refuses_old_nodes() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
-    let mut members = three(root.path(), &[]);
+    let mut members = three_members(root.path(), &[]);
     for member in members.values_mut() {
         member.cluster = None;
     }
@@ -101,7 +103,7 @@ fn restored_cluster_has_backup_data_and_refuses_old_nodes() {
         .collect();
     assert_eq!(read(&controls[..2], "a"), "before");
     write(&controls[..2], "b", "new");
-    let message = alarm(&controls[..1], 1, "backup");
+    let message = wait_for_alarm(&controls[..1], 1, "backup");
     assert!(message.contains("n3"), "{message}");
     assert_ne!(read_local(controls[2], "b"), "new", "the old node should not receive new writes");
 
@@ -121,7 +123,7 @@ fn restored_cluster_has_backup_data_and_refuses_old_nodes() {
 #[test]
 fn command_retried_after_restore_is_not_applied_twice() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
-    let first = three(root.path(), &[]).remove(&1).expect("the node should exist");
+    let first = three_members(root.path(), &[]).remove(&1).expect("the node should exist");
     let alone = Member { cluster: None, peers: [(1, first.listen)].into(), ..first };
     let running = alone.start();
     write(&[alone.control], "n", "1");
@@ -168,7 +170,7 @@ fn masked_console_is_denied_backup(control: u16, file: &Path) -> bool {
     let runtime = tokio::runtime::Runtime::new().expect("the runtime should start");
     let saved = runtime.block_on(async {
         let (session, _guard) = attach(spec).await.expect("the connection should succeed");
-        let backup = BackupSpec { file, replaces: false, via: None, within: Duration::from_secs(30), taken_at_s: 0 };
+        let backup = BackupSpec { file, overwrite: false, via: None, timeout: Duration::from_secs(30), taken_at_s: 0 };
         session.backups.save(backup).await
     });
     let is_denied = matches!(saved, Err(BackupError::Refused(refused)) if refused.code == RefusalCode::AccessDenied);
@@ -176,15 +178,15 @@ fn masked_console_is_denied_backup(control: u16, file: &Path) -> bool {
 }
 
 fn read_local(control: u16, key: &str) -> String {
-    String::from_utf8_lossy(&ask("read", &[control], &[key, "--level", "local"]).stdout).trim().to_owned()
+    String::from_utf8_lossy(&run_subcommand("read", &[control], &[key, "--level", "local"]).stdout).trim().to_owned()
 }
 
 #[test]
 fn sole_survivor_recovers_and_grows_back_to_three_nodes() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
-    let members = three(root.path(), &[]);
+    let members = three_members(root.path(), &[]);
     let controls: Vec<_> = members.values().map(|member| member.control).collect();
-    let running: Vec<Running> = members.values().map(Member::start).collect();
+    let running: Vec<NodeProcess> = members.values().map(Member::start).collect();
     write(&controls, "a", "old");
     until("n2 to apply the write", || (read_local(controls[1], "a") == "old").then_some(()));
     let old = path_str(&members[&2].dir).to_owned();
@@ -221,7 +223,7 @@ fn sole_survivor_recovers_and_grows_back_to_three_nodes() {
         others.push(crate::support::capture::spawn(command.stdout(Stdio::null())));
         until("the node to be added", || {
             let add = ["member", "add", &format!("n{id}"), &address(listen), "--arm", "test"];
-            ask("ctl", &[alone.control], &add).status.success().then_some(())
+            run_subcommand("ctl", &[alone.control], &add).status.success().then_some(())
         });
         all.push(control);
     }
@@ -242,5 +244,8 @@ fn restore_refuses_more_members_than_a_node_accepts() {
     shell.ok("raft-tui snapshot save backup --endpoints lab:1");
     let members = (1..=26).map(|id| id.to_string()).collect::<Vec<_>>().join(",");
     let output = shell.run(&format!("raft-tui snapshot restore backup -d large --members {members}"));
-    assert!(output.code != 0 && output.has(&["the limit is 25"]) && !shell.path("large").exists(), "{output:?}");
+    assert!(
+        output.code != 0 && output.contains_all(&["the limit is 25"]) && !shell.path("large").exists(),
+        "{output:?}"
+    );
 }

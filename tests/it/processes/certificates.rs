@@ -7,7 +7,7 @@ use std::process::Command;
 
 use raft_tui::model::operation::Access;
 use raft_tui::raft::NodeId;
-use raft_tui::server::control::protocol::{ControlRequest, FollowDetail, FromConsole};
+use raft_tui::server::control::protocol::{ControlRequest, FromConsole, SubscriptionLevel};
 use raft_tui::transport::net::{Net as _, Tcp};
 use raft_tui::transport::tls::{PeerCertificate, Tls};
 
@@ -104,7 +104,7 @@ async fn replaced_certificates_take_effect_without_restart() {
         assert!(presented_certificate(&nodes, id, &old_ca).await.is_err());
     }
     // A connection from before the replacement still works.
-    console.send(&FromConsole::Follow(FollowDetail::Everything { every_ms: 50 })).await;
+    console.send(&FromConsole::Follow(SubscriptionLevel::Everything { interval_ms: 50 })).await;
     assert_eq!(console.next_state().await.id, NodeId(1));
     let _ = console.request(ControlRequest::Disarm).await;
 
@@ -127,7 +127,7 @@ async fn replaced_certificates_take_effect_without_restart() {
     for id in [1, 2] {
         let log = fs::read_to_string(nodes.path(&format!("n{id}")).join("raft-tui.log")).unwrap();
         assert!(log.contains("certificates were renewed"), "{log}");
-        let text = log + &nodes.said(id);
+        let text = log + &nodes.stderr_tail(id);
         for dir in [&old, &new] {
             assert!(secrets(dir).iter().all(|secret| !text.contains(secret)), "a key is in the log");
         }

@@ -57,8 +57,8 @@ fn killing_console_stops_all_children_even_paused_ones() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let data = dir.path().join("data").display().to_string();
     let mut console = Program::start(&["--processes", "--pace", "real", "--nodes", "3", "--data-dir", &data]);
-    console.good("wait leader");
-    console.good("pause n2");
+    console.request_ok("wait leader");
+    console.request_ok("pause n2");
     // The four processes are the three nodes and the console.
     assert_eq!(pids_matching(&data).len(), 4, "{:?}", pids_matching(&data));
     console.kill();
@@ -70,15 +70,15 @@ fn wait_is_refused_while_majority_is_paused() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let data = dir.path().join("data").display().to_string();
     let mut console = Program::start(&["--processes", "--pace", "real", "--nodes", "3", "--data-dir", &data]);
-    console.good("wait leader");
-    console.good("pause n1");
-    console.good("pause n2");
+    console.request_ok("wait leader");
+    console.request_ok("pause n1");
+    console.request_ok("pause n2");
     for (line, expected) in [("wait leader", "unpause first"), ("wait applied n1 9", "unpause it first")] {
-        let refused = console.ask(&format!("{line} timeout 10m"));
+        let refused = console.request(&format!("{line} timeout 10m"));
         assert!(refused["kind"] == "refused" && refused.to_string().contains(expected), "{refused}");
     }
-    console.good("unpause all");
-    console.good("wait leader");
+    console.request_ok("unpause all");
+    console.request_ok("wait leader");
 }
 
 #[test]

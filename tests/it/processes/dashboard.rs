@@ -20,7 +20,7 @@ fn assert_no_processes(pattern: &str) {
 }
 
 fn assert_restored(terminal: &Terminal) {
-    terminal.until("the normal screen", |_| !terminal.is_taken());
+    terminal.until("the normal screen", |_| !terminal.is_alternate_screen());
     assert!(!terminal.is_cursor_hidden(), "the cursor should be visible");
 }
 
@@ -46,7 +46,7 @@ fn keys_control_child_processes_and_quit_stops_them() {
     terminal.until_shown("PAUSED");
     // Quitting must also terminate the paused processes.
     terminal.press("q");
-    assert!(terminal.end().success());
+    assert!(terminal.wait().success());
     assert_restored(&terminal);
     assert_no_processes(&data);
 }
@@ -59,7 +59,7 @@ fn closing_terminal_stops_all_child_processes() {
     terminal.until_shown("leads t");
     assert!(pids_matching(&data).len() > 3, "{:?}", pids_matching(&data));
     terminal.close();
-    terminal.end();
+    terminal.wait();
     assert_no_processes(&data);
 }
 
@@ -81,7 +81,7 @@ fn dashboard_heals_remote_faults_on_quit() {
     // Isolating a follower shows a preview, which can be confirmed without typing a name.
     terminal.until_shown("leads t");
     let leader_digit = |screen: &str| screen.split(" leads t").next().and_then(|before| before.chars().last());
-    let follower = if leader_digit(&terminal.picture()) == Some('1') { '2' } else { '1' };
+    let follower = if leader_digit(&terminal.screen()) == Some('1') { '2' } else { '1' };
     terminal.press(&format!("{follower}i"));
     wait_for_dialog(&terminal, "stays leader");
     terminal.press("\x1b[C\r");
@@ -103,14 +103,14 @@ fn dashboard_heals_remote_faults_on_quit() {
     terminal.press("q");
     wait_for_dialog(&terminal, "(heal all, then quit)");
     terminal.press("\r");
-    assert!(terminal.end().success());
+    assert!(terminal.wait().success());
     assert_restored(&terminal);
     other.until_shown("no faults");
     other.press("q");
-    assert!(other.end().success());
+    assert!(other.wait().success());
     assert_restored(&other);
     for id in 1..=3 {
-        assert!(nodes.runs(id), "n{id} should still be running");
+        assert!(nodes.is_running(id), "n{id} should still be running");
     }
 }
 
@@ -129,10 +129,10 @@ fn refused_login_prints_reason_without_opening_dashboard() {
         (&["attach", &address], "requires a token"),
     ] {
         let mut terminal = Terminal::start(120, 40, arguments);
-        let status = terminal.end();
-        assert_eq!(status.exit_code(), 77, "{}", terminal.picture());
+        let status = terminal.wait();
+        assert_eq!(status.exit_code(), 77, "{}", terminal.screen());
         terminal.until_shown(reason);
-        assert!(!terminal.is_taken() && !terminal.picture().contains("OBSERVE"), "{}", terminal.picture());
+        assert!(!terminal.is_alternate_screen() && !terminal.screen().contains("OBSERVE"), "{}", terminal.screen());
     }
 }
 
@@ -186,7 +186,7 @@ fn masked_values_appear_in_no_pane_or_watch_output() {
         for key in ["z", "gg", "\r", "\x03", "z", "?", "\x03", "\t"] {
             masked.press(key);
             std::thread::sleep(Duration::from_millis(100));
-            assert!(!has_secret(&masked.picture()), "{}", masked.picture());
+            assert!(!has_secret(&masked.screen()), "{}", masked.screen());
         }
     }
     masked.press("?");
@@ -198,6 +198,6 @@ fn masked_values_appear_in_no_pane_or_watch_output() {
     masked.until_shown("hunter2");
     for terminal in [&mut masked, &mut unmasked] {
         terminal.press("q");
-        assert!(terminal.end().success());
+        assert!(terminal.wait().success());
     }
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use yaml_rust2::{Yaml, YamlLoader};
 
-use crate::support::command::{Owned, Ran, finish};
+use crate::support::command::{ChildGuard, CommandOutput, finish};
 use crate::support::lan::{Lan, OPERATOR, address};
 use crate::support::require::{Need, require};
 use crate::support::shell::Shell;
@@ -56,7 +56,7 @@ fn image() -> (String, Variables) {
 }
 
 struct Deployment {
-    running: BTreeMap<u64, Owned>,
+    running: BTreeMap<u64, ChildGuard>,
     lan: Lan,
     shell: Shell,
     command_line: String,
@@ -80,7 +80,8 @@ impl Deployment {
     fn on(&self, host: u64, script: &str) -> Command {
         let enter = if host == OPERATOR { String::new() } else { format!("cd raft{host}; HOME=$PWD") };
         // `ip netns exec` creates a mount namespace, so the bind mount only affects this command.
-        let mut command = self.shell.command(&format!("exec ip netns exec {} bash -ec \"$0\"", self.lan.space(host)));
+        let mut command =
+            self.shell.command(&format!("exec ip netns exec {} bash -ec \"$0\"", self.lan.namespace(host)));
         command.arg(format!("mount --bind hosts /etc/hosts; {enter}\n{script}"));
         command.envs(self.variables.get(&host).into_iter().flatten().map(|(name, value)| (name, localized(value))));
         command
@@ -88,11 +89,11 @@ impl Deployment {
 
     fn start(&mut self, host: u64) {
         let child = self.on(host, &format!("exec {} > log 2>&1", self.command_line)).spawn();
-        self.running.insert(host, Owned(child.expect("the process should start")));
+        self.running.insert(host, ChildGuard(child.expect("the process should start")));
     }
 
     /// Repeats a script until it succeeds.
-    fn eventually(&self, host: u64, script: &str) -> Ran {
+    fn eventually(&self, host: u64, script: &str) -> CommandOutput {
         retry(|| {
             let output = finish(&mut self.on(host, script));
             if output.code == 0 {
@@ -169,7 +170,7 @@ impl Deployment {
         self.eventually(console, "raft-tui ctl wait converged");
         let status = self.eventually(console, "raft-tui status");
         assert!(
-            !["is expected", "claims to be", "different store"].iter().any(|alarm| status.has(&[alarm])),
+            !["is expected", "claims to be", "different store"].iter().any(|alarm| status.contains_all(&[alarm])),
             "{status:?}"
         );
         for host in [1, 2] {
@@ -216,7 +217,7 @@ fn documented_steps_deploy_working_systemd_cluster() {
     (1..=3).for_each(|host| cluster.start(host));
     assert!(notification().starts_with("READY=1\n"));
     let connected = finish(&mut cluster.on(OPERATOR, &format!("{hosts}\n{}", step(4))));
-    assert!(connected.code == 0 && connected.has(&["raft3:7001"]), "{connected:?}");
+    assert!(connected.code == 0 && connected.contains_all(&["raft3:7001"]), "{connected:?}");
 
     cluster.shell.ok(&format!("kill {}", cluster.running[&1].0.id()));
     assert_eq!(notification(), "STOPPING=1");
@@ -266,7 +267,7 @@ fn compose_cluster_works_through_mapped_ports() {
         let forward = format!(
             "exec socat -T 30 TCP4-LISTEN:{outer},bind={ip},fork TCP4:raft{host}:{inner},connect-timeout=2 2>/dev/null"
         );
-        Owned(cluster.on(OPERATOR, &forward).spawn().expect("the process should start"))
+        ChildGuard(cluster.on(OPERATOR, &forward).spawn().expect("the process should start"))
     });
     cluster
         .shell
@@ -335,10 +336,10 @@ fn assert_rollout_waits_for_a_stopped_pod(cluster: &mut Deployment) {
            sleep() {{ echo waiting; exit 1; }}
            for pod{rollout}"#
     );
-    assert!(cluster.eventually(3, &script).has(&["delete pod raft-2", "delete pod raft-0"]));
+    assert!(cluster.eventually(3, &script).contains_all(&["delete pod raft-2", "delete pod raft-0"]));
     cluster.running.remove(&1);
     let degraded = finish(&mut cluster.on(3, &script));
-    assert!(degraded.has(&["waiting"]) && !degraded.has(&["delete pod"]), "{degraded:?}");
+    assert!(degraded.contains_all(&["waiting"]) && !degraded.contains_all(&["delete pod"]), "{degraded:?}");
     cluster.start(1);
 }
 

@@ -5,7 +5,7 @@ use std::process::{Command, Output, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::members::{Member, Running, ask, three};
+use crate::support::members::{Member, NodeProcess, run_subcommand, three_members};
 use crate::support::terminal::Terminal;
 use crate::support::wait::until;
 
@@ -73,7 +73,7 @@ struct RemoteCluster {
     root: tempfile::TempDir,
     control: u16,
     token: String,
-    _nodes: Vec<Running>,
+    _nodes: Vec<NodeProcess>,
 }
 
 impl RemoteCluster {
@@ -83,7 +83,7 @@ impl RemoteCluster {
         let created =
             Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(["token", "chaos", "ann", "--file", &token]).output();
         assert!(created.expect("the command should run").status.success());
-        let mut members = three(root.path(), &["--chaos", "--enable-chaos", "--token-file", &token]);
+        let mut members = three_members(root.path(), &["--chaos", "--enable-chaos", "--token-file", &token]);
         // The cluster id encodes whether faults are allowed, and this id allows them.
         for member in members.values_mut() {
             member.cluster = Some("0b");
@@ -96,7 +96,7 @@ impl RemoteCluster {
     }
 
     fn ask(&self, verb: &str, text: &str) -> Output {
-        ask(verb, &[self.control], &[text, "--token-file", &self.token])
+        run_subcommand(verb, &[self.control], &[text, "--token-file", &self.token])
     }
 
     /// Writes a drill that isolates `target`, and returns the command that runs it.
@@ -184,7 +184,7 @@ fn dashboard_killed_during_drill_leaves_no_fault() {
     let pid =
         Pid::from_raw(i32::try_from(console.id()).expect("the pid should be valid")).expect("the pid should be valid");
     kill_process(pid, Signal::KILL).expect("the signal should be sent");
-    console.end();
+    console.wait();
     until("the fault to expire", || (!status().contains("isolate")).then_some(()));
 }
 

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Command, Stdio};
 
-use crate::support::command::{Owned, Ran, finish};
+use crate::support::command::{ChildGuard, CommandOutput, finish};
 use crate::support::nodes::{PROGRAM, free_ports, write_secret};
 use crate::support::processes::{Nodes, pids_matching};
 use crate::support::require::{Need, require};
@@ -39,9 +39,9 @@ impl Staging {
     }
 
     #[track_caller]
-    fn expect(&self, line: &str, code: i32, parts: &[&str]) -> Ran {
+    fn expect(&self, line: &str, code: i32, parts: &[&str]) -> CommandOutput {
         let output = finish(&mut self.command(line));
-        assert!(output.code == code && output.has(parts), "{line}: {} {}", output.code, output.text);
+        assert!(output.code == code && output.contains_all(parts), "{line}: {} {}", output.code, output.text);
         output
     }
 
@@ -79,10 +79,12 @@ fn production_drill_needs_confirmation_and_preserves_keys_and_voters() {
 fn real_failure_aborts_drill_and_is_reported() {
     let mut staging = Staging::start();
     let drill = staging.drill(&STEP.replace("follower", "n1").replace("1s", "4m"));
-    let mut drill = Owned(
+    let mut drill = ChildGuard(
         staging.command(&format!("{drill} --yes")).stdout(Stdio::piped()).spawn().expect("the process should start"),
     );
-    until("the fault", || finish(&mut staging.command("status --context staging")).has(&["isolate n1"]).then_some(()));
+    until("the fault", || {
+        finish(&mut staging.command("status --context staging")).contains_all(&["isolate n1"]).then_some(())
+    });
     staging.0.kill(2);
     staging.expect("submit SET a 1 --context staging --timeout 1m", 0, &[]);
     let report = std::io::read_to_string(drill.0.stdout.take().expect("the stream should be piped"))
@@ -189,6 +191,10 @@ async fn drill_on_custom_state_machine_requires_probe() {
                 .args(["drill", "run", "--yes", "--endpoints", &controls.join(","), "--token-file"])
                 .args([&token, &file]),
         );
-        assert!(output.code == code && output.has(&[text]) && !output.has(&["linearizable"]), "{}", output.text);
+        assert!(
+            output.code == code && output.contains_all(&[text]) && !output.contains_all(&["linearizable"]),
+            "{}",
+            output.text
+        );
     }
 }

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::support::capture;
-use crate::support::members::{three, write};
+use crate::support::members::{three_members, write};
 use crate::support::processes::Nodes;
 use crate::support::terminal::Terminal;
 use crate::support::wait::until;
@@ -77,7 +77,7 @@ fn data_dir_may_be_symbolic_link() {
     let link = root.path().join("link");
     fs::create_dir(&temp).expect("the directory should be created");
     std::os::unix::fs::symlink(&temp, &link).expect("the link should be created");
-    let mut member = three(root.path(), &["--bootstrap"]).remove(&1).expect("the node should exist");
+    let mut member = three_members(root.path(), &["--bootstrap"]).remove(&1).expect("the node should exist");
     member.peers.retain(|id, _| *id == 1);
     for dir in [link.clone(), link.join("")] {
         member.dir = dir;
@@ -88,7 +88,7 @@ fn data_dir_may_be_symbolic_link() {
     assert!(temp.join("fence").is_file());
     fs::rename(&temp, root.path().join("away")).expect("the rename should succeed");
     member.dir = link;
-    let (code, printed) = member.end(&[]);
+    let (code, printed) = member.run_to_exit(&[]);
     assert!(code == Some(73) && printed.contains("is a dangling symbolic link"), "{code:?} {printed}");
 }
 
@@ -101,7 +101,7 @@ fn whitespace_in_lists_and_byte_order_marks_are_accepted() {
     let mut command = program(&["status"]);
     command.env("RAFT_TUI_ENDPOINTS", &list);
     assert_eq!(run(command, b"").0, 0);
-    assert!(nodes.runs(1));
+    assert!(nodes.is_running(1));
 
     let plain = program(&["--plain", "--nodes", "1", "--memory", "--pace", "real"]);
     let (code, printed) = run(plain, "\u{feff}wait leader\nsubmit SET a 1\n".as_bytes());
@@ -132,11 +132,11 @@ fn whitespace_in_lists_and_byte_order_marks_are_accepted() {
 fn color_flag_overrides_no_color() {
     for (color, colored) in [("auto", false), ("16", true), ("256", true), ("truecolor", true)] {
         let arguments = ["--nodes", "3", "--pace", "real", "--memory", "--color", color];
-        let mut terminal = Terminal::start_in(80, 24, &arguments, &[("NO_COLOR", "1")]);
+        let mut terminal = Terminal::start_with_env(80, 24, &arguments, &[("NO_COLOR", "1")]);
         terminal.until_shown("LEADER");
-        assert_eq!(terminal.is_coloured(), colored, "--color {color}");
+        assert_eq!(terminal.is_colored(), colored, "--color {color}");
         terminal.press("q");
-        assert!(terminal.end().success());
+        assert!(terminal.wait().success());
     }
 }
 
@@ -379,19 +379,19 @@ fn stale_temporary_cluster_dirs_are_removed_at_startup() {
 #[test]
 fn limited_terminals_get_ascii_or_plain_output() {
     let arguments = ["--nodes", "3", "--pace", "real", "--memory"];
-    let mut old = Terminal::start_in(80, 24, &arguments, &[("TERM", "vt220")]);
+    let mut old = Terminal::start_with_env(80, 24, &arguments, &[("TERM", "vt220")]);
     old.until("the dashboard", |screen| screen.contains("LEADER"));
     old.until("ASCII output", str::is_ascii);
     old.press("q");
-    assert!(old.end().success());
-    let mut latin = Terminal::start_in(80, 24, &arguments, &[("LANG", "en_US.ISO-8859-1")]);
+    assert!(old.wait().success());
+    let mut latin = Terminal::start_with_env(80, 24, &arguments, &[("LANG", "en_US.ISO-8859-1")]);
     latin.until("the dashboard", |screen| screen.contains("LEADER"));
     latin.until("ASCII output", str::is_ascii);
     latin.press("q");
-    assert!(latin.end().success());
-    let mut dumb = Terminal::start_in(80, 24, &arguments, &[("TERM", "dumb")]);
+    assert!(latin.wait().success());
+    let mut dumb = Terminal::start_with_env(80, 24, &arguments, &[("TERM", "dumb")]);
     dumb.until("plain output", |screen| screen.contains("leads term 1"));
-    assert!(!dumb.is_taken(), "the dashboard should not open");
+    assert!(!dumb.is_alternate_screen(), "the dashboard should not open");
     dumb.press("quit\r");
-    assert!(dumb.end().success());
+    assert!(dumb.wait().success());
 }

@@ -10,7 +10,7 @@ use raft_tui::model::grammar::Grammar;
 use raft_tui::raft::rng::Rng;
 use serde_json::Value;
 
-use crate::support::command::Owned;
+use crate::support::command::ChildGuard;
 use crate::support::require::{Need, require};
 use crate::support::terminal::Terminal;
 use crate::support::wait::until;
@@ -77,7 +77,7 @@ fn in_browser(page: &Path, profile: &Path, at_ms: u64) -> String {
         .stderr(Stdio::null())
         .spawn()
         .expect("chromium should start");
-    let mut browser = Owned(browser);
+    let mut browser = ChildGuard(browser);
     let status = until("chromium to exit", || browser.0.try_wait().expect("chromium should be a child process"));
     assert!(status.success(), "chromium: {status}");
     std::fs::read_to_string(profile.join("page")).expect("chromium should print the page")
@@ -150,7 +150,7 @@ fn svg_export_keeps_recorded_layout_and_logs() {
     terminal.press("gcsSET city Oslo\r");
     terminal.until("the write on all nodes", |screen| screen.matches("[Oslo]").count() == 5);
     terminal.press("q");
-    assert!(terminal.end().success());
+    assert!(terminal.wait().success());
     run_ok(&["export", &recording, "--svg", &image]);
     let image = std::fs::read_to_string(image).expect("the file should be readable");
     assert!(image.contains("Nodes and their logs") && image.contains("[Oslo]"), "{image}");

@@ -80,33 +80,33 @@ fn trace_with_crashes_and_partitions_satisfies_raft_invariants() {
         let leader = program.leader();
         for _ in 0..15 {
             written += 1;
-            program.good(&format!("submit SET k{} {written}", written % 5));
+            program.request_ok(&format!("submit SET k{} {written}", written % 5));
         }
         if round == 0 {
             // The isolated leader appends an entry that it must truncate later.
-            program.good(&format!("isolate {leader}"));
-            program.ask(&format!("submit via {leader} SET lost 1"));
+            program.request_ok(&format!("isolate {leader}"));
+            program.request(&format!("submit via {leader} SET lost 1"));
             program.leader();
-            program.good("submit SET kept 1");
-            program.good("heal");
+            program.request_ok("submit SET kept 1");
+            program.request_ok("heal");
         } else {
-            program.good(&format!("crash {leader}"));
+            program.request_ok(&format!("crash {leader}"));
             program.leader();
-            program.good("submit SET kept 2");
-            program.good(&format!("restart {leader}"));
+            program.request_ok("submit SET kept 2");
+            program.request_ok(&format!("restart {leader}"));
         }
     }
     program.leader();
-    program.good("submit SET end 1");
-    let status = program.end();
+    program.request_ok("submit SET end 1");
+    let status = program.finish();
     assert!(matches!(status.code(), Some(0 | 1)), "{status:?}");
 
-    let mut checker = Checker::of(3);
+    let mut checker = Checker::new(3);
     let text = fs::read_to_string(&trace).expect("the file should be readable");
     // Only the events of one node are ordered, so a `recv` may precede its `send` in the file.
     // Collect all sent messages before checking the received ones.
     for line in text.lines() {
-        checker.line(line);
+        checker.check_line(line);
     }
     for line in text.lines().filter(|line| line.contains(r#""ev":"recv""#)) {
         let line: Value = serde_json::from_str(line).expect("the JSON should parse");

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::support::members::{Member, ask, three, write};
+use crate::support::members::{Member, run_subcommand, three_members, write};
 use crate::support::wait::until;
 
 const SUBCOMMANDS: [&str; 12] =
@@ -164,14 +164,14 @@ fn generated_token_authenticates_and_its_file_must_be_private() {
         3,
         "a missing newline should be added"
     );
-    let members = three(root.path(), &["--token-file", path]);
+    let members = three_members(root.path(), &["--token-file", path]);
     let _running: Vec<_> = members.values().map(Member::start).collect();
     let controls: Vec<_> = members.values().map(|member| member.control).collect();
     until("ann may write", || {
-        let output = ask("submit", &controls, &["SET a b", "--token-file", path]);
+        let output = run_subcommand("submit", &controls, &["SET a b", "--token-file", path]);
         output.status.success().then_some(())
     });
-    assert_ne!(ask("submit", &controls, &["SET a b"]).status.code(), Some(0), "a token should be required");
+    assert_ne!(run_subcommand("submit", &controls, &["SET a b"]).status.code(), Some(0), "a token should be required");
     // A token file that other users can read is refused.
     fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).expect("the permissions should be set");
     let (code, _, err) = add_token("viewer", "late");
@@ -268,17 +268,17 @@ fn interrupted_load_prints_summary() {
 #[test]
 fn node_without_quorum_serves_only_local_reads() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
-    let members = three(root.path(), &[]);
+    let members = three_members(root.path(), &[]);
     let mut running: Vec<_> = members.values().map(Member::start).collect();
     let controls: Vec<_> = members.values().map(|member| member.control).collect();
     write(&controls, "city", "Oslo");
     let local = ["city", "--level", "local", "--via", "n1", "--raw"];
-    until("n1 has applied it", || (ask("read", &controls, &local).stdout == b"Oslo").then_some(()));
+    until("n1 has applied it", || (run_subcommand("read", &controls, &local).stdout == b"Oslo").then_some(()));
     running.truncate(1);
-    let output = ask("read", &controls, &local);
+    let output = run_subcommand("read", &controls, &local);
     assert_eq!((output.status.code(), output.stdout.as_slice()), (Some(0), &b"Oslo"[..]));
     for level in ["linearizable", "lease"] {
-        let output = ask("read", &controls, &["city", "--timeout", "1s", "--level", level]);
+        let output = run_subcommand("read", &controls, &["city", "--timeout", "1s", "--level", level]);
         assert_ne!(output.status.code(), Some(0), "{level}");
     }
 }

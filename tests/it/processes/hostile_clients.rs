@@ -17,7 +17,7 @@ use raft_tui::node::ClientOutcome;
 use raft_tui::raft::rng::Rng;
 use raft_tui::raft::status::Status;
 use raft_tui::raft::{Epoch, NodeId, Term, VERSION};
-use raft_tui::server::control::protocol::{ControlReply, ControlRequest, FollowDetail, FromConsole, NodeState};
+use raft_tui::server::control::protocol::{ControlReply, ControlRequest, FromConsole, NodeState, SubscriptionLevel};
 use raft_tui::transport::net::{Net as _, Tcp};
 use raft_tui::transport::tcp::handshake::{HandshakeError, PeerHello, PeerRefusal};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -26,7 +26,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::support::consoles::{Console, Greeting, LoginError, sample_requests, token};
-use crate::support::members::{Running, three, write as submit};
+use crate::support::members::{NodeProcess, three_members, write as submit};
 use crate::support::nodes::write_secret;
 use crate::support::require::{Need, require};
 use crate::support::second_machine::at;
@@ -219,7 +219,7 @@ async fn log_in_with_retries(port: u16, access: Access, number: u8) -> Console {
 
 async fn fetch_state(port: u16) -> NodeState {
     let mut console = log_in_with_retries(port, Access::Viewer, 1).await;
-    console.send(&FromConsole::Follow(FollowDetail::States { every_ms: 50 })).await;
+    console.send(&FromConsole::Follow(SubscriptionLevel::States { interval_ms: 50 })).await;
     console.next_state().await
 }
 
@@ -305,7 +305,7 @@ async fn converged(controls: &[u16], index: u64) -> Vec<NodeState> {
 /// A three-node cluster with a recording proxy on one peer link.
 struct Cluster {
     _root: tempfile::TempDir,
-    running: BTreeMap<u64, Running>,
+    running: BTreeMap<u64, NodeProcess>,
     /// The peer and control ports of all nodes.
     ports: Vec<u16>,
     controls: Vec<u16>,
@@ -325,8 +325,10 @@ impl Cluster {
         let viewer = token(1).to_hex();
         let operator = token(2).to_hex();
         write_secret(&tokens, &format!("viewer vera {viewer}\noperator otto {operator}\n"));
-        let mut members =
-            three(root.path(), &[PACE[0], PACE[1], "--token-file", tokens.to_str().expect("the path should be UTF-8")]);
+        let mut members = three_members(
+            root.path(),
+            &[PACE[0], PACE[1], "--token-file", tokens.to_str().expect("the path should be UTF-8")],
+        );
         // Route the traffic from n2 and n3 to n1 through recording proxies.
         let mut proxies = BTreeMap::new();
         for id in [2, 3] {
@@ -385,7 +387,7 @@ impl Cluster {
     /// writes.
     async fn assert_unaffected(&mut self, writes: &Writes) {
         for (id, process) in &mut self.running {
-            assert!(!process.has_ended(), "n{id} has ended");
+            assert!(!process.has_exited(), "n{id} has ended");
         }
         let first = writes.acknowledged.first_key_value();
         let last = writes.acknowledged.last_key_value();
@@ -409,7 +411,7 @@ impl Cluster {
                 .and_then(|own| own.traffic.as_ref())
                 .expect("the node should report its traffic");
             assert!(
-                traffic.malformed >= 20 && traffic.turned_away >= 100,
+                traffic.malformed >= 20 && traffic.rejected >= 100,
                 "{id} saw too little hostile traffic: {traffic:?}"
             );
             let has_traffic = |peer: &PeerTraffic| peer.bytes.is_some_and(|(received, sent)| received > 0 && sent > 0);
@@ -512,8 +514,8 @@ async fn refused_handshake(port: u16, hello: PeerHello) -> HandshakeError {
 #[ignore = "slow"]
 async fn peer_handshake_needs_more_than_correct_cluster_id() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
-    let members = three(root.path(), &PACE);
-    let mut running: BTreeMap<u64, Running> = members.iter().map(|(id, member)| (*id, member.start())).collect();
+    let members = three_members(root.path(), &PACE);
+    let mut running: BTreeMap<u64, NodeProcess> = members.iter().map(|(id, member)| (*id, member.start())).collect();
     let controls: Vec<_> = members.values().map(|member| member.control).collect();
     let knows_all_peers = async |control: u16| {
         let node_state = state_with_leader(control).await;
@@ -560,7 +562,7 @@ async fn peer_handshake_needs_more_than_correct_cluster_id() {
             "no alarm contains `{expected}`"
         );
     }
-    assert!(running.values_mut().all(|process| !process.has_ended()));
+    assert!(running.values_mut().all(|process| !process.has_exited()));
     // The real n3 is still accepted, so n1 and n3 can commit a write without n2.
     running.remove(&2);
     let left = [controls[0], controls[2]];
@@ -573,7 +575,7 @@ async fn state_with_leader(port: u16) -> NodeState {
         if let Ok(wire) = Tcp.dial(&format!("127.0.0.1:{port}")).await
             && let Ok(mut console) = Console::connect(wire, Greeting::new(Access::Viewer, None)).await
         {
-            console.send(&FromConsole::Follow(FollowDetail::States { every_ms: 50 })).await;
+            console.send(&FromConsole::Follow(SubscriptionLevel::States { interval_ms: 50 })).await;
             let node_state = console.next_state().await;
             if node_state.status().is_some_and(|status| status.leader.is_some()) {
                 return Ok(node_state);

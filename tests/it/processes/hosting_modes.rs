@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use raft_tui::engine::native::{in_process, processes};
 use raft_tui::model::grammar::{self, Grammar};
-use raft_tui::model::{Can, Capabilities, Operation, policy};
+use raft_tui::model::{Capabilities, Operation, Supported, policy};
 use serde_json::Value;
 
 use crate::support::processes::Nodes;
@@ -215,7 +215,7 @@ impl Cluster {
             let answers = part.lines().map(|line| self.run(line)).collect();
             let changes_leader =
                 part.lines().any(|line| ["crash leader", "crash all", "transfer one", "quit"].contains(&line));
-            if changes_leader || self.program.good("wait leader")["text"] == before {
+            if changes_leader || self.program.request_ok("wait leader")["text"] == before {
                 return Ok(answers);
             }
             Err(format!("{}: the leader keeps changing", self.name))
@@ -224,9 +224,9 @@ impl Cluster {
 
     /// Heals the cluster, assigns the node roles, and returns the answer to `wait leader`.
     fn settle(&mut self) -> Value {
-        self.program.ask("heal");
-        self.program.good("wait converged");
-        let answer = self.program.good("wait leader")["text"].clone();
+        self.program.request("heal");
+        self.program.request_ok("wait converged");
+        let answer = self.program.request_ok("wait leader")["text"].clone();
         let leader =
             answer.as_str().and_then(|text| text.split(' ').next()).expect("the answer should name a node").to_owned();
         let others = ["n1", "n2", "n3"].into_iter().filter(|node| *node != leader).map(str::to_owned);
@@ -289,20 +289,22 @@ impl Cluster {
         }
         let command = self.with_ids(line);
         let operation = grammar::parse(&command).ok();
-        let mut answer = self.program.ask(&command);
+        let mut answer = self.program.request(&command);
         let started = Instant::now();
         // Retry leadership transfers, which may time out on a busy machine.
         while ["transfer one", "step-down"].contains(&line)
             && answer["code"] == "not_ready"
             && started.elapsed() < TIMEOUT
         {
-            answer = self.program.ask(&command);
+            answer = self.program.request(&command);
             if answer["text"].as_str().is_some_and(|text| text.contains("is already the leader")) {
                 return "\"done\" null one leads now".into();
             }
         }
         let text = answer["text"].as_str().unwrap_or_default();
-        if let Some(Can::No(reason)) = operation.map(|operation| policy::can(&operation, &self.capabilities)) {
+        if let Some(Supported::No(reason)) =
+            operation.map(|operation| policy::support_for(&operation, &self.capabilities))
+        {
             assert!(text.contains(reason) && answer["code"] == "unsupported", "{}: `{command}`: {answer}", self.name);
             return self.handle_unsupported(line);
         }
@@ -311,11 +313,11 @@ impl Cluster {
         }
         let text = match text.rsplit_once(", for ") {
             // Remove the expiry time, which only faults on an attached cluster have.
-            Some((text, rest)) if !self.capabilities.is_own && rest.ends_with(" s") => text,
+            Some((text, rest)) if !self.capabilities.owns_cluster && rest.ends_with(" s") => text,
             _ => text,
         };
         let text = match self.capabilities.arm {
-            Can::No(reason) if line.contains("arm") => {
+            Supported::No(reason) if line.contains("arm") => {
                 assert!(text.contains(reason), "{}: `{command}`: {answer}", self.name);
                 "armed or not"
             }
@@ -340,8 +342,8 @@ impl Cluster {
             }
             let nodes = self.nodes.as_mut().expect("the cluster should be attached");
             for id in 1..=3 {
-                if !nodes.runs(id) {
-                    nodes.run(id);
+                if !nodes.is_running(id) {
+                    nodes.start_node(id);
                     nodes.wait_ready(id);
                 }
             }
@@ -352,7 +354,7 @@ impl Cluster {
 
     /// Returns whether the console reports all nodes as running.
     fn all_running(&mut self) -> bool {
-        let status = self.program.good("status");
+        let status = self.program.request_ok("status");
         let runs = |node: &Value| node["run_state"] == "running";
         status["status"]["nodes"].as_array().is_some_and(|nodes| nodes.iter().all(runs))
     }
@@ -362,7 +364,7 @@ impl Cluster {
         let mut expected: Vec<_> = expected.split(" | ").filter(|text| !text.is_empty()).map(sorted).collect();
         expected.sort();
         retry(|| {
-            let status = self.program.good("status");
+            let status = self.program.request_ok("status");
             let faults = status["status"]["cluster"]["faults"].as_array().cloned().unwrap_or_default();
             let mut faults: Vec<_> = faults.iter().filter_map(|fault| fault["text"].as_str()).map(sorted).collect();
             faults.sort();

@@ -5,24 +5,24 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::support::members::{Member, alarm, ask, copy, free_port, node, status, write};
+use crate::support::members::{Member, copy_dir, free_port, node, run_subcommand, status, wait_for_alarm, write};
 use crate::support::three_nodes::Cluster;
 use crate::support::wait::until;
 
 #[test]
 fn second_process_on_same_data_dir_is_refused() {
     let cluster = Cluster::start();
-    let before = cluster.stand();
+    let before = cluster.leader_and_term();
     let port = free_port();
     let second = Member { listen: port, control: free_port(), ..cluster.members[&2].clone() };
     for extra_args in [&[][..], &["--bootstrap"]] {
-        let (code, stderr) = second.end(extra_args);
+        let (code, stderr) = second.run_to_exit(extra_args);
         assert_eq!(code, Some(73), "{stderr}");
         assert!(stderr.contains("in use"), "{stderr}");
     }
     cluster.write("second");
-    cluster.has(&["first", "second"]);
-    assert_eq!(cluster.stand(), before);
+    cluster.assert_has_keys(&["first", "second"]);
+    assert_eq!(cluster.leader_and_term(), before);
 }
 
 #[test]
@@ -30,32 +30,36 @@ fn duplicate_node_raises_alarm_and_loses_no_writes() {
     let mut cluster = Cluster::start();
     cluster.terminate(3);
     let copied = cluster.root.path().join("copy");
-    copy(&cluster.members[&3].dir, &copied);
-    cluster.run(3);
+    copy_dir(&cluster.members[&3].dir, &copied);
+    cluster.start_node(3);
     cluster.write("second");
-    cluster.settled();
+    cluster.wait_converged();
 
     let clone = Member { dir: copied, listen: free_port(), control: free_port(), ..cluster.members[&3].clone() };
     let clone = clone.start();
     for reporter in [1, 2] {
-        alarm(&cluster.controls()[..2], reporter, "two processes are running as n3 on copies of one data directory");
+        wait_for_alarm(
+            &cluster.controls()[..2],
+            reporter,
+            "two processes are running as n3 on copies of one data directory",
+        );
     }
-    cluster.is_warned("two processes are running as n3");
+    cluster.wait_for_warning("two processes are running as n3");
     // Both n3 processes are excluded, but n1 and n2 still form a majority.
     cluster.write("third");
-    cluster.has(&["first", "second", "third"]);
+    cluster.assert_has_keys(&["first", "second", "third"]);
 
     // Stop the duplicate, and restart the original n3.
     drop(clone);
     cluster.terminate(3);
-    cluster.run(3);
-    cluster.settled();
+    cluster.start_node(3);
+    cluster.wait_converged();
     cluster.write("fourth");
     until("the alarm is over", || {
         let status = status(&cluster.controls());
         (!status["cluster"]["alarms"].to_string().contains("two processes")).then_some(())
     });
-    cluster.has(&["first", "second", "third", "fourth"]);
+    cluster.assert_has_keys(&["first", "second", "third", "fourth"]);
 }
 
 #[test]
@@ -63,25 +67,25 @@ fn copy_of_live_data_dir_raises_alarm_and_loses_no_writes() {
     let mut cluster = Cluster::start();
     let copied = cluster.root.path().join("copy");
     cluster.running[&3].signal(Signal::STOP);
-    copy(&cluster.members[&3].dir, &copied);
+    copy_dir(&cluster.members[&3].dir, &copied);
     cluster.running[&3].signal(Signal::CONT);
     cluster.write("second");
-    cluster.settled();
+    cluster.wait_converged();
 
     let clone = Member { dir: copied, listen: free_port(), control: free_port(), ..cluster.members[&3].clone() };
     let mut clone = clone.start();
     for reporter in [1, 2] {
-        alarm(&cluster.controls()[..2], reporter, "n3");
+        wait_for_alarm(&cluster.controls()[..2], reporter, "n3");
     }
     cluster.write("third");
-    cluster.has(&["first", "second", "third"]);
-    assert!(!clone.has_ended());
+    cluster.assert_has_keys(&["first", "second", "third"]);
+    assert!(!clone.has_exited());
 
     drop(clone);
     cluster.terminate(3);
-    cluster.run(3);
+    cluster.start_node(3);
     cluster.write("fourth");
-    cluster.has(&["first", "second", "third", "fourth"]);
+    cluster.assert_has_keys(&["first", "second", "third", "fourth"]);
 }
 
 /// Peers persist the latest epoch of each node, so they detect an old copy even after a restart.
@@ -91,26 +95,26 @@ fn node_restored_from_old_copy_cannot_form_majority() {
     let mut cluster = Cluster::start();
     cluster.terminate(3);
     let backup = cluster.root.path().join("backup");
-    copy(&cluster.members[&3].dir, &backup);
-    cluster.run(3);
-    cluster.settled();
+    copy_dir(&cluster.members[&3].dir, &backup);
+    cluster.start_node(3);
+    cluster.wait_converged();
     cluster.terminate(2);
     cluster.write("second");
     cluster.terminate(1);
     cluster.terminate(3);
     std::fs::rename(&backup, cluster.root.path().join("restored")).expect("the rename should succeed");
     cluster.members.get_mut(&3).expect("the node should exist").dir = cluster.root.path().join("restored");
-    cluster.run(2);
+    cluster.start_node(2);
     for _ in 0..2 {
-        cluster.run(3);
-        alarm(&[cluster.control(3)], 3, "has already seen epoch 2 of this node");
-        let text = alarm(&[cluster.control(2)], 2, "is using an older copy of its data directory");
+        cluster.start_node(3);
+        wait_for_alarm(&[cluster.control(3)], 3, "has already seen epoch 2 of this node");
+        let text = wait_for_alarm(&[cluster.control(2)], 2, "is using an older copy of its data directory");
         assert!(text.starts_with("n3 at "), "{text}");
-        assert!(!ask("read", &[cluster.control(2)], &["second", "--timeout", "1s"]).status.success());
+        assert!(!run_subcommand("read", &[cluster.control(2)], &["second", "--timeout", "1s"]).status.success());
         cluster.terminate(3);
     }
-    cluster.run(1);
-    cluster.has(&["first", "second"]);
+    cluster.start_node(1);
+    cluster.assert_has_keys(&["first", "second"]);
 }
 
 #[test]
@@ -119,28 +123,28 @@ fn wiped_node_is_refused_even_with_bootstrap_flag() {
     let mut cluster = Cluster::start();
     cluster.terminate(3);
     cluster.write("second");
-    let before = cluster.stand();
+    let before = cluster.leader_and_term();
     std::fs::remove_dir_all(&cluster.members[&3].dir).expect("the directory should be removed");
     for dir_exists in [false, true] {
         if dir_exists {
             std::fs::create_dir(&cluster.members[&3].dir).expect("the directory should be created");
         }
-        let (code, stderr) = cluster.members[&3].end(&[]);
+        let (code, stderr) = cluster.members[&3].run_to_exit(&[]);
         assert_eq!(code, Some(76), "{stderr}");
         assert!(stderr.contains("--bootstrap") && stderr.contains("must not rejoin"), "{stderr}");
     }
     std::fs::remove_dir_all(&cluster.members[&3].dir).expect("the directory should be removed");
 
     // Start the wiped node with `--bootstrap`, against the advice of the error message.
-    cluster.run(3);
+    cluster.start_node(3);
     for reporter in [1, 2] {
-        let text = alarm(&cluster.controls()[..2], reporter, "has a different store than before");
+        let text = wait_for_alarm(&cluster.controls()[..2], reporter, "has a different store than before");
         assert!(text.starts_with("n3 at ") && text.contains("its disk was wiped"), "{text}");
     }
-    alarm(&[cluster.control(3)], 3, "has a different store on record for this node");
-    cluster.is_warned("its disk was wiped");
+    wait_for_alarm(&[cluster.control(3)], 3, "has a different store on record for this node");
+    cluster.wait_for_warning("its disk was wiped");
     cluster.write("third");
-    cluster.has(&["first", "second", "third"]);
+    cluster.assert_has_keys(&["first", "second", "third"]);
     let after = status(&cluster.controls());
     // The status includes counters for sent and dropped messages.
     let one = node(&after, 1);
@@ -166,46 +170,46 @@ fn wiped_node_is_refused_even_with_bootstrap_flag() {
         assert_eq!(node(&status, 3)["vote"], Value::Null, "{status}");
         assert_eq!(node(&status, 3)["applied"], 0, "{status}");
     }
-    cluster.run(2);
+    cluster.start_node(2);
     cluster.write("fourth");
-    cluster.has(&["first", "second", "third", "fourth"]);
+    cluster.assert_has_keys(&["first", "second", "third", "fourth"]);
 }
 
 #[test]
 fn node_of_other_cluster_is_refused_with_alarm() {
-    let mut cluster = Cluster::still();
+    let mut cluster = Cluster::prepare();
     let foreign_node = Member { cluster: Some("0c"), ..cluster.members[&3].clone() }.start();
-    cluster.run(1);
-    cluster.run(2);
+    cluster.start_node(1);
+    cluster.start_node(2);
     let ours = [cluster.control(1), cluster.control(2)];
     write(&ours, "first", "first");
     for reporter in [1, 2] {
-        let text = alarm(&cluster.controls()[..2], reporter, "belongs to another cluster");
+        let text = wait_for_alarm(&cluster.controls()[..2], reporter, "belongs to another cluster");
         assert!(text.contains("n3 at 127.0.0.1:"), "{text}");
     }
-    alarm(&[cluster.control(3)], 3, "belongs to another cluster");
+    wait_for_alarm(&[cluster.control(3)], 3, "belongs to another cluster");
     let theirs = status(&[cluster.control(3)]);
     assert_eq!((&node(&theirs, 3)["applied"], &node(&theirs, 3)["leader"]), (&Value::from(0), &Value::Null));
     write(&ours, "second", "second");
     drop(foreign_node);
-    cluster.has(&["first", "second"]);
+    cluster.assert_has_keys(&["first", "second"]);
 }
 
 #[test]
 fn swapped_peer_addresses_raise_alarms() {
-    let mut cluster = Cluster::still();
+    let mut cluster = Cluster::prepare();
     let second = cluster.members[&2].listen;
     let third = cluster.members[&3].listen;
     cluster.members.get_mut(&1).expect("the node should exist").peers.extend([(2, third), (3, second)]);
     for id in 1..=3 {
-        cluster.run(id);
+        cluster.start_node(id);
     }
     cluster.write("first");
     let controls = cluster.controls();
-    alarm(&controls, 1, &format!("n3 is at 127.0.0.1:{third}, where n2 is expected"));
-    alarm(&controls, 1, &format!("n2 is at 127.0.0.1:{second}, where n3 is expected"));
-    cluster.is_warned("is expected: check --peers");
-    cluster.has(&["first"]);
+    wait_for_alarm(&controls, 1, &format!("n3 is at 127.0.0.1:{third}, where n2 is expected"));
+    wait_for_alarm(&controls, 1, &format!("n2 is at 127.0.0.1:{second}, where n3 is expected"));
+    cluster.wait_for_warning("is expected: check --peers");
+    cluster.assert_has_keys(&["first"]);
     // n1 uses the addresses that its peers advertised, so it can form a majority with either peer.
     cluster.terminate(2);
     cluster.write("second");
@@ -214,27 +218,27 @@ fn swapped_peer_addresses_raise_alarms() {
 /// The cluster id is stored at the first start, so later address changes do not affect it.
 #[test]
 fn address_change_with_rolling_restart_keeps_data() {
-    let mut cluster = Cluster::still();
+    let mut cluster = Cluster::prepare();
     for member in cluster.members.values_mut() {
         member.cluster = None;
     }
     for id in 1..=3 {
-        cluster.run(id);
+        cluster.start_node(id);
     }
     cluster.write("first");
-    cluster.settled();
+    cluster.wait_converged();
     let port = free_port();
     cluster.members.get_mut(&3).expect("the node should exist").listen = port;
     for id in [3, 1, 2] {
         cluster.members.get_mut(&id).expect("the node should exist").peers.insert(3, port);
         cluster.terminate(id);
-        cluster.run(id);
+        cluster.start_node(id);
         cluster.write(&format!("moved{id}"));
     }
-    cluster.settled();
-    cluster.has(&["first", "moved3", "moved1", "moved2"]);
+    cluster.wait_converged();
+    cluster.assert_has_keys(&["first", "moved3", "moved1", "moved2"]);
     cluster.terminate(3);
-    let (code, stderr) = cluster.members[&3].end(&["--cluster", "another"]);
+    let (code, stderr) = cluster.members[&3].run_to_exit(&["--cluster", "another"]);
     assert!(code == Some(76) && stderr.contains("does not belong to cluster another"), "{stderr}");
 }
 
@@ -242,16 +246,16 @@ fn address_change_with_rolling_restart_keeps_data() {
 /// second leader.
 #[test]
 fn node_refuses_peer_list_with_different_members() {
-    let mut cluster = Cluster::still();
+    let mut cluster = Cluster::prepare();
     cluster.members.get_mut(&1).expect("the node should exist").cluster = None;
-    cluster.run(1);
+    cluster.start_node(1);
     let control = cluster.control(1);
     until("it runs", || (node(&status(&[control]), 1)["run_state"] == "running").then_some(()));
     cluster.terminate(1);
     let n1 = &cluster.members[&1];
     for ids in [&[1][..], &[1, 2], &[1, 2, 3, 4], &[1, 2, 4]] {
         let peers = ids.iter().map(|id| (*id, free_port())).collect();
-        let (code, stderr) = Member { peers, ..n1.clone() }.end(&["--bootstrap"]);
+        let (code, stderr) = Member { peers, ..n1.clone() }.run_to_exit(&["--bootstrap"]);
         assert_eq!(code, Some(78), "{stderr}");
         assert!(stderr.contains("n1, n2, n3") && stderr.contains("--peers"), "{stderr}");
     }

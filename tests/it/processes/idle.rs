@@ -10,11 +10,11 @@ use raft_tui::server::control::tokens::Tokens;
 use raft_tui::transport::net::Tcp;
 
 use crate::support::nodes::Nodes;
-use crate::support::session::Driven;
+use crate::support::session::TestSession;
 use crate::support::wait::TIMEOUT;
 
 /// Waits for three views in a row that are about a second apart, and that all have fresh reports.
-async fn until_idle(cluster: &mut Driven) {
+async fn until_idle(cluster: &mut TestSession) {
     let started = std::time::Instant::now();
     let mut in_a_row = 0;
     while in_a_row < 3 {
@@ -34,9 +34,9 @@ async fn idle_cluster_accepts_writes_and_replaces_hung_leader() {
     let tokens = Tokens::read(&nodes.path("tokens")).expect("the file should be readable");
     let token = Some(Arc::new(tokens.holders()[0].token.clone()));
     let spec = AttachSpec { token, access: Access::Chaos, ..AttachSpec::new(Arc::new(Tcp), vec![nodes.control(1)]) };
-    let mut cluster = Driven::over(attach(spec).await.expect("the connection should succeed"));
+    let mut cluster = TestSession::new(attach(spec).await.expect("the connection should succeed"));
     until_idle(&mut cluster).await;
-    cluster.all_good(&["arm drill 10m test", "submit SET a 1", "wait converged"]).await;
+    cluster.request_all_ok(&["arm drill 10m test", "submit SET a 1", "wait converged"]).await;
     until_idle(&mut cluster).await;
     let old_leader =
         cluster.until("a leader", |view| view.leader().is_some()).await.leader().expect("there should be a leader").id;

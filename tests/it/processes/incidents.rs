@@ -12,8 +12,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use raft_tui::raft::NodeId;
 
 use crate::support::authority::Authority;
-use crate::support::command::{Owned, Ran, tamper_with_syncs};
-use crate::support::lan::{FAR, Lan, OPERATOR, PEER_PORT, address};
+use crate::support::command::{ChildGuard, CommandOutput, inject_sync_fault};
+use crate::support::lan::{DEFAULT_EXPIRY, Lan, OPERATOR, PEER_PORT, address};
 use crate::support::require::{Need, require};
 use crate::support::wait::retry;
 
@@ -22,15 +22,15 @@ const WARNING: i32 = 1;
 const CRITICAL: i32 = 2;
 const UNKNOWN: i32 = 3;
 
-fn check(lan: &Lan) -> Ran {
-    lan.ask(&["check", "--expect", &lan.hosts().end().to_string()])
+fn check(lan: &Lan) -> CommandOutput {
+    lan.run(&["check", "--expect", &lan.hosts().end().to_string()])
 }
 
 /// A cluster under a light load of writes.
 struct Incident {
     /// The workload and strace processes. This field comes first, so that it is dropped before the
     /// nodes.
-    helpers: RefCell<Vec<Owned>>,
+    helpers: RefCell<Vec<ChildGuard>>,
     lan: Lan,
     leader: u64,
     followers: Vec<u64>,
@@ -56,7 +56,7 @@ impl Incident {
             .spawn()
             .expect("the process should start");
         let followers = lan.hosts().filter(|host| *host != leader).collect();
-        Some(Self { helpers: RefCell::new(vec![Owned(load)]), lan, leader, followers })
+        Some(Self { helpers: RefCell::new(vec![ChildGuard(load)]), lan, leader, followers })
     }
 
     /// Maps letters to hosts: `L` is the leader, `A` to `D` are followers, and `O` is the operator.
@@ -113,7 +113,7 @@ impl Incident {
     }
 
     fn inject_sync_faults(&self, letters: &str, fault: &str) {
-        let tracers = self.hosts(letters).into_iter().map(|host| tamper_with_syncs(self.lan.pid(host), fault));
+        let tracers = self.hosts(letters).into_iter().map(|host| inject_sync_fault(self.lan.pid(host), fault));
         self.helpers.borrow_mut().extend(tracers);
     }
 
@@ -147,9 +147,10 @@ impl Incident {
         let parts: Vec<_> = parts.iter().map(|part| self.fill(part)).collect();
         retry(|| {
             step(self);
-            let diagnosis = self.lan.ask(&["why", &topic]);
+            let diagnosis = self.lan.run(&["why", &topic]);
             println!("{:.1?} why {topic}: {}", started.elapsed(), diagnosis.text);
-            if diagnosis.has(&["next:"]) && parts.iter().all(|part| part.split(" OR ").any(|one| diagnosis.has(&[one])))
+            if diagnosis.contains_all(&["next:"])
+                && parts.iter().all(|part| part.split(" OR ").any(|one| diagnosis.contains_all(&[one])))
             {
                 let check = check(&self.lan);
                 println!("check: {}", check.text);
@@ -301,18 +302,18 @@ incidents! {
         incident.cut("O", "LABCD");
         incident.lan.until("an unknown result", |lan| {
             let check = check(lan);
-            check.code == UNKNOWN && check.has(&["no node"])
+            check.code == UNKNOWN && check.contains_all(&["no node"])
         });
     }
     console_cut_from_leader_is_diagnosed(5, incident) {
         incident.cut("O", "L");
         incident.expect("{L}", WARNING, &["{L} is connected to the other nodes", "from this machine"]);
-        assert!(incident.lan.ask(&["status"]).has(&[&incident.fill("{L} leads")]));
+        assert!(incident.lan.run(&["status"]).contains_all(&[&incident.fill("{L} leads")]));
     }
     console_cut_from_leader_and_two_followers_is_diagnosed(5, incident) {
         incident.cut("O", "LAB");
         incident.expect("{L}", WARNING, &["{L} is connected to the other nodes", "from this machine"]);
-        assert!(incident.lan.ask(&["status"]).has(&[&incident.fill("{L} leads")]));
+        assert!(incident.lan.run(&["status"]).contains_all(&[&incident.fill("{L} leads")]));
     }
 }
 
@@ -374,9 +375,9 @@ incidents! {
 // Problems with certificates and tokens.
 incidents! {
     follower_with_foreign_authority_is_diagnosed(5, incident) {
-let other = Authority::new(FAR);
+let other = Authority::new(DEFAULT_EXPIRY);
 let node = NodeId(incident.host("A"));
-        other.sign(node, FAR);
+        other.sign(node, DEFAULT_EXPIRY);
         incident.restart("A", |flags| {
             let moved = |flags: String, name: &String| flags.replace(name, &other.file(name).to_string_lossy());
             ["ca.pem".to_owned(), format!("{node}.pem"), format!("{node}.key")].iter().fold(flags, moved)
@@ -400,6 +401,6 @@ let node = NodeId(incident.host("A"));
     }
     expiry_of_all_certificates_is_diagnosed(5, incident) {
         incident.expire_certificates("LABCD");
-        incident.lan.until("an error that names the cause", |lan| lan.ask(&["why"]).has(&["has expired"]));
+        incident.lan.until("an error that names the cause", |lan| lan.run(&["why"]).contains_all(&["has expired"]));
     }
 }

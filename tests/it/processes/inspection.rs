@@ -31,7 +31,7 @@ fn cli_lists_members_data_sizes_and_journals() {
 
     let all = format!("for n in {}?; do raft-tui journal -d $n; done", nodes.path("n").display());
     until("both logs", || {
-        shell.run(&all).has(&["journal n", "leads term", "audit nemesis from", "a good reason"]).then_some(())
+        shell.run(&all).contains_all(&["journal n", "leads term", "audit nemesis from", "a good reason"]).then_some(())
     });
     let directory = nodes.path("n3").display().to_string();
     shell.expect(
@@ -39,7 +39,11 @@ fn cli_lists_members_data_sizes_and_journals() {
         65,
         &["audit.log:"],
     );
-    assert!(shell.run("RAFT_TUI_NODE_TOKENFILE=x raft-tui node --check").has(&["ignoring RAFT_TUI_NODE_TOKENFILE"]));
+    assert!(
+        shell
+            .run("RAFT_TUI_NODE_TOKENFILE=x raft-tui node --check")
+            .contains_all(&["ignoring RAFT_TUI_NODE_TOKENFILE"])
+    );
     shell.expect("raft-tui journal -d .", 64, &["no journal"]);
 }
 
@@ -52,7 +56,7 @@ fn dashboard_switches_context_unless_target_is_unreachable() {
     add_context(&shell, "two", &two);
     shell.ok("raft-tui context set dead --endpoints 127.0.0.1:1");
     let file = shell.path(".config/raft-tui/contexts.toml").display().to_string();
-    let mut terminal = Terminal::start_in(120, 40, &["attach"], &[("RAFT_TUI_CONFIG", &file)]);
+    let mut terminal = Terminal::start_with_env(120, 40, &["attach"], &[("RAFT_TUI_CONFIG", &file)]);
     terminal.until_shown("1 of 1 up");
     terminal.press(":ctx\r");
     terminal.until_shown("dead, one, two");
@@ -62,5 +66,5 @@ fn dashboard_switches_context_unless_target_is_unreachable() {
     terminal.until_shown("cannot switch to dead");
     terminal.until_shown("2 of 2 up");
     terminal.press("q");
-    assert!(terminal.end().success());
+    assert!(terminal.wait().success());
 }

@@ -20,8 +20,8 @@ fn acknowledged_writes_survive_repeated_kills() {
     let mut next = 0_u64;
     for kills in 0..sweep(2, 20) {
         let mut program = Program::start(&arguments);
-        program.good("wait leader");
-        acknowledged.check(&mut program, &format!("kill {kills}"));
+        program.request_ok("wait leader");
+        acknowledged.assert_none_lost(&mut program, &format!("kill {kills}"));
         // Vary the number of writes per round, and keep more in flight so that the kill interrupts
         // some.
         let target = WRITES_PER_KILL + 20 * kills % 97;
@@ -34,19 +34,19 @@ fn acknowledged_writes_survive_repeated_kills() {
                 next += 1;
             }
             let answer = program.answer().expect("the program should answer");
-            acknowledged.note(&answer);
+            acknowledged.record(&answer);
         }
-        let lines_before = program.heard.len();
+        let lines_before = program.output.len();
         for line in &program.kill()[lines_before..] {
             // The kill may have truncated the last line.
             if let Ok(answer) = serde_json::from_str(line) {
-                acknowledged.note(&answer);
+                acknowledged.record(&answer);
             }
         }
     }
     let mut program = Program::start(&arguments);
-    program.good("wait leader");
-    program.good("wait converged");
-    acknowledged.check(&mut program, "the last kill");
-    assert!(program.end().success());
+    program.request_ok("wait leader");
+    program.request_ok("wait converged");
+    acknowledged.assert_none_lost(&mut program, "the last kill");
+    assert!(program.finish().success());
 }

@@ -19,7 +19,7 @@ use crate::support::wait::eventually;
 const TRANSFERS: usize = 4;
 
 fn leader(console: &mut Program) -> u64 {
-    let answer = console.good("wait leader");
+    let answer = console.request_ok("wait leader");
     let text = answer["text"].as_str().expect("the field should be a string");
     text.trim_start_matches('n')
         .split(' ')
@@ -33,7 +33,7 @@ fn leader_transfers_leadership_on_sigterm() {
     let mut nodes = Nodes::start(3, &[]);
     let mut console = nodes.console();
     let first = leader(&mut console);
-    console.good("wait converged");
+    console.request_ok("wait converged");
     assert!(nodes.terminate(first).success());
     assert!(nodes.log(first).contains("leadership was transferred"));
     let next = leader(&mut console);
@@ -50,7 +50,7 @@ fn second_sigterm_skips_leadership_transfer() {
     let mut nodes = Nodes::start(3, &["--election-timeout", "2s", "--heartbeat", "100ms"]);
     let mut console = nodes.console();
     let first = leader(&mut console);
-    console.good("wait converged");
+    console.request_ok("wait converged");
     let others: Vec<u64> = (1..=3).filter(|id| *id != first).collect();
     for id in &others {
         nodes.pause(*id);
@@ -87,19 +87,19 @@ fn gaps(records: &[HistoryRecord]) -> Vec<u64> {
 fn under_load(times: usize, mut change: impl FnMut(&mut Nodes, &mut Program)) -> Vec<u64> {
     let mut nodes = Nodes::start(3, &[]);
     let mut console = nodes.console();
-    console.good("delay all 10ms");
-    console.good("slow-disk all 20ms");
+    console.request_ok("delay all 10ms");
+    console.request_ok("slow-disk all 20ms");
     let load = Load::start(&nodes, &["--clients", "16", "--keys", "40", "--mix", "set=80,cas=10,incr=10"]);
     for number in 0..=times {
         // Commit a few writes, so that the leader is established before the next change.
         for _ in 0..5 {
-            console.good(&format!("submit SET changes {number}"));
+            console.request_ok(&format!("submit SET changes {number}"));
         }
         if number < times {
             change(&mut nodes, &mut console);
         }
     }
-    let (records, summary) = load.end();
+    let (records, summary) = load.finish();
     assert!(summary.ok > 0, "{summary:?}");
     let gaps = gaps(&records);
     let median = gaps.get(gaps.len() / 2);
@@ -116,7 +116,7 @@ fn transfers_under_load_lose_no_writes() {
     let requested = std::env::var("RAFT_TUI_TRANSFERS").ok().and_then(|text| text.parse().ok());
     let times = requested.unwrap_or(TRANSFERS);
     let gaps = under_load(times, |_, console| {
-        console.good_soon("step-down");
+        console.transfer_with_retries("step-down");
     });
     // The first transfer may finish before the clients have started.
     assert!(gaps.len() + 1 >= times, "{gaps:?}");
@@ -124,9 +124,9 @@ fn transfers_under_load_lose_no_writes() {
         under_load(times, |nodes, console| {
             let leader = leader(console);
             nodes.kill(leader);
-            console.good("wait leader");
+            console.request_ok("wait leader");
             nodes.restart(leader);
-            console.good(&format!("wait applied n{leader} 1"));
+            console.request_ok(&format!("wait applied n{leader} 1"));
         });
     }
 }

@@ -1,6 +1,6 @@
 //! Runs `examples/lock_service.rs` as three processes.
 
-use crate::support::command::Owned;
+use crate::support::command::ChildGuard;
 use crate::support::http;
 use crate::support::nodes::free_ports;
 use crate::support::shell::Shell;
@@ -29,10 +29,10 @@ fn lock_service_grows_to_three_nodes_and_survives_leader_crash() {
     };
 
     shell.ok(&format!("{} init", line(1)));
-    let mut nodes = vec![Some(Owned(shell.command(&line(1)).spawn().expect("the process should start")))];
+    let mut nodes = vec![Some(ChildGuard(shell.command(&line(1)).spawn().expect("the process should start")))];
     let held = expect(1, "PUT", "/locks/backup/a/3600", "200");
     for id in [2, 3] {
-        nodes.push(Some(Owned(shell.command(&line(id)).spawn().expect("the process should start"))));
+        nodes.push(Some(ChildGuard(shell.command(&line(id)).spawn().expect("the process should start"))));
         expect(id, "GET", "/leader", "false 200");
         expect(1, "PUT", &format!("/members/{id}/{}", peer(id)), "200");
     }

@@ -73,7 +73,7 @@ fn new_node_joins_once_and_waits_to_be_added() {
 fn console(nodes: &Nodes) -> Program {
     let mut attach = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
     let mut console = Program::spawn(attach.args(["attach", "--json", &nodes.address(1), &nodes.address(3)]));
-    console.good("arm operate 15m test");
+    console.request_ok("arm operate 15m test");
     console
 }
 
@@ -85,12 +85,12 @@ fn membership_changes_survive_full_restart() {
     let address = newcomer.first_line.split("member add n4 ").nth(1).and_then(|rest| rest.split('`').next());
     let address = address.expect("the output should include the address").to_owned();
     let mut console = console(&nodes);
-    console.good("wait leader");
-    console.good("submit SET k before");
-    console.good(&format!("member add n4 {address}"));
-    console.good("member remove n2");
+    console.request_ok("wait leader");
+    console.request_ok("submit SET k before");
+    console.request_ok(&format!("member add n4 {address}"));
+    console.request_ok("member remove n2");
     // The removed node exits, and refuses to start again.
-    assert_eq!(nodes.wait_end(2), Some(76));
+    assert_eq!(nodes.wait_for_exit(2), Some(76));
     let output = node(&nodes, 2, "n2", &["--peers", &format!("2={join}")]).output().expect("the command should run");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.code() == Some(76) && stderr.contains("n2 was removed from its cluster"), "{stderr}");
@@ -109,13 +109,13 @@ fn membership_changes_survive_full_restart() {
     assert!(output.status.code() == Some(78) && stderr.contains("a cluster of n1, n3, n4"), "{stderr}");
     let _newcomer = ExtraNode::restart(&mut node(&nodes, 4, "n4", &["--listen", &address]));
     let third_node = ExtraNode::restart(&mut start(&format!("1={first},3={third},4={address}")));
-    console.good("wait leader");
-    console.good("submit SET k between");
-    nodes.run(1);
-    console.good("wait converged");
+    console.request_ok("wait leader");
+    console.request_ok("submit SET k between");
+    nodes.start_node(1);
+    console.request_ok("wait converged");
     drop(third_node);
-    console.good("wait leader");
-    console.good("submit SET k after");
+    console.request_ok("wait leader");
+    console.request_ok("submit SET k after");
     assert_eq!(console.value("read k"), "after");
 }
 
@@ -129,8 +129,8 @@ fn new_node_is_elected_by_member_that_missed_its_addition() {
     // Pause one member, so that it misses the replacement of another member by n4.
     nodes.pause(paused);
     let new = nodes.join();
-    console.good(&format!("member replace n{third} n{new} {}", nodes.peer_address(new)));
-    console.good("submit SET k 1");
+    console.request_ok(&format!("member replace n{third} n{new} {}", nodes.peer_address(new)));
+    console.request_ok("submit SET k 1");
     // The new node saves its peers' addresses after about a second.
     eventually!(nodes.path(&format!("n{new}/addresses")).exists(), "the addresses were not saved");
     for id in [leader, new, paused] {
@@ -153,12 +153,12 @@ fn forced_removal_that_breaks_quorum_needs_confirmation() {
     let lost = leader % 3 + 1;
     let other = (leader + 1) % 3 + 1;
     nodes.kill(lost);
-    eventually!(console.good("status")["status"]["cluster"]["tolerates"] == 0, "the failure was not detected");
-    let answer = console.ask(&format!("member force remove n{other}"));
+    eventually!(console.request_ok("status")["status"]["cluster"]["tolerates"] == 0, "the failure was not detected");
+    let answer = console.request(&format!("member force remove n{other}"));
     let text = answer["text"].as_str().unwrap_or_default();
     assert!(answer["ok"] == false && text.contains("--confirm proof"), "{answer}");
     // Removing the dead node is allowed, because a running majority remains.
-    console.good(&format!("member remove n{lost}"));
+    console.request_ok(&format!("member remove n{lost}"));
 }
 
 #[test]
@@ -166,11 +166,11 @@ fn console_spawns_processes_for_added_members() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let dir = root.path().join("data").display().to_string();
     let mut session = Program::start(&["--processes", "--nodes", "3", "--data-dir", &dir]);
-    session.all_good(&["wait leader", "submit SET k 1", "member add n4", "member remove n1", "wait converged"]);
-    assert!(session.end().success());
+    session.request_all_ok(&["wait leader", "submit SET k 1", "member add n4", "member remove n1", "wait converged"]);
+    assert!(session.finish().success());
     // The changed membership and the data survive a restart.
     let mut session = Program::start(&["--processes", "--nodes", "3", "--data-dir", &dir]);
-    session.all_good(&["wait leader", "crash n2", "wait leader"]);
+    session.request_all_ok(&["wait leader", "crash n2", "wait leader"]);
     assert_eq!(session.value("read k"), "1");
-    assert!(session.end().success());
+    assert!(session.finish().success());
 }

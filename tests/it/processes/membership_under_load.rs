@@ -54,14 +54,14 @@ impl Phase {
 /// Replaces a member, and kills some nodes as soon as the change reaches `phase`.
 fn kill_during(phase: Phase, number: usize, nodes: &mut Nodes, console: &mut Program, operator: &mut Program) {
     let leader = console.leader().trim_start_matches('n').parse().expect("the node id should parse");
-    let before = Members::of(console);
+    let before = Members::fetch(console);
     let old = before.voters[number % before.voters.len()];
     let since: Vec<_> = nodes.ids().into_iter().map(|id| (id, nodes.log(id).len())).collect();
     let new = nodes.join();
     assert!(operator.write(&format!("member replace n{old} n{new} {}", nodes.peer_address(new))));
     let started = Instant::now();
     while !phase.is_reached(nodes, &since, new, old) {
-        assert!(started.elapsed() < TIMEOUT, "{phase:?} is not reached: {:#?}", operator.last());
+        assert!(started.elapsed() < TIMEOUT, "{phase:?} is not reached: {:#?}", operator.recent_output());
         std::thread::sleep(Duration::from_millis(1));
     }
     let mut victims = match number % 4 {
@@ -81,16 +81,16 @@ fn kill_during(phase: Phase, number: usize, nodes: &mut Nodes, console: &mut Pro
     assert_eq!(answer["ok"], true, "{phase:?}, {victims:?} killed, n{leader} led: {answer}");
     // Retry the write, because all nodes may have just been restarted.
     eventually!(
-        console.ask(&format!("submit SET newest n{new}"))["ok"] == true,
+        console.request(&format!("submit SET newest n{new}"))["ok"] == true,
         "nothing can be written: {:#?}",
-        console.last()
+        console.recent_output()
     );
-    let after = Members::of(console);
+    let after = Members::fetch(console);
     let mut expected = before.voters;
     expected.retain(|id| *id != old);
     expected.push(new);
     assert_eq!((after.voters, after.learners, after.is_joint), (expected, Vec::new(), false), "{phase:?}");
-    eventually!(nodes.take_removed().contains(&old), "n{old} is still running: {}", nodes.said(old));
+    eventually!(nodes.take_removed().contains(&old), "n{old} is still running: {}", nodes.stderr_tail(old));
 }
 
 #[test]
@@ -104,28 +104,28 @@ fn member_replacement_survives_kills_in_every_phase() {
     for number in 0..times {
         for (index, phase) in Phase::ALL.into_iter().enumerate() {
             // Slow down links and disks, so that each phase lasts long enough to be observed.
-            console.good("delay all 10ms");
-            console.good("slow-disk all 10ms");
+            console.request_ok("delay all 10ms");
+            console.request_ok("slow-disk all 10ms");
             kill_during(phase, number + index, &mut nodes, &mut console, &mut operator);
         }
     }
-    console.good("heal");
-    let (_, summary) = load.end();
+    console.request_ok("heal");
+    let (_, summary) = load.finish();
     let _ = writeln!(std::io::stderr(), "killed {times} times in each of {:?}: {summary:?}", Phase::ALL);
     let newest = nodes.ids().into_iter().max().expect("the cluster should have nodes");
     assert_eq!(console.value("read newest"), format!("n{newest}"));
-    let status = console.good("status");
+    let status = console.request_ok("status");
     assert_eq!(status["status"]["cluster"]["alarms"], serde_json::json!([]), "there should be no safety alarms");
 }
 
 /// Waits until node `id` reaches the highest index that any node has applied so far.
 pub fn wait_caught_up(console: &mut Program, id: u64) {
-    console.good("wait leader timeout 60s");
-    let status = console.good("status");
+    console.request_ok("wait leader timeout 60s");
+    let status = console.request_ok("status");
     let applied =
         status["status"]["nodes"].as_array().into_iter().flatten().filter_map(|node| node["applied"].as_u64());
     let newest = applied.max().expect("a node should report its applied index");
-    console.good(&format!("wait applied n{id} {newest} timeout 60s"));
+    console.request_ok(&format!("wait applied n{id} {newest} timeout 60s"));
 }
 
 #[test]
@@ -136,28 +136,28 @@ fn routine_maintenance_fails_no_client_operation() {
     let load = Load::start(&nodes, &["--clients", "8", "--rate", "400/s", "--keys", "20"]);
     // Replace a member.
     let new = nodes.join();
-    console.good(&format!("member replace n2 n{new} {}", nodes.peer_address(new)));
+    console.request_ok(&format!("member replace n2 n{new} {}", nodes.peer_address(new)));
     // Move a member to another address.
     assert!(nodes.terminate(3).success());
     nodes.relocate(3);
     nodes.restart(3);
-    console.good(&format!("member move n3 {}", nodes.peer_address(3)));
+    console.request_ok(&format!("member move n3 {}", nodes.peer_address(3)));
     wait_caught_up(&mut console, 3);
     // Transfer leadership.
     let leader = console.leader();
     let next = if leader == "n4" { "n5" } else { "n4" };
-    console.good_soon(&format!("transfer {next}"));
+    console.transfer_with_retries(&format!("transfer {next}"));
     assert_eq!(console.leader(), next);
     // Restart all nodes, one at a time.
     nodes.take_removed();
     for id in nodes.ids() {
-        assert!(nodes.terminate(id).success(), "n{id} failed: {}", nodes.said(id));
+        assert!(nodes.terminate(id).success(), "n{id} failed: {}", nodes.stderr_tail(id));
         nodes.restart(id);
         wait_caught_up(&mut console, id);
     }
-    let members = Members::of(&mut console);
+    let members = Members::fetch(&mut console);
     assert_eq!((members.voters, members.learners), (vec![1, 3, 4, 5, new], Vec::new()));
-    let (_, summary) = load.end();
+    let (_, summary) = load.finish();
     let _ = writeln!(std::io::stderr(), "{summary:?}");
     assert!(summary.ok > 200 && summary.fail + summary.info == 0, "{summary:?}");
 }
@@ -169,19 +169,19 @@ fn moved_node_raises_alarm_until_its_address_is_updated() {
     let moved = if console.leader() == "n3" { 2 } else { 3 };
     // Put the node's address into the Raft log. An outdated address in `--peers` is only logged,
     // and raises no alarm.
-    console.good(&format!("member move n{moved} {}", nodes.peer_address(moved)));
-    console.good("wait converged timeout 60s");
+    console.request_ok(&format!("member move n{moved} {}", nodes.peer_address(moved)));
+    console.request_ok("wait converged timeout 60s");
     nodes.kill(moved);
     nodes.relocate(moved);
     nodes.restart(moved);
-    let alarms = |console: &mut Program| console.good("status")["status"]["cluster"]["alarms"].to_string();
+    let alarms = |console: &mut Program| console.request_ok("status")["status"]["cluster"]["alarms"].to_string();
     let advice = format!("member move n{moved} {}", nodes.peer_address(moved));
     eventually!(
         alarms(&mut console).contains(&advice),
         "no alarm reports that n{moved} moved: {}",
         alarms(&mut console)
     );
-    console.good(&advice);
-    console.good("wait converged timeout 60s");
+    console.request_ok(&advice);
+    console.request_ok("wait converged timeout 60s");
     eventually!(alarms(&mut console) == "[]", "the alarm stays: {}", alarms(&mut console));
 }

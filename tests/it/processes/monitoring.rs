@@ -8,7 +8,7 @@ use raft_tui::transport::net::{Net as _, Tcp, Wire};
 use raft_tui::transport::tls::Tls;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::support::command::{Owned, finish};
+use crate::support::command::{ChildGuard, finish};
 use crate::support::nodes::{Nodes, PROGRAM, free_ports};
 use crate::support::require::{Need, require};
 use crate::support::shell::Shell;
@@ -17,7 +17,7 @@ use crate::support::wait::{TIMEOUT, retry, retry_async};
 /// Waits until a node prints its monitoring address, and returns that address.
 fn address(nodes: &Nodes, id: u64) -> String {
     retry(|| {
-        let stderr = nodes.said(id);
+        let stderr = nodes.stderr_tail(id);
         if let Some((_, after)) = stderr.split_once("/readyz on ") {
             let port = after.split([' ', '|']).next().unwrap().rsplit(':').next().unwrap();
             return Ok(format!("127.0.0.1:{port}"));
@@ -184,11 +184,11 @@ async fn metrics_port_evicts_idle_connections_and_honors_accept_header() {
             .1
             .contains("# TYPE raft_tui_elections_total counter")
     );
-    crate::support::wait::until("a log on standard error", || nodes.said(1).contains(" INFO ").then_some(()));
+    crate::support::wait::until("a log on standard error", || nodes.stderr_tail(1).contains(" INFO ").then_some(()));
 }
 
 /// Starts Prometheus with the configuration in the manual, and returns its address.
-fn prometheus(shell: &Shell, clusters: &[(&str, Nodes)]) -> (Owned, String) {
+fn prometheus(shell: &Shell, clusters: &[(&str, Nodes)]) -> (ChildGuard, String) {
     let targets = clusters.iter().map(|(name, nodes)| {
         let targets: Vec<_> = nodes.ids().into_iter().map(|id| address(nodes, id)).collect();
         serde_json::json!({"targets": targets, "labels": {"cluster": name}})
@@ -206,7 +206,7 @@ fn prometheus(shell: &Shell, clusters: &[(&str, Nodes)]) -> (Owned, String) {
     let line = format!(
         "exec prometheus --config.file prometheus.yml --storage.tsdb.path db --web.listen-address {address} --log.level error"
     );
-    (Owned(shell.command(&line).spawn().unwrap()), address)
+    (ChildGuard(shell.command(&line).spawn().unwrap()), address)
 }
 
 #[test]
@@ -249,7 +249,7 @@ fn prometheus_raises_exactly_the_right_alerts() {
         &["{}=>13"],
     );
     wait_for("sum(raft_tui_tolerated_failures)", &["{}=>4"]);
-    let _partition = Owned(ctl(&clusters[1].1, "isolate n3 --hold 9m").spawn().unwrap());
+    let _partition = ChildGuard(ctl(&clusters[1].1, "isolate n3 --hold 9m").spawn().unwrap());
     clusters[2].1.kill(3);
     (1..=3).for_each(|id| clusters[3].1.kill(id));
     wait_for(

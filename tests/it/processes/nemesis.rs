@@ -119,13 +119,13 @@ fn inject_random_fault(nodes: &mut Nodes, console: &mut Program, rng: &mut Rng, 
                 _ => format!("partition {}", names(&pair)),
             };
             // The cut may fail if a node is still restarting, so only count it on success.
-            let answer = console.ask(&cut);
+            let answer = console.request(&cut);
             if answer["ok"] == true {
                 faults.partitions += 1;
                 faults.one_way += u64::from(cut.contains('>') && !cut.contains("<>"));
             }
             sleep_between(rng, 200, 700);
-            console.ask("heal");
+            console.request("heal");
         }
     }
 }
@@ -150,28 +150,28 @@ fn history_is_linearizable_under_faults_and_membership_changes() {
     let mut faults = FaultCounts::default();
     while started.elapsed() < Duration::from_secs(seconds)
         || !faults.reaches(&minimum)
-        || operator.changed.done() < seconds / 12
+        || operator.changes.succeeded() < seconds / 12
     {
-        let all = (faults, operator.changed);
+        let all = (faults, operator.changes);
         assert!(
             started.elapsed() < Duration::from_secs(10 * seconds),
             "seed {seed}: too few faults or changes: {all:?}"
         );
-        operator.go_on(&mut nodes, &mut rng);
+        operator.step(&mut nodes, &mut rng);
         inject_random_fault(&mut nodes, &mut console, &mut rng, &mut faults);
         nodes.take_removed();
         // Usually wait for a leader, but inject a quarter of the faults without waiting.
         if rng.below(4) > 0 {
-            let _ = console.ask("wait leader timeout 5s");
+            let _ = console.request("wait leader timeout 5s");
             sleep_between(&mut rng, 200, 600);
         }
     }
     // Retry, because the console may not have reconnected to a restarted node yet.
-    eventually!(console.ask("heal")["ok"] == true, "seed {seed}: the faults cannot be healed");
-    let (members, changed) = operator.end(&mut nodes);
+    eventually!(console.request("heal")["ok"] == true, "seed {seed}: the faults cannot be healed");
+    let (members, changed) = operator.finish(&mut nodes);
     let elapsed_s = started.elapsed().as_secs();
-    let (_, summary) = load.end();
-    console.good("wait converged timeout 60s");
+    let (_, summary) = load.finish();
+    console.request_ok("wait converged timeout 60s");
     let _ = writeln!(std::io::stderr(), "nemesis, seed {seed}, {elapsed_s} s: {faults:?}, {changed:?}, {summary:?}");
     assert!(summary.ok >= 20 * elapsed_s, "only {} operations in {elapsed_s} s", summary.ok);
     assert!(
@@ -185,7 +185,7 @@ fn history_is_linearizable_under_faults_and_membership_changes() {
 /// Abandoned writes and elections can still add entries after the clients have stopped.
 fn assert_states_agree(console: &mut Program, members: usize) {
     retry(|| {
-        let status = console.good("status");
+        let status = console.request_ok("status");
         let nodes = status["status"]["nodes"].as_array().cloned().unwrap_or_default();
         let same = |field: &str| nodes.iter().all(|node| node[field] == nodes[0][field] && node[field] != Value::Null);
         if nodes.len() == members && same("applied") {
@@ -203,13 +203,13 @@ fn rolling_restart_under_load_loses_no_writes() {
     let mut console = nodes.console();
     let load = Load::start(&nodes, &["--clients", "8", "--rate", "500/s", "--keys", "20"]);
     for id in 1..=NODES {
-        assert!(nodes.terminate(id).success(), "n{id} failed: {}", nodes.said(id));
+        assert!(nodes.terminate(id).success(), "n{id} failed: {}", nodes.stderr_tail(id));
         nodes.restart(id);
         // Do not wait for equal indices on all nodes, which may never happen while clients write.
         wait_caught_up(&mut console, id);
     }
-    let (_, summary) = load.end();
+    let (_, summary) = load.finish();
     assert!(summary.ok >= 200, "{summary:?}");
-    console.good("wait converged timeout 60s");
+    console.request_ok("wait converged timeout 60s");
     assert_states_agree(&mut console, NODES as usize);
 }

@@ -49,7 +49,7 @@ fn assert_broken_route_is_diagnosed(lan: &Lan) {
     let other = followers[1];
     let route = format!("{}/32", address(other));
     lan.run_on(one, &["ip", "route", "add", "blackhole", &route]);
-    let diagnose = |lan: &Lan, topic: &str| lan.ask(&["why", topic]).text;
+    let diagnose = |lan: &Lan, topic: &str| lan.run(&["why", topic]).text;
     let link = format!("n{one}>n{other}");
     lan.until("a diagnosis of the broken link", |lan| diagnose(lan, &link).contains("no fault injected"));
     assert!(lan.set("k", 4), "writes need no link between followers");

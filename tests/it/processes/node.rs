@@ -14,7 +14,7 @@ use raft_tui::model::operation::{Access, Operation};
 use raft_tui::node::ClientOutcome;
 use raft_tui::raft::{NodeId, Role};
 use raft_tui::server::control::audit;
-use raft_tui::server::control::protocol::{ControlReply, ControlRequest, FollowDetail, FromConsole, Level};
+use raft_tui::server::control::protocol::{ControlReply, ControlRequest, FromConsole, ReadLevel, SubscriptionLevel};
 use raft_tui::transport::net::{Net as _, Tcp};
 
 use crate::support::capture;
@@ -134,7 +134,7 @@ fn operator() -> Greeting {
 async fn request_any(nodes: &BTreeMap<usize, Process>, line: &str) -> ControlReply {
     let request = match grammar::parse(line).expect("the operation should parse") {
         Operation::Submit { command, .. } => ControlRequest::Submit { command },
-        Operation::Read { query, .. } => ControlRequest::Read { query, level: Level::Linearizable },
+        Operation::Read { query, .. } => ControlRequest::Read { query, level: ReadLevel::Linearizable },
         other => panic!("{other:?}"),
     };
     retry_async(async || {
@@ -172,7 +172,7 @@ async fn three_nodes_keep_writes_across_kills_and_exit_cleanly() {
         let mut leaders = Vec::new();
         for (id, process) in &nodes {
             let mut console = log_in(process, operator()).await;
-            console.send(&FromConsole::Follow(FollowDetail::Everything { every_ms: 50 })).await;
+            console.send(&FromConsole::Follow(SubscriptionLevel::Everything { interval_ms: 50 })).await;
             let state = console.next_state().await;
             assert_eq!((state.id, state.members.len()), (NodeId(*id as u64), 3));
             leaders.extend(state.status().is_some_and(|status| status.role == Role::Leader).then_some(*id));
@@ -427,13 +427,13 @@ async fn chaos_token_allows_faults_and_is_never_written_to_data_dir() {
 fn node_log_is_rotated_by_size() {
     let mut nodes = crate::support::nodes::Nodes::start(1, &[]);
     for _ in 0..4 {
-        nodes.console().good("submit SET a 1");
+        nodes.console().request_ok("submit SET a 1");
         nodes.terminate(1);
         let log = fs::OpenOptions::new().write(true).open(nodes.path("n1/raft-tui.log"));
         log.and_then(|log| log.set_len(16 << 20)).expect("the file should be writable");
         nodes.start_all();
     }
-    nodes.console().good("submit SET a 1");
+    nodes.console().request_ok("submit SET a 1");
     nodes.terminate(1);
     let size = |suffix: &str| nodes.path(&format!("n1/raft-tui.log{suffix}")).metadata().ok().map(|meta| meta.len());
     assert!(size("").is_some_and(|bytes| (1..1 << 20).contains(&bytes)));

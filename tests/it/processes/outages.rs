@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::support::members::{Member, Running, ask, node, status, three, write};
+use crate::support::members::{Member, NodeProcess, node, run_subcommand, status, three_members, write};
 use crate::support::processes::Nodes;
 use crate::support::program::Program;
 use crate::support::wait::{eventually, until};
@@ -59,8 +59,8 @@ impl Drop for Client {
 }
 
 /// Starts three nodes, and returns their processes, their control ports and the leader's id.
-fn start_cluster(root: &std::path::Path) -> (Vec<Running>, Vec<u16>, usize) {
-    let members = three(root, &[]);
+fn start_cluster(root: &std::path::Path) -> (Vec<NodeProcess>, Vec<u16>, usize) {
+    let members = three_members(root, &[]);
     let running = members.values().map(Member::start).collect();
     let controls: Vec<_> = members.values().map(|member| member.control).collect();
     write(&controls, "city", "Oslo");
@@ -86,7 +86,7 @@ fn client_fails_over_from_frozen_leader() {
     let write = client.ask(r#"{"op":3,"f":"set","k":"city","a":"Bergen","timeout_ms":60000}"#);
     assert_eq!(write["e"], "ok", "{write}");
     // `wait leader` must succeed before the frozen node is declared unreachable.
-    let output = ask("ctl", &controls, &["wait", "leader", "--timeout", "4s"]);
+    let output = run_subcommand("ctl", &controls, &["wait", "leader", "--timeout", "4s"]);
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stdout));
     running[leader - 1].signal(Signal::CONT);
     assert!(client.end().success());
@@ -95,7 +95,7 @@ fn client_fails_over_from_frozen_leader() {
 #[test]
 fn client_answers_before_cluster_starts_and_on_sigterm() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
-    let members = three(root.path(), &[]);
+    let members = three_members(root.path(), &[]);
     let controls: Vec<_> = members.values().map(|member| member.control).collect();
     let mut client = Client::start(&controls);
     let early = client.ask(r#"{"op":1,"f":"set","k":"a","a":"1","timeout_ms":200}"#);
@@ -122,7 +122,7 @@ fn read_via_finds_node_among_several_endpoints() {
     let (_running, controls, _) = start_cluster(root.path());
     for round in 0..3 {
         for via in ["n1", "n2", "n3"] {
-            let output = ask("read", &controls, &["city", "--via", via]);
+            let output = run_subcommand("read", &controls, &["city", "--via", via]);
             let printed = String::from_utf8_lossy(&output.stderr);
             assert_eq!(output.stdout, b"Oslo\n", "{via}, round {round}: {printed}");
         }
@@ -137,7 +137,7 @@ fn timeout_flag_applies_to_requests_and_waits() {
     running.truncate(1);
     let timed = |verb: &str, extra_args: &[&str]| {
         let started = Instant::now();
-        let output = ask(verb, &controls, extra_args);
+        let output = run_subcommand(verb, &controls, extra_args);
         assert_eq!(output.status.code(), Some(1), "{verb} {extra_args:?}");
         let printed = [output.stdout, output.stderr].concat();
         (started.elapsed(), String::from_utf8_lossy(&printed).into_owned())
@@ -159,7 +159,7 @@ fn attached_status_includes_acknowledged_writes() {
     let script = root.path().join("script");
     std::fs::write(&script, "submit SET a 1\nstatus\n".repeat(10)).expect("the file should be writable");
     let script = script.to_str().expect("the path should be UTF-8");
-    let output = ask("ctl", &controls, &["--script", script, "--arm", "a test", "-o", "json"]);
+    let output = run_subcommand("ctl", &controls, &["--script", script, "--arm", "a test", "-o", "json"]);
     let mut newest = 0;
     let mut seen = 0;
     for line in String::from_utf8(output.stdout).expect("the output should be UTF-8").lines() {
@@ -298,13 +298,13 @@ fn missing_key_node_or_entry_fails_with_empty_stdout() {
 fn commands_succeed_immediately_after_heal() {
     let mut console = Program::start(&["--processes", "--nodes", "3", "--pace", "real"]);
     for (fault, line) in [("isolate all", "wait leader"), ("partition n1/n2/n3", "submit SET a 1")] {
-        console.all_good(&["wait converged", fault]);
+        console.request_all_ok(&["wait converged", fault]);
         until("the leader to step down", || {
-            console.good("status")["status"]["cluster"]["leader"].is_null().then_some(())
+            console.request_ok("status")["status"]["cluster"]["leader"].is_null().then_some(())
         });
-        console.all_good(&["heal", line]);
+        console.request_all_ok(&["heal", line]);
     }
-    console.good("quit");
+    console.request_ok("quit");
 }
 
 #[test]

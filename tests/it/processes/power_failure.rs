@@ -43,8 +43,8 @@ fn acknowledged_writes_survive_loss_of_unsynced_data() {
                 .arg("--log-file")
                 .arg(&log),
         );
-        program.good("wait leader");
-        acknowledged.check(&mut program, "the power cut");
+        program.request_ok("wait leader");
+        acknowledged.assert_none_lost(&mut program, "the power cut");
         let first = next;
         let mut answered = 0;
         while answered < WRITES {
@@ -54,12 +54,12 @@ fn acknowledged_writes_survive_loss_of_unsynced_data() {
             }
             let answer = program.answer().expect("the program should answer");
             answered += 1;
-            acknowledged.note(&answer);
+            acknowledged.record(&answer);
         }
         kill_traced(&mut program);
         // Also record the acknowledgements that were still in the pipe when the program was killed.
         while let Some(answer) = program.answer() {
-            acknowledged.note(&answer);
+            acknowledged.record(&answer);
         }
         drop(program);
         let trace = fs::read_to_string(&trace).expect("the file should be readable");
@@ -78,11 +78,11 @@ fn acknowledged_writes_survive_loss_of_unsynced_data() {
         "--log-file",
         log.to_str().expect("the path should be UTF-8"),
     ]);
-    program.good("wait leader");
-    acknowledged.check(&mut program, "the power cut");
-    program.good("wait converged");
-    assert_eq!(program.told("quarantine"), 0, "no node should be quarantined: {:#?}", program.heard);
-    assert!(program.end().success());
+    program.request_ok("wait leader");
+    acknowledged.assert_none_lost(&mut program, "the power cut");
+    program.request_ok("wait converged");
+    assert_eq!(program.count_lines("quarantine"), 0, "no node should be quarantined: {:#?}", program.output);
+    assert!(program.finish().success());
 }
 
 /// Kills the program that strace runs. strace then finishes its trace and exits.

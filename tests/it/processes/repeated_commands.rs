@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::members::{Member, ask};
+use crate::support::members::{Member, run_subcommand};
 use crate::support::nodes::{Nodes, PROGRAM};
 use crate::support::three_nodes::Cluster;
 use crate::support::wait::until;
@@ -38,8 +38,8 @@ fn cluster_status(nodes: &Nodes) -> Value {
 fn member_replace_resumes_after_interruption_and_is_idempotent() {
     let mut nodes = Nodes::start(3, &[]);
     let mut console = nodes.console();
-    console.good("submit SET a 1");
-    console.good("wait converged");
+    console.request_ok("submit SET a 1");
+    console.request_ok("wait converged");
     let new = nodes.join();
     let address = nodes.peer_address(new);
     until("n4 has joined", || nodes.log(new).contains("waiting to be added").then_some(()));
@@ -66,9 +66,9 @@ fn member_replace_resumes_after_interruption_and_is_idempotent() {
 fn uncommitted_member_change_is_reported_as_timeout() {
     let nodes = Nodes::start(3, &[]);
     let mut console = nodes.console();
-    console.good("submit SET a 1");
-    console.good("wait converged");
-    console.good("stall-disk all");
+    console.request_ok("submit SET a 1");
+    console.request_ok("wait converged");
+    console.request_ok("stall-disk all");
     let add = ["--arm", "test", "--timeout", "3s", "-o", "json", "member add n4 127.0.0.1:1 learner"];
     let (code, printed) = run(nodes.command("ctl").args(add));
     assert!(code == Some(1) && printed.contains("\"timed_out\""), "{printed}");
@@ -78,21 +78,24 @@ fn uncommitted_member_change_is_reported_as_timeout() {
 fn transfer_through_follower_waits_for_leader_connection() {
     let cluster = Cluster::start();
     for _ in 0..3 {
-        let follower = if cluster.stand().0 == "n1" { 2 } else { 1 };
-        let output =
-            ask("ctl", &[cluster.control(follower)], &["transfer", &format!("n{follower}"), "--arm", "test", "--yes"]);
+        let follower = if cluster.leader_and_term().0 == "n1" { 2 } else { 1 };
+        let output = run_subcommand(
+            "ctl",
+            &[cluster.control(follower)],
+            &["transfer", &format!("n{follower}"), "--arm", "test", "--yes"],
+        );
         let printed = String::from_utf8_lossy(&output.stdout);
         assert!(
             printed.contains("transfer") && !printed.contains("there is no leader") && !printed.contains("arm first"),
             "{output:?}"
         );
-        cluster.settled();
+        cluster.wait_converged();
     }
 }
 
 #[test]
 fn endpoints_of_two_clusters_are_refused_for_reads_and_writes() {
-    let cluster = Cluster::still();
+    let cluster = Cluster::prepare();
     let alone = |id: u64| {
         let member = cluster.members[&id].clone();
         Member { cluster: None, peers: [(id, member.listen)].into(), ..member }.start()
@@ -104,7 +107,7 @@ fn endpoints_of_two_clusters_are_refused_for_reads_and_writes() {
     }
     for (verb, argument) in [("submit", "SET a 2"), ("read", "a")] {
         let refused = until("both nodes answer in time", || {
-            Some(ask(verb, &both, &[argument])).filter(|output| !output.status.success())
+            Some(run_subcommand(verb, &both, &[argument])).filter(|output| !output.status.success())
         });
         assert!(String::from_utf8_lossy(&refused.stderr).contains("different clusters"), "{refused:?}");
     }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::support::members::{Member, Running, ask, three};
+use crate::support::members::{Member, NodeProcess, run_subcommand, three_members};
 use crate::support::processes::Nodes;
 use crate::support::program::Program;
 use crate::support::wait::until;
@@ -85,7 +85,7 @@ impl Drop for SchedulerMonitor {
 /// Waits for a leader, and returns its id and term.
 fn leader_and_term(console: &mut Program) -> (usize, u64) {
     let leader = console.leader();
-    let status = console.good("status");
+    let status = console.request_ok("status");
     let term = status["status"]["cluster"]["term"].as_u64().expect("there should be a leader");
     (leader.trim_start_matches('n').parse().expect("the number should parse"), term)
 }
@@ -97,13 +97,13 @@ fn leader_and_term(console: &mut Program) -> (usize, u64) {
 #[ignore = "slow"]
 fn briefly_paused_leader_stays_leader() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
-    let members = three(root.path(), &[]);
+    let members = three_members(root.path(), &[]);
     let running: Vec<_> = members.values().map(Member::start).collect();
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_raft-tui"));
     command.args(["attach", "--json", &format!("127.0.0.1:{}", members[&1].control)]);
     let mut console = Program::spawn(&mut command);
     let mut now = leader_and_term(&mut console);
-    let scheduler = SchedulerMonitor::watch(running.iter().map(Running::pid).collect());
+    let scheduler = SchedulerMonitor::watch(running.iter().map(NodeProcess::pid).collect());
     let started = Instant::now();
     let mut checked = 0;
     while checked < PAUSES && started.elapsed() < TIME_LIMIT {
@@ -143,11 +143,11 @@ fn leader_replaces_its_corrupt_snapshot() {
     let arguments =
         ["--processes", "--pace", "real", "--nodes", "3", "--snapshot-entries", "40", "--data-dir", &data_arg];
     let mut console = Program::start(&arguments);
-    console.all_good(&["wait leader", "crash n3", "wait leader", "load 400/s 1s", "wait converged"]);
+    console.request_all_ok(&["wait leader", "crash n3", "wait leader", "load 400/s 1s", "wait converged"]);
     // Wait until each node has a single, recent snapshot, so that no snapshot is still being
     // written.
     until("the final snapshots", || {
-        let status = console.good("status");
+        let status = console.request_ok("status");
         let is_last = |node: usize| {
             let node = &status["status"]["nodes"][node];
             node["snapshot"].as_u64().zip(node["applied"].as_u64()).is_some_and(|(last, applied)| applied < last + 40)
@@ -160,8 +160,8 @@ fn leader_replaces_its_corrupt_snapshot() {
         bytes[middle] ^= 1;
         std::fs::write(&file, bytes).expect("the file should be writable");
     }
-    console.all_good(&["restart n3", "wait converged timeout 50s"]);
-    let alarms = console.good("status")["status"]["cluster"]["alarms"].to_string();
+    console.request_all_ok(&["restart n3", "wait converged timeout 50s"]);
+    let alarms = console.request_ok("status")["status"]["cluster"]["alarms"].to_string();
     assert!(alarms.contains("was damaged, and a new snapshot was taken"), "{alarms}");
 }
 
@@ -172,7 +172,7 @@ fn node_with_stalled_disk_exits_and_cluster_continues() {
     let nodes = Nodes::start(0, true);
     let token = nodes.token("all");
     let root = tempfile::tempdir().expect("the temp dir should be created");
-    let mut members = three(root.path(), &["--chaos", "--enable-chaos", "--token-file", &token]);
+    let mut members = three_members(root.path(), &["--chaos", "--enable-chaos", "--token-file", &token]);
     for member in members.values_mut() {
         member.cluster = None;
     }
@@ -182,19 +182,19 @@ fn node_with_stalled_disk_exits_and_cluster_continues() {
     let mut console = Program::spawn(command.arg(format!("127.0.0.1:{}", members[&1].control)));
     let leader = leader_and_term(&mut console).0;
     let follower = leader % 3;
-    console.all_good(&["arm drill 15m a test", &format!("slow-disk n{} 1m", follower + 1), "submit SET a 1"]);
+    console.request_all_ok(&["arm drill 15m a test", &format!("slow-disk n{} 1m", follower + 1), "submit SET a 1"]);
     until("the disk alarm", || {
-        let status = console.good("status");
+        let status = console.request_ok("status");
         status["status"]["cluster"]["alarms"].to_string().contains("the disk is slow or stalled").then_some(())
     });
     let controls: Vec<_> = members.values().map(|member| member.control).collect();
-    let check = ask("check", &controls, &["--expect", "3", "--token-file", &token]);
+    let check = run_subcommand("check", &controls, &["--expect", "3", "--token-file", &token]);
     assert_eq!(check.status.code(), Some(1), "expected a warning: {}", String::from_utf8_lossy(&check.stdout));
     let code = until("the node to exit", || running[follower].exit_code());
     assert_eq!(code, 74);
     let stderr = std::fs::read_to_string(members[&(follower as u64 + 1)].dir.with_extension("stderr"));
     assert!(stderr.as_deref().is_ok_and(|stderr| stderr.contains("has not responded for 20 s")), "{stderr:?}");
-    let written: Value = console.good("submit SET a 2");
+    let written: Value = console.request_ok("submit SET a 2");
     assert_eq!(written["kind"], "applied");
 }
 
@@ -225,14 +225,14 @@ fn database_threads(pid: u32) -> (usize, u64) {
 #[test]
 fn database_flush_uses_one_thread_and_little_cpu() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
-    let members = three(root.path(), &[]);
+    let members = three_members(root.path(), &[]);
     let running: Vec<_> = members.values().map(Member::start).collect();
     let controls: Vec<_> = members.values().map(|member| member.control).collect();
     let flushed = || members.values().map(|member| tables(&member.dir.join("db"))).min().unwrap_or_default();
     let before = flushed();
     let started = Instant::now();
     until("a flush on every node", || {
-        ask("load", &controls, &["--duration", "1s", "--value-size", "20000", "--mix", "set=100"]);
+        run_subcommand("load", &controls, &["--duration", "1s", "--value-size", "20000", "--mix", "set=100"]);
         (flushed() > before).then_some(())
     });
     let elapsed = started.elapsed();

@@ -5,16 +5,21 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::support::members::{Member, alarm, ask, copy, node, read, status};
+use crate::support::members::{Member, copy_dir, node, read, run_subcommand, status, wait_for_alarm};
 use crate::support::three_nodes::Cluster;
 use crate::support::wait::until;
 
 fn leader(cluster: &Cluster) -> u64 {
-    cluster.stand().0.as_str().and_then(|id| id.strip_prefix('n')?.parse().ok()).expect("there should be a leader")
+    cluster
+        .leader_and_term()
+        .0
+        .as_str()
+        .and_then(|id| id.strip_prefix('n')?.parse().ok())
+        .expect("there should be a leader")
 }
 
 fn exit_code_of_check(cluster: &Cluster) -> Option<i32> {
-    ask("check", &cluster.controls(), &["--expect", "3"]).status.code()
+    run_subcommand("check", &cluster.controls(), &["--expect", "3"]).status.code()
 }
 
 #[test]
@@ -25,26 +30,26 @@ fn last_node_with_acknowledged_writes_halts_to_preserve_them() {
     let stopped = (intact + 1) % 3 + 1;
     let snapshot = cluster.root.path().join("snapshot");
     cluster.running[&restored].signal(Signal::STOP);
-    copy(&cluster.members[&restored].dir, &snapshot);
+    copy_dir(&cluster.members[&restored].dir, &snapshot);
     cluster.running[&restored].signal(Signal::CONT);
     cluster.terminate(stopped);
     cluster.write("acknowledged");
     until("the intact node has applied the write", || {
         let local = ["acknowledged", "--level", "local", "--via", &format!("n{intact}")];
-        ask("read", &[cluster.control(intact)], &local).status.success().then_some(())
+        run_subcommand("read", &[cluster.control(intact)], &local).status.success().then_some(())
     });
     cluster.running.remove(&restored);
     cluster.terminate(intact);
     cluster.members.get_mut(&restored).expect("the node should exist").dir = snapshot;
-    cluster.run(restored);
-    cluster.run(stopped);
+    cluster.start_node(restored);
+    cluster.start_node(stopped);
     cluster.write("other");
 
     let intact = cluster.members[&intact].clone();
-    let (code, stderr) = intact.end(&[]);
+    let (code, stderr) = intact.run_to_exit(&[]);
     assert!(code == Some(70) && stderr.contains("is committed here"), "{code:?}: {stderr}");
     until("check is CRITICAL", || (exit_code_of_check(&cluster) == Some(2)).then_some(()));
-    let (code, stderr) = intact.end(&[]);
+    let (code, stderr) = intact.run_to_exit(&[]);
     assert!(
         code == Some(70) && stderr.contains("is committed here") && stderr.contains("/halted"),
         "{code:?}: {stderr}"
@@ -72,16 +77,16 @@ fn wiped_majority_does_not_serve_even_after_survivor_stops() {
     let wiped = [cluster.control(2), cluster.control(3)];
     let assert_excluded = |cluster: &mut Cluster| {
         for id in [2, 3] {
-            cluster.run(id);
-            alarm(&[cluster.control(id)], id, "neither votes nor serves");
+            cluster.start_node(id);
+            wait_for_alarm(&[cluster.control(id)], id, "neither votes nor serves");
         }
-        assert!(!ask("submit", &wiped, &["SET a 1", "--timeout", "2s"]).status.success());
-        let local = ask("read", &wiped, &["first", "--level", "local", "--via", "n2", "--timeout", "2s"]);
+        assert!(!run_subcommand("submit", &wiped, &["SET a 1", "--timeout", "2s"]).status.success());
+        let local = run_subcommand("read", &wiped, &["first", "--level", "local", "--via", "n2", "--timeout", "2s"]);
         assert!(String::from_utf8_lossy(&local.stderr).starts_with("read failed"), "{local:?}");
         until("check is CRITICAL", || (exit_code_of_check(cluster) == Some(2)).then_some(()));
     };
     assert_excluded(&mut cluster);
-    let diagnosis = String::from_utf8_lossy(&ask("why", &cluster.controls(), &[]).stdout).into_owned();
+    let diagnosis = String::from_utf8_lossy(&run_subcommand("why", &cluster.controls(), &[]).stdout).into_owned();
     assert!(diagnosis.contains("raft-tui recover"), "{diagnosis}");
     assert!(diagnosis.matches("alarm on n1: n2 at").count() <= 1, "{diagnosis}");
     for (id, logged) in [(1, "has a different store than before"), (2, "neither votes nor serves")] {
@@ -98,19 +103,19 @@ fn wiped_majority_does_not_serve_even_after_survivor_stops() {
 #[ignore = "slow"]
 fn voters_honor_lease_after_restart_with_shorter_timeout() {
     const LEASE: Duration = Duration::from_secs(3);
-    let mut cluster = Cluster::still();
+    let mut cluster = Cluster::prepare();
     for id in 1..=3 {
         cluster.members.get_mut(&id).expect("the node should exist").extra_args =
             ["--lease-reads", "--election-timeout", "3s"].map(str::to_owned).into();
-        cluster.run(id);
+        cluster.start_node(id);
     }
     cluster.write("first");
-    cluster.settled();
+    cluster.wait_converged();
     cluster.running.clear();
     let restarted = Instant::now();
     for id in [1, 2] {
         cluster.members.get_mut(&id).expect("the node should exist").extra_args.clear();
-        cluster.run(id);
+        cluster.start_node(id);
     }
     cluster.write("second");
     assert!(restarted.elapsed() >= LEASE, "{:?}", restarted.elapsed());
@@ -124,9 +129,9 @@ fn founder_of_grown_cluster_recovers_from_lost_log() {
     let mut console = nodes.console();
     for _ in 0..2 {
         let id = nodes.join();
-        console.good(&format!("member add n{id} {}", nodes.peer_address(id)));
+        console.request_ok(&format!("member add n{id} {}", nodes.peer_address(id)));
     }
-    console.good("submit SET a 1");
+    console.request_ok("submit SET a 1");
     nodes.terminate(1);
     fs::remove_dir_all(nodes.path("n1/db")).expect("the directory should be removed");
     nodes.restart(1);
@@ -147,7 +152,7 @@ fn stray_files_in_data_dir_do_not_cause_log_loss() {
     cluster.terminate(1);
     for stray in ["db/keyspaces/1/tables/notes.txt", "db/0 copy.jnl"] {
         fs::write(dir.join(stray), "x").expect("the file should be writable");
-        let (code, stderr) = cluster.members[&1].end(&[]);
+        let (code, stderr) = cluster.members[&1].run_to_exit(&[]);
         assert!(code == Some(76) && stderr.contains(stray), "{code:?}: {stderr}");
         fs::remove_file(dir.join(stray)).expect("the file should be removed");
     }
@@ -157,7 +162,7 @@ fn stray_files_in_data_dir_do_not_cause_log_loss() {
         }
     }
     cluster.running.clear();
-    cluster.run(1);
+    cluster.start_node(1);
     let report = until("n1 reports", || {
         Some(node(&status(&[cluster.control(1)]), 1).clone()).filter(|report| report["term"].is_u64())
     });

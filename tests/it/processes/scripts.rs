@@ -56,51 +56,55 @@ fn sides(leader: &str) -> (Vec<String>, Vec<String>) {
 }
 
 fn partition(program: &mut Program, one: &[String], other: &[String]) {
-    program.good(&format!("partition {}/{}", one.join(","), other.join(",")));
+    program.request_ok(&format!("partition {}/{}", one.join(","), other.join(",")));
 }
 
 #[test]
 fn leader_in_minority_cannot_commit() {
     let mut program = Program::start(&["--pace", "real", "--memory"]);
     let leader = program.leader();
-    program.good("submit SET a before");
+    program.request_ok("submit SET a before");
     let (minority, majority) = sides(&leader);
     partition(&mut program, &minority, &majority);
     // The leader has not noticed the partition and accepts the command, but must not acknowledge
     // it.
-    let answer = program.ask(&format!("submit via {leader} SET a lost"));
+    let answer = program.request(&format!("submit via {leader} SET a lost"));
     assert_eq!(answer["ok"], false, "{answer}");
     assert_ne!(answer["kind"], "applied");
     let next = program.leader();
     assert!(majority.contains(&next), "the leader {next} should be in {majority:?}");
-    program.good("submit SET a after");
-    program.all_good(&["heal", "wait converged"]);
+    program.request_ok("submit SET a after");
+    program.request_all_ok(&["heal", "wait converged"]);
     assert_eq!(program.value("read a"), "after");
-    assert_eq!(program.end().code(), Some(1), "the failed command should set the exit code");
+    assert_eq!(program.finish().code(), Some(1), "the failed command should set the exit code");
 }
 
 #[test]
 fn healing_truncates_the_conflicting_suffix() {
     let mut program = Program::start(&["--pace", "real", "--memory"]);
     let leader = program.leader();
-    program.good("submit SET a before");
+    program.request_ok("submit SET a before");
     let (minority, majority) = sides(&leader);
     partition(&mut program, &minority, &majority);
     // These entries only reach the minority, so they must never be applied.
     for number in 0..3 {
-        program.ask(&format!("submit via {leader} SET a lost-{number}"));
+        program.request(&format!("submit via {leader} SET a lost-{number}"));
     }
     program.leader();
-    program.good("submit SET a after");
-    program.all_good(&["heal", "wait converged"]);
+    program.request_ok("submit SET a after");
+    program.request_all_ok(&["heal", "wait converged"]);
     assert_eq!(program.value("read a"), "after");
-    assert!(program.told("\"what\":\"truncate ") > 0, "a log should be truncated: {:#?}", program.last());
+    assert!(
+        program.count_lines("\"what\":\"truncate ") > 0,
+        "a log should be truncated: {:#?}",
+        program.recent_output()
+    );
     assert_eq!(
-        program.told("SET a lost"),
-        program.told("\"command\":\"submit via"),
+        program.count_lines("SET a lost"),
+        program.count_lines("\"command\":\"submit via"),
         "no lost command should be applied"
     );
-    program.end();
+    program.finish();
 }
 
 #[test]
@@ -108,36 +112,40 @@ fn lagging_follower_receives_snapshot() {
     let mut program = Program::start(&["--pace", "real", "--memory", "--nodes", "3", "--snapshot-entries", "50"]);
     let leader = program.leader();
     let lagging = if leader == "n1" { "n2" } else { "n1" };
-    program.good(&format!("crash {lagging}"));
+    program.request_ok(&format!("crash {lagging}"));
     for number in 0..200 {
-        program.good(&format!("submit SET k{} {number}", number % 10));
+        program.request_ok(&format!("submit SET k{} {number}", number % 10));
     }
-    program.all_good(&[&format!("restart {lagging}"), "wait converged"]);
-    assert!(program.told("snapshot 1") + program.told("\"what\":\"snapshot") > 0, "{:#?}", program.last());
+    program.request_all_ok(&[&format!("restart {lagging}"), "wait converged"]);
+    assert!(
+        program.count_lines("snapshot 1") + program.count_lines("\"what\":\"snapshot") > 0,
+        "{:#?}",
+        program.recent_output()
+    );
     assert_eq!(program.value(&format!("read via {lagging} k9")), "199");
-    program.end();
+    program.finish();
 }
 
 #[test]
 fn stop_freezes_cluster_time_until_resume() {
     let mut program = Program::start(&["--pace", "real", "--memory", "--nodes", "3"]);
-    program.all_good(&["wait leader", "stop"]);
-    let before = program.good("status");
-    let waited = program.ask("wait down n1 timeout 300ms");
+    program.request_all_ok(&["wait leader", "stop"]);
+    let before = program.request_ok("status");
+    let waited = program.request("wait down n1 timeout 300ms");
     assert_eq!(waited["kind"], "timed_out", "{waited}");
-    let after = program.good("status");
+    let after = program.request_ok("status");
     assert_eq!(before["status"]["cluster"]["at_us"], after["status"]["cluster"]["at_us"]);
     assert_eq!(after["status"]["cluster"]["stopped"], true);
-    program.all_good(&["resume", "submit SET k v"]);
-    assert_eq!(program.end().code(), Some(1), "the timeout should set the exit code");
+    program.request_all_ok(&["resume", "submit SET k v"]);
+    assert_eq!(program.finish().code(), Some(1), "the timeout should set the exit code");
 }
 
 #[test]
 fn disk_failure_halts_only_its_node() {
     let mut program = Program::start(&["--pace", "real", "--memory", "--nodes", "3"]);
     let victim = if program.leader() == "n1" { "n2" } else { "n1" };
-    program.all_good(&[&format!("fail-disk {victim}"), "submit SET k v", &format!("wait down {victim}")]);
-    assert!(program.told(&format!("{victim} halts: ")) > 0, "{:#?}", program.last());
-    program.good("submit SET k w");
-    assert_eq!(program.end().code(), Some(0), "an injected halt should not fail the script");
+    program.request_all_ok(&[&format!("fail-disk {victim}"), "submit SET k v", &format!("wait down {victim}")]);
+    assert!(program.count_lines(&format!("{victim} halts: ")) > 0, "{:#?}", program.recent_output());
+    program.request_ok("submit SET k w");
+    assert_eq!(program.finish().code(), Some(0), "an injected halt should not fail the script");
 }

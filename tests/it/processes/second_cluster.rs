@@ -1,13 +1,13 @@
 //! Tests nodes that their peers refuse because of a wiped or outdated data directory.
 
-use crate::support::command::{Owned, Ran};
+use crate::support::command::{ChildGuard, CommandOutput};
 use crate::support::nodes::free_ports;
 use crate::support::shell::Shell;
 use crate::support::wait::{retry, until};
 
 /// A cluster that started with only n1, and then added n2 and n3.
 struct GrownCluster {
-    nodes: [Option<Owned>; 5],
+    nodes: [Option<ChildGuard>; 5],
     shell: Shell,
     ports: Vec<u16>,
 }
@@ -33,7 +33,7 @@ impl GrownCluster {
         let line = format!(
             "exec raft-tui node --id {id} -d n{id} --listen {peer} --control {control} {start_flags}{founder} &> out{id}"
         );
-        self.nodes[id] = Some(Owned(self.shell.command(&line).spawn().expect("the node should start")));
+        self.nodes[id] = Some(ChildGuard(self.shell.command(&line).spawn().expect("the node should start")));
     }
 
     fn add(&mut self, id: usize) {
@@ -41,11 +41,11 @@ impl GrownCluster {
         self.expect(&[1], &format!("ctl member add n{id} {} --arm test --yes", self.address(id)), 0, "");
     }
 
-    fn expect(&self, ids: &[usize], arguments: &str, code: i32, text: &str) -> Ran {
+    fn expect(&self, ids: &[usize], arguments: &str, code: i32, text: &str) -> CommandOutput {
         let endpoints: Vec<_> = ids.iter().map(|id| self.address(id + 5)).collect();
         retry(|| {
             let output = self.shell.run(&format!("raft-tui {arguments} --endpoints {}", endpoints.join(",")));
-            if output.code == code && output.has(&[text]) {
+            if output.code == code && output.contains_all(&[text]) {
                 Ok(output)
             } else {
                 Err(format!("{arguments}: {output:?}"))

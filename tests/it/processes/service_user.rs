@@ -2,7 +2,7 @@
 
 use std::os::unix::process::CommandExt as _;
 
-use crate::support::command::Owned;
+use crate::support::command::ChildGuard;
 use crate::support::nodes::{PROGRAM, free_ports};
 use crate::support::require::{Need, require};
 use crate::support::shell::Shell;
@@ -15,7 +15,7 @@ const NODE: &str = "node --id 1 --cluster proof --peers 1=127.0.0.1:1 --listen 1
 fn assert_service_reads_data(shell: &Shell, data_dir: &str) {
     let control = format!("127.0.0.1:{}", free_ports(1)[0]);
     let mut node = shell.command(&format!("exec ./program {NODE} --control {control} -d {data_dir} > log 2>&1"));
-    let _node = Owned(node.uid(SERVICE_USER).gid(SERVICE_USER).spawn().expect("the node should start"));
+    let _node = ChildGuard(node.uid(SERVICE_USER).gid(SERVICE_USER).spawn().expect("the node should start"));
     let read = format!("raft-tui read city --endpoints {control}");
     eventually!(shell.run(&read).text == "Oslo", "{data_dir}: {}", shell.read("log"));
 }

@@ -26,7 +26,7 @@ fn keys_inject_and_heal_faults() {
     let mut terminal = Terminal::start(120, 40, &["--nodes", "5", "--pace", "real", "--seed", "7"]);
     terminal.until_shown("leads t");
     terminal.until("a writable cluster", |screen| screen.contains("writes work"));
-    assert!(terminal.is_taken(), "the alternate screen should be active");
+    assert!(terminal.is_alternate_screen(), "the alternate screen should be active");
     terminal.press("sSET colour blue\r");
     terminal.until_shown("stored (entry");
     terminal.press("Rcolour\r");
@@ -48,9 +48,9 @@ fn keys_inject_and_heal_faults() {
     terminal.press("X");
     terminal.until_shown("X does nothing here; ? lists the keys");
     terminal.press("q");
-    let status = terminal.end();
+    let status = terminal.wait();
     assert!(status.success(), "{status:?}");
-    terminal.until("the normal screen", |_| !terminal.is_taken());
+    terminal.until("the normal screen", |_| !terminal.is_alternate_screen());
     assert!(!terminal.is_cursor_hidden(), "the cursor should be visible");
 }
 
@@ -64,7 +64,7 @@ fn dashboard_redraws_after_resize() {
         screen.contains("LEADER") && screen.lines().all(|line| line.chars().count() <= 80)
     });
     terminal.press("q");
-    assert!(terminal.end().success());
+    assert!(terminal.wait().success());
 }
 
 #[test]
@@ -73,8 +73,8 @@ fn fatal_signals_restore_terminal() {
     for sent in usual.into_iter().chain([Signal::ABORT, Signal::VTALARM, Signal::PROF, Signal::IO, Signal::XCPU]) {
         let mut terminal = console(80, 24);
         signal(&terminal, sent);
-        terminal.end();
-        terminal.until("the normal screen", |_| !terminal.is_taken());
+        terminal.wait();
+        terminal.until("the normal screen", |_| !terminal.is_alternate_screen());
         assert!(!terminal.is_cursor_hidden(), "the cursor should be visible after {sent:?}");
     }
 }
@@ -83,7 +83,7 @@ fn fatal_signals_restore_terminal() {
 fn dashboard_exits_when_terminal_closes() {
     let mut terminal = console(80, 24);
     terminal.close();
-    terminal.end();
+    terminal.wait();
 }
 
 #[test]
@@ -94,34 +94,34 @@ fn ctrl_z_restores_terminal_until_resumed() {
     terminal.press(&format!("{program} --nodes 3 --pace real --memory\r"));
     terminal.until_shown("LEADER");
     terminal.press("\u{1a}");
-    terminal.until("the normal screen", |_| !terminal.is_taken());
+    terminal.until("the normal screen", |_| !terminal.is_alternate_screen());
     terminal.until_shown("Stopped");
     terminal.press("fg\r");
     terminal.until_shown("LEADER");
-    assert!(terminal.is_taken(), "the alternate screen should be active again");
+    assert!(terminal.is_alternate_screen(), "the alternate screen should be active again");
     terminal.press("q");
-    terminal.until("the normal screen after quitting", |_| !terminal.is_taken());
+    terminal.until("the normal screen after quitting", |_| !terminal.is_alternate_screen());
     terminal.press("exit $?\r");
-    assert!(terminal.end().success());
+    assert!(terminal.wait().success());
 }
 
 #[test]
 fn dashboard_adapts_to_terminal_query_replies() {
     let start = || Terminal::start(100, 30, &["--nodes", "3", "--pace", "real", "--memory"]);
     let mut light = start();
-    light.answer("\x1b]11;rgb:fdfd/f6f6/e3e3\x1b\\\x1b[?2026;2$y\x1b[1;5R\x1b[?62;22c");
+    light.answer_queries("\x1b]11;rgb:fdfd/f6f6/e3e3\x1b\\\x1b[?2026;2$y\x1b[1;5R\x1b[?62;22c");
     light.until("a leader in ASCII", |screen| screen.contains("* LEADER"));
     assert_ne!(light.background(), vt100::Color::Default, "the light theme should set a background");
-    assert!(light.whole_frames() > 0);
+    assert!(light.synchronized_frames() > 0);
     light.press("q");
-    light.until_left();
+    light.until_normal_screen();
 
     let mut dark = start();
-    dark.answer("\x1b]11;rgb:0000/0000/0000\x07\x1b[?2026;0$y\x1b[1;3R\x1b[?62;22c");
+    dark.answer_queries("\x1b]11;rgb:0000/0000/0000\x07\x1b[?2026;0$y\x1b[1;3R\x1b[?62;22c");
     dark.until_shown("★ LEADER");
-    assert_eq!((dark.background(), dark.whole_frames()), (vt100::Color::Default, 0));
+    assert_eq!((dark.background(), dark.synchronized_frames()), (vt100::Color::Default, 0));
     dark.press("q");
-    dark.until_left();
+    dark.until_normal_screen();
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn copying_selection_requires_clipboard_flag() {
     let start = |extra_args: &[&str]| {
         let arguments = [&["--nodes", "3", "--pace", "real", "--memory"], extra_args].concat();
         let mut terminal = Terminal::start(100, 30, &arguments);
-        terminal.let_copy();
+        terminal.allow_clipboard();
         terminal.until_shown("LEADER");
         terminal.press("2y");
         terminal
@@ -138,7 +138,7 @@ fn copying_selection_requires_clipboard_flag() {
     silent.until_shown("copying is off");
     assert_eq!(silent.copied(), None);
     silent.press("q");
-    silent.until_left();
+    silent.until_normal_screen();
 
     let mut terminal = start(&["--clipboard"]);
     terminal.until("the copied node", |_| {
@@ -151,7 +151,7 @@ fn copying_selection_requires_clipboard_flag() {
         terminal.copied().as_deref() == Some("raft-tui ctl 'crash n2' --endpoints lab:3 --yes")
     });
     terminal.press("q");
-    terminal.until_left();
+    terminal.until_normal_screen();
 }
 
 #[test]
@@ -164,14 +164,14 @@ fn settings_and_key_bindings_load_from_files() {
     std::fs::write(dir.join("keys.toml"), "crash = \"K\"\n").expect("the file should be writable");
     let environment = [("XDG_CONFIG_HOME", home.path().to_str().expect("the path should be UTF-8"))];
     for arguments in [&["--memory"][..], &["sim", "--screen"]] {
-        let mut terminal = Terminal::start_in(120, 40, arguments, &environment);
+        let mut terminal = Terminal::start_with_env(120, 40, arguments, &environment);
         let is_heading = |line: &str| line.replace(' ', "").contains("#roleepochdigest");
         terminal.until("the configured columns and key", |screen| {
             screen.lines().any(is_heading) && screen.contains("K crash")
         });
 
         terminal.press("q");
-        terminal.until_left();
+        terminal.until_normal_screen();
     }
 }
 
@@ -196,7 +196,7 @@ fn edited_theme_file_is_reloaded() {
     terminal.until_shown("did you mean \"blue\"");
     assert_eq!(terminal.background(), vt100::Color::Rgb(0x80, 0, 0), "the last valid theme should stay active");
     terminal.press("q");
-    terminal.until_left();
+    terminal.until_normal_screen();
 }
 
 /// The environment variable that makes the child process panic. Its value is the log file's path.
@@ -210,15 +210,15 @@ fn panic_restores_terminal_and_names_log_file() {
         raft_tui::cli::telemetry::install_panic_hook(log.into(), raft_tui::tui::restore);
         let runtime = tokio::runtime::Runtime::new().expect("the runtime should start");
         let _guard = runtime.enter();
-        let screen = raft_tui::tui::terminal::Screen::take().expect("the terminal should be available");
+        let screen = raft_tui::tui::terminal::Screen::open().expect("the terminal should be available");
         assert!(screen.size().is_err(), "deliberate panic");
         return;
     }
-    let mut terminal = Terminal::this_test(80, 24, name, PANIC_VARIABLE, "/somewhere/raft-tui.log");
-    let status = terminal.end();
+    let mut terminal = Terminal::start_test(80, 24, name, PANIC_VARIABLE, "/somewhere/raft-tui.log");
+    let status = terminal.wait();
     assert!(!status.success(), "a panic should fail the process");
     terminal.until_shown("details are in /somewhere/raft-tui.log");
-    assert!(!terminal.is_taken(), "the normal screen should be restored");
+    assert!(!terminal.is_alternate_screen(), "the normal screen should be restored");
     assert!(!terminal.is_cursor_hidden(), "the cursor should be visible");
 }
 
@@ -286,7 +286,7 @@ fn allow_list_rejects_unexpected_control_sequences() {
 
 #[test]
 fn test_terminal_checks_output_against_allow_list() {
-    let terminal = Terminal::other(80, 24, "printf", &[r"hello \033]52;c;cm0gLXJm\007"]);
+    let terminal = Terminal::start_program(80, 24, "printf", &[r"hello \033]52;c;cm0gLXJm\007"]);
     terminal.until_shown("hello");
     let violation = until("the sequence to be reported", || terminal.take_violation());
     assert!(violation.contains("ESC ']'"), "{violation}");
@@ -341,5 +341,5 @@ fn hostile_keys_and_values_are_shown_as_escapes() {
     terminal.press("\x03");
     terminal.until("the prompt to close", |screen| !screen.contains("read>"));
     terminal.press("q");
-    assert!(terminal.end().success());
+    assert!(terminal.wait().success());
 }

@@ -122,8 +122,8 @@ impl Drop for Servers {
 /// Tries to reserve five names, and returns those that were acknowledged.
 fn reserve_names(console: &mut Program, round: &str) -> Vec<String> {
     let names = (0..5).map(|id| format!("{round}-{id}"));
-    let taken: Vec<_> = names.filter(|name| console.ask(&format!("submit {name}"))["reply"] == "yours").collect();
-    assert!(!taken.is_empty(), "{round}: nothing was acknowledged; recent output: {:#?}", console.last());
+    let taken: Vec<_> = names.filter(|name| console.request(&format!("submit {name}"))["reply"] == "yours").collect();
+    assert!(!taken.is_empty(), "{round}: nothing was acknowledged; recent output: {:#?}", console.recent_output());
     taken
 }
 
@@ -136,31 +136,31 @@ fn custom_state_machine_keeps_acknowledged_writes_under_faults() {
     let mut servers = Servers::start();
     let mut console = servers.attach();
     console.leader();
-    console.good("arm drill 10m a test");
+    console.request_ok("arm drill 10m a test");
     let mut taken = reserve_names(&mut console, "first");
     // The console does not know this state machine's syntax, so the error must come from a node.
-    let refused = console.ask("submit two words");
+    let refused = console.request("submit two words");
     let text = refused["text"].as_str().expect("the field should be a string");
     assert!(text.ends_with("a name is one word, such as `submit alice`"), "{refused}");
-    assert_eq!(console.ask("submit FIRST-0")["reply"], "taken");
+    assert_eq!(console.request("submit FIRST-0")["reply"], "taken");
 
     let killed = node_id(&console.leader());
     servers.kill(killed);
     taken.extend(reserve_names(&mut console, "killed"));
     servers.run(killed, &[]);
-    console.good("wait converged");
+    console.request_ok("wait converged");
 
-    console.good("isolate leader");
+    console.request_ok("isolate leader");
     taken.extend(reserve_names(&mut console, "partitioned"));
-    console.good("heal");
-    console.good("wait converged");
+    console.request_ok("heal");
+    console.request_ok("wait converged");
 
     let crashed = node_id(&console.leader());
-    console.good(&format!("crash n{crashed}"));
+    console.request_ok(&format!("crash n{crashed}"));
     servers.kill(crashed);
     servers.run(crashed, &[]);
     taken.extend(reserve_names(&mut console, "crashed"));
-    console.good("wait converged");
+    console.request_ok("wait converged");
 
     for name in &taken {
         assert_eq!(console.value(&format!("read {name}")), "taken", "{name} should not be lost");

@@ -32,8 +32,8 @@ fn token_reload_revokes_connections_and_invalid_file_grants_nothing() {
     set_tokens(format!("{ann}{bob}"));
     until("bob's token is accepted", || (submit("bob") == Some(0)).then_some(()));
     let mut console = Program::spawn(command("attach", "bob").arg("--json"));
-    console.good("arm operate 15m test");
-    console.good("submit SET a 1");
+    console.request_ok("arm operate 15m test");
+    console.request_ok("submit SET a 1");
 
     set_tokens(format!("{ann}{cay}not a token\n"));
     until("bob's token is refused", || (submit("bob") == REFUSED).then_some(()));

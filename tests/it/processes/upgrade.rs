@@ -11,7 +11,7 @@ use crate::support::wait::retry;
 /// upgrade.
 fn wait_for_log_version(console: &mut Program, version: u16, waits_for: &Value) {
     retry(|| {
-        let cluster = console.good("status")["status"]["cluster"].clone();
+        let cluster = console.request_ok("status")["status"]["cluster"].clone();
         if cluster["log_version"] == version && cluster["log_version_waits_for"] == *waits_for {
             return Ok(());
         }
@@ -33,18 +33,18 @@ fn older_member_blocks_log_version_until_upgraded() {
     let mut console = nodes.console();
     wait_for_log_version(&mut console, 1, &json!("n3"));
     // Writes still work, without the features that the older node lacks.
-    console.good("submit SET a 1");
+    console.request_ok("submit SET a 1");
     assert!(nodes.terminate(3).success());
     set(3, "");
     nodes.restart(3);
     wait_for_log_version(&mut console, VERSION, &Value::Null);
-    console.good("submit SET a 2");
-    console.good("member demote n3");
+    console.request_ok("submit SET a 2");
+    console.request_ok("member demote n3");
     // After the log version is raised, a downgraded node refuses to start.
     assert!(nodes.terminate(3).success());
     set(3, "wire-version = 4");
     nodes.restart(3);
-    assert_eq!(nodes.wait_end(3), Some(78), "{}", nodes.said(3));
-    assert!(nodes.said(3).contains("its log requires peer protocol version 5"), "{}", nodes.said(3));
+    assert_eq!(nodes.wait_for_exit(3), Some(78), "{}", nodes.stderr_tail(3));
+    assert!(nodes.stderr_tail(3).contains("its log requires peer protocol version 5"), "{}", nodes.stderr_tail(3));
     assert_eq!(console.value("read a"), "2");
 }

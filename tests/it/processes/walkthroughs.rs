@@ -76,7 +76,7 @@ impl Walkthrough {
     fn quit(mut self) {
         assert_eq!(self.steps.next(), None, "a step of the page is not tested");
         self.terminal.press("q");
-        assert!(self.terminal.end().success());
+        assert!(self.terminal.wait().success());
     }
 }
 
@@ -146,7 +146,7 @@ fn simulation_guide_time_travel_works_as_documented() {
         walkthrough.terminal.press(&format!("{key}{node}"));
         walkthrough.terminal.until_shown(&format!("▶ n{node} "));
         walkthrough.terminal.until_shown("PAST");
-        if walkthrough.terminal.picture().contains("n3 ★ LEADER") {
+        if walkthrough.terminal.screen().contains("n3 ★ LEADER") {
             break;
         }
     }

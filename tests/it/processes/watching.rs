@@ -7,7 +7,7 @@ use raft_tui::machine::kv::KvCommand;
 use raft_tui::model::ClusterEventKind;
 use raft_tui::raft::{NodeId, Term};
 use raft_tui::server::control::client::{Connection, ConnectionSpec, NodeEvent};
-use raft_tui::server::control::protocol::FollowDetail;
+use raft_tui::server::control::protocol::SubscriptionLevel;
 use raft_tui::server::control::tokens::Tokens;
 use tokio::task::JoinSet;
 
@@ -15,7 +15,7 @@ use crate::support::nodes::Nodes;
 use crate::support::scripted::{spec, wait_for_snapshot};
 use crate::support::wait::{TIMEOUT, with_timeout};
 
-async fn follow(nodes: &Nodes, id: u64, detail: FollowDetail) -> Connection {
+async fn follow(nodes: &Nodes, id: u64, detail: SubscriptionLevel) -> Connection {
     let tokens = Tokens::read(&nodes.path("tokens")).expect("the file should be readable");
     let token = Some(Arc::new(tokens.holders()[0].token.clone()));
     let connection = Connection::open(ConnectionSpec { token, detail, ..spec(nodes.control(id)) });
@@ -36,7 +36,7 @@ async fn leader_after(connection: &Connection, term: Term) -> (NodeId, Term) {
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_change_is_pushed_before_next_periodic_state() {
     let mut nodes = Nodes::start(3, &[]);
-    let rarely = FollowDetail::States { every_ms: 60_000 };
+    let rarely = SubscriptionLevel::States { interval_ms: 60_000 };
     let (leader, term) = leader_after(&follow(&nodes, 1, rarely).await, Term(0)).await;
     let started = Instant::now();
     let other = follow(&nodes, leader.0 % 3 + 1, rarely).await;
@@ -48,7 +48,7 @@ async fn leader_change_is_pushed_before_next_periodic_state() {
 #[tokio::test(flavor = "multi_thread")]
 async fn busy_node_limits_applied_events_to_1000_per_second() {
     let nodes = Nodes::start(1, &[]);
-    let mut console = follow(&nodes, 1, FollowDetail::Everything { every_ms: 1_000 }).await;
+    let mut console = follow(&nodes, 1, SubscriptionLevel::Everything { interval_ms: 1_000 }).await;
     let client = raft_tui::Client::builder([nodes.control(1)]).token_file(nodes.path("tokens"));
     let client = client.client_timeout(TIMEOUT).connect().await.expect("the connection should succeed");
     let started = Instant::now();
@@ -63,7 +63,7 @@ async fn busy_node_limits_applied_events_to_1000_per_second() {
     while last < 8_000 {
         if let NodeEvent::Event(event) =
             with_timeout(console.events().recv()).await.expect("the connection should stay open")
-            && let ClusterEventKind::Applied { index, .. } = event.what
+            && let ClusterEventKind::Applied { index, .. } = event.kind
         {
             received += 1;
             last = index.0;

@@ -6,7 +6,7 @@ use raft_tui::raft::NodeId;
 use super::views::healthy;
 
 /// Returns a safety view in which every rule holds.
-pub fn whole(members: usize) -> SafetyView {
+pub fn all_rules_hold(members: usize) -> SafetyView {
     let line =
         |(index, rule): (usize, SafetyRule)| RuleView { rule, verdict: SafetyVerdict::Ok, checks: 8_412 >> index };
     let rules = SafetyRule::ALL.into_iter().enumerate().map(line).collect();
@@ -14,7 +14,7 @@ pub fn whole(members: usize) -> SafetyView {
 }
 
 /// Marks the safety rules as unknown because `nodes` nodes have not reported recently.
-pub fn unheard(view: &mut ClusterView, nodes: usize, reason: &str) {
+pub fn mark_unreported(view: &mut ClusterView, nodes: usize, reason: &str) {
     for line in view.safety.rules.iter_mut().filter(|line| line.rule != SafetyRule::Linearizability) {
         line.verdict = SafetyVerdict::Unknown { reason: reason.into() };
     }

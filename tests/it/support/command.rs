@@ -7,9 +7,9 @@ use serde_json::Value;
 use super::nodes::PROGRAM;
 
 /// A process that is killed when this value is dropped.
-pub struct Owned(pub Child);
+pub struct ChildGuard(pub Child);
 
-impl Drop for Owned {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         let _ = self.0.kill().and_then(|()| self.0.wait());
     }
@@ -18,15 +18,17 @@ impl Drop for Owned {
 /// Injects a fault into the sync calls of a running process until the result is dropped. `fault`
 /// uses the syntax of strace, such as `error=EIO`.
 #[cfg(target_os = "linux")]
-pub fn tamper_with_syncs(pid: u32, fault: &str) -> Owned {
+pub fn inject_sync_fault(pid: u32, fault: &str) -> ChildGuard {
     let mut strace = Command::new("strace");
     strace.args(["-f", "-qq", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-p", &pid.to_string()]);
-    Owned(strace.args(["-e", &format!("inject=fsync,fdatasync:{fault}")]).spawn().expect("the process should start"))
+    ChildGuard(
+        strace.args(["-e", &format!("inject=fsync,fdatasync:{fault}")]).spawn().expect("the process should start"),
+    )
 }
 
 /// The exit code and output of a finished command.
 #[derive(Debug)]
-pub struct Ran {
+pub struct CommandOutput {
     pub code: i32,
     pub stdout: String,
     /// Standard output followed by standard error, with each run of whitespace reduced to one
@@ -34,8 +36,8 @@ pub struct Ran {
     pub text: String,
 }
 
-impl Ran {
-    pub fn has(&self, parts: &[&str]) -> bool {
+impl CommandOutput {
+    pub fn contains_all(&self, parts: &[&str]) -> bool {
         parts.iter().all(|part| self.text.contains(part))
     }
 
@@ -44,18 +46,18 @@ impl Ran {
     }
 }
 
-pub fn run_with(arguments: &[&str], environment: &[(&str, &str)]) -> Ran {
+pub fn run_with(arguments: &[&str], environment: &[(&str, &str)]) -> CommandOutput {
     finish(Command::new(PROGRAM).env_clear().envs(environment.iter().copied()).args(arguments))
 }
 
-pub fn finish(command: &mut Command) -> Ran {
+pub fn finish(command: &mut Command) -> CommandOutput {
     let output = command.output().expect("the command should run");
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     let text = format!("{stdout} {}", String::from_utf8_lossy(&output.stderr));
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    Ran { code: output.status.code().unwrap_or(-1), stdout, text }
+    CommandOutput { code: output.status.code().unwrap_or(-1), stdout, text }
 }
 
-pub fn run(arguments: &[&str]) -> Ran {
+pub fn run(arguments: &[&str]) -> CommandOutput {
     run_with(arguments, &[])
 }

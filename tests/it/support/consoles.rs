@@ -11,8 +11,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use bytes::Bytes;
 use raft_tui::machine::sessions::SessionRequest;
 use raft_tui::model::operation::Access;
-use raft_tui::model::policy::ChaosKeys;
-use raft_tui::model::{ClockRate, LinkRule, Links, RunState, Surroundings};
+use raft_tui::model::policy::ChaosFlags;
+use raft_tui::model::{ClockRate, LinkRule, Links, NodeEnvironment, RunState};
 use raft_tui::raft::{
     Configuration, Digest, Epoch, Index, LogPosition, MemberChange, NodeId, Role, SnapshotRequest, Term, TransferError,
 };
@@ -20,7 +20,7 @@ use raft_tui::server::control::audit::Audit;
 use raft_tui::server::control::port::{ControlConfig, EventBus, LeasedDisk, NodeService, ReplyTo, ServerState, serve};
 use raft_tui::server::control::protocol::{
     Admission, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, Fault, FromConsole, FromNode, HELLO_BYTES_MAX,
-    Hello, Level, MAGIC, Member, NodeState, Precondition, Proof, Rejection, VERSIONS, Welcome,
+    Hello, MAGIC, Member, NodeState, Precondition, Proof, ReadLevel, Rejection, VERSIONS, Welcome,
 };
 use raft_tui::server::control::state_parts::apply;
 use raft_tui::server::control::tokens::{Claim, Holder, Token, Tokens, proof, random_bytes};
@@ -38,7 +38,7 @@ pub const STATE_BYTES: usize = 800 << 10;
 
 /// A fake node that only records requests. It is n3 of three members, and follows n1 in term 8.
 pub struct FakeNode {
-    pub standing: Mutex<(Precondition, Option<NodeId>)>,
+    pub leadership: Mutex<(Precondition, Option<NodeId>)>,
     pub submitted: Mutex<Vec<Bytes>>,
     pub rules: Mutex<(Rules, Option<u64>)>,
     pub failed_disks: AtomicU64,
@@ -59,7 +59,7 @@ pub fn follower_precondition() -> Precondition {
 impl Default for FakeNode {
     fn default() -> Self {
         Self {
-            standing: Mutex::new((follower_precondition(), Some(NodeId(1)))),
+            leadership: Mutex::new((follower_precondition(), Some(NodeId(1)))),
             submitted: Mutex::default(),
             rules: Mutex::new((clean(), None)),
             failed_disks: AtomicU64::new(0),
@@ -88,7 +88,7 @@ impl FakeNode {
 
 impl NodeService for FakeNode {
     fn leadership(&self) -> Option<(Precondition, Option<NodeId>)> {
-        Some(*lock(&self.standing))
+        Some(*lock(&self.leadership))
     }
 
     fn node_state(&self) -> NodeState {
@@ -108,7 +108,7 @@ impl NodeService for FakeNode {
             consoles: 0,
             console_bytes: 0,
             dropped_details: 0,
-            environment: Surroundings { certificate_days: Some(30), ..Surroundings::default() },
+            environment: NodeEnvironment { certificate_days: Some(30), ..NodeEnvironment::default() },
             sent: Vec::new(),
             tail: [].into(),
         }
@@ -145,7 +145,7 @@ impl NodeService for FakeNode {
         }
     }
 
-    fn read(&self, query: Bytes, _: Level, to: ReplyTo) {
+    fn read(&self, query: Bytes, _: ReadLevel, to: ReplyTo) {
         to.reply(ControlReply::Client(ClientOutcome::Value { index: Index(7), reply: query }));
     }
 
@@ -214,7 +214,7 @@ pub struct ServerFixture {
     connections: mpsc::UnboundedSender<(Wire, SocketAddr)>,
 }
 
-pub const BOTH_KEYS: ChaosKeys = ChaosKeys { cluster: true, node: true };
+pub const BOTH_KEYS: ChaosFlags = ChaosFlags { cluster: true, node: true };
 pub const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 /// The buffer size of an in-memory connection.
 pub const PIPE_BYTES: usize = 16 << 10;
@@ -236,11 +236,11 @@ pub fn tokens() -> Tokens {
 }
 
 impl ServerFixture {
-    pub fn new(keys: ChaosKeys, tokens: Option<Tokens>) -> Self {
+    pub fn new(keys: ChaosFlags, tokens: Option<Tokens>) -> Self {
         Self::with(FakeNode::default(), keys, tokens, Audit::disabled())
     }
 
-    pub fn with(node: FakeNode, keys: ChaosKeys, tokens: Option<Tokens>, audit: Audit) -> Self {
+    pub fn with(node: FakeNode, keys: ChaosFlags, tokens: Option<Tokens>, audit: Audit) -> Self {
         let node = Arc::new(node);
         let events = EventBus::default();
         let (connections, receiver) = mpsc::unbounded_channel();
@@ -279,7 +279,7 @@ impl ServerFixture {
 
 pub fn server(
     node: Arc<FakeNode>,
-    keys: ChaosKeys,
+    keys: ChaosFlags,
     tokens: Option<Tokens>,
     audit: Audit,
     bus: EventBus,
@@ -466,8 +466,8 @@ pub fn sample_requests() -> Vec<ControlRequest> {
     };
     vec![
         ControlRequest::Submit { command: Bytes::from_static(b"x") },
-        ControlRequest::Read { query: Bytes::from_static(b"q"), level: Level::Local },
-        ControlRequest::Read { query: Bytes::from_static(b"q"), level: Level::Linearizable },
+        ControlRequest::Read { query: Bytes::from_static(b"q"), level: ReadLevel::Local },
+        ControlRequest::Read { query: Bytes::from_static(b"q"), level: ReadLevel::Linearizable },
         ControlRequest::Arm { access: Access::Operator, duration_ms: 1_000, reason: "why".into() },
         ControlRequest::Arm { access: Access::Chaos, duration_ms: 1_000, reason: "why".into() },
         ControlRequest::Disarm,

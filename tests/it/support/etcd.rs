@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::command::{Owned, Ran, run, tamper_with_syncs};
+use super::command::{ChildGuard, CommandOutput, inject_sync_fault, run};
 use super::relay::{self, Cuts};
 use super::require::require_server;
 use super::wait::{retry, until};
@@ -35,7 +35,7 @@ pub struct Etcd {
     program: PathBuf,
     /// The first three octets of the members' IP addresses.
     subnet: String,
-    members: Vec<Option<Owned>>,
+    members: Vec<Option<ChildGuard>>,
     flags: Vec<String>,
     cuts: Arc<Cuts>,
     pub directory: TempDir,
@@ -81,11 +81,11 @@ impl Etcd {
 
     /// Starts three members with the given flags.
     pub fn start(flags: &[&str]) -> Option<Self> {
-        Some(Self::new()?.with(flags))
+        Some(Self::new()?.start_members(flags))
     }
 
     /// Starts the members. With `--cert-file`, their client port uses TLS.
-    pub fn with(mut self, flags: &[&str]) -> Self {
+    pub fn start_members(mut self, flags: &[&str]) -> Self {
         self.flags = flags.iter().map(ToString::to_string).collect();
         for member in 0..3 {
             self.add(member, 3, "new");
@@ -99,7 +99,7 @@ impl Etcd {
         self.members.push(Some(self.spawn(member, cluster_size, state)));
     }
 
-    fn spawn(&self, member: usize, cluster_size: usize, state: &str) -> Owned {
+    fn spawn(&self, member: usize, cluster_size: usize, state: &str) -> ChildGuard {
         let scheme = if self.flags.iter().any(|flag| flag.starts_with("--cert-file")) { "https" } else { "http" };
         let url = |port| format!("http://{}", self.address(member, port));
         let client = format!("{scheme}://{}", self.address(member, CLIENT_PORT));
@@ -118,7 +118,7 @@ impl Etcd {
             .args(["--listen-metrics-urls", &url(METRICS_PORT), "--initial-cluster-state", state])
             .args(["--initial-cluster", &peers.collect::<Vec<_>>().join(",")])
             .args(self.flags.iter().map(|flag| flag.replace("{host}", &self.host(member))));
-        Owned(
+        ChildGuard(
             command
                 .stdin(Stdio::null())
                 .stdout(Stdio::null())
@@ -240,19 +240,19 @@ impl Etcd {
     }
 
     /// Delays each of a member's syncs until the result is dropped.
-    pub fn delay_syncs(&self, member: usize, delay: Duration) -> Owned {
-        tamper_with_syncs(self.pid(member), &format!("delay_enter={}", delay.as_micros()))
+    pub fn delay_syncs(&self, member: usize, delay: Duration) -> ChildGuard {
+        inject_sync_fault(self.pid(member), &format!("delay_enter={}", delay.as_micros()))
     }
 
     /// Repeats a subcommand against one member until `expected` accepts the output. Each attempt
     /// starts a new process.
-    pub fn until(&self, member: usize, arguments: &[&str], expected: impl Fn(&Ran) -> bool) -> Ran {
-        until_ran(&[arguments, &["--endpoints", &self.endpoint(member)]].concat(), expected)
+    pub fn until(&self, member: usize, arguments: &[&str], expected: impl Fn(&CommandOutput) -> bool) -> CommandOutput {
+        run_until(&[arguments, &["--endpoints", &self.endpoint(member)]].concat(), expected)
     }
 }
 
 /// Repeats a subcommand until `expected` accepts the output.
-pub fn until_ran(arguments: &[&str], expected: impl Fn(&Ran) -> bool) -> Ran {
+pub fn run_until(arguments: &[&str], expected: impl Fn(&CommandOutput) -> bool) -> CommandOutput {
     let started = Instant::now();
     retry(|| {
         let output = run(arguments);

@@ -4,13 +4,13 @@ use std::path::Path;
 
 /// Asserts that `tests/golden/NAME` contains exactly `text`. With `BLESS=1`, updates the file
 /// first.
-pub fn same(name: &str, text: &str) {
-    same_file(&format!("tests/golden/{name}"), text);
+pub fn assert_golden(name: &str, text: &str) {
+    assert_generated_file(&format!("tests/golden/{name}"), text);
 }
 
 /// Asserts that a generated file in the repository contains exactly `text`. With `BLESS=1`, updates
 /// the file first.
-pub fn same_file(name: &str, text: &str) {
+pub fn assert_generated_file(name: &str, text: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
     if std::env::var_os("BLESS").is_some() {
         std::fs::create_dir_all(path.parent().expect("the path should have a parent"))

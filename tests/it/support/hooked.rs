@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
-use super::command::{Ran, finish};
+use super::command::{CommandOutput, finish};
 use super::etcd;
 use super::lan::{Lan, OPERATOR, address};
 use super::nodes::PROGRAM;
@@ -22,7 +22,7 @@ elif [ "$1" = start ] && [ ! -e "pid$2" ]; then
 fi
 "#;
 
-pub struct Hooked(pub Lan);
+pub struct HookCluster(pub Lan);
 
 fn join_hosts(text: impl Fn(u64) -> String) -> String {
     [1, 2, 3].map(text).join(",")
@@ -35,7 +35,7 @@ fn network() -> Option<Lan> {
     Lan::without_nodes(3)
 }
 
-impl Hooked {
+impl HookCluster {
     /// Starts raft-tui nodes that have their built-in fault injection disabled.
     pub fn native() -> Option<Self> {
         let lan = network()?;
@@ -75,7 +75,7 @@ impl Hooked {
             write(&format!("member{host}"), &format!("exec {command}"));
             context.push(format!(
                 "members.{name}{host} = {{ host = '{host}', space = '{}', ip = '{}' }}",
-                lan.space(host),
+                lan.namespace(host),
                 address(host)
             ));
         }
@@ -99,30 +99,31 @@ impl Hooked {
     }
 
     pub fn console(&self, line: &str) -> Command {
-        let mut command = self.0.on(OPERATOR);
+        let mut command = self.0.command_on(OPERATOR);
         command.env("RAFT_TUI_CONFIG", "contexts.toml").arg(PROGRAM).args(line.split(' ')).args(["--context", "lan"]);
         command
     }
 
-    pub fn run(&self, line: &str) -> Ran {
+    pub fn run(&self, line: &str) -> CommandOutput {
         finish(&mut self.console(line))
     }
 
     pub fn until_healthy(&self) {
-        self.0.until("a voter to spare", |_| self.run("status").has(&["1 may fail"]));
+        self.0.until("a voter to spare", |_| self.run("status").contains_all(&["1 may fail"]));
     }
 
     /// Whether any member is stopped or has a packet filter.
     pub fn has_fault(&self) -> bool {
-        let has_filter = |host| finish(self.0.on(host).args(["nft", "list", "tables"])).has(&["raft_fault"]);
+        let has_filter =
+            |host| finish(self.0.command_on(host).args(["nft", "list", "tables"])).contains_all(&["raft_fault"]);
         self.0.hosts().any(|host| !self.0.path(&format!("pid{host}")).exists() || has_filter(host))
     }
 }
 
-impl Drop for Hooked {
+impl Drop for HookCluster {
     fn drop(&mut self) {
         for host in self.0.hosts() {
-            finish(self.0.on(host).args(["./service", "stop", &host.to_string()]));
+            finish(self.0.command_on(host).args(["./service", "stop", &host.to_string()]));
         }
     }
 }

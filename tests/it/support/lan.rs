@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use super::authority::Authority;
 use super::capture;
-use super::command::{Owned, Ran, finish};
+use super::command::{ChildGuard, CommandOutput, finish};
 use super::nodes::PROGRAM;
 use super::require::{Need, require};
 use super::wait::eventually;
@@ -27,12 +27,12 @@ pub const OPERATOR: u64 = 99;
 pub const PEER_PORT: u16 = 7001;
 
 /// The default expiry time of certificates, counted from 1970. It falls in the year 2130.
-pub const FAR: Duration = Duration::from_hours(24 * 58_440);
+pub const DEFAULT_EXPIRY: Duration = Duration::from_hours(24 * 58_440);
 
 /// A virtual network of hosts. Dropping it removes all its processes, namespaces and files.
 pub struct Lan {
     name: String,
-    nodes: Vec<Option<Owned>>,
+    nodes: Vec<Option<ChildGuard>>,
     pub authority: Authority,
 }
 
@@ -66,11 +66,11 @@ impl Lan {
             return None;
         }
         let name = format!("rt{}-{}", std::process::id(), NEXT_ID.fetch_add(1, Ordering::Relaxed));
-        let lan = Self { name, nodes: (0..nodes).map(|_| None).collect(), authority: Authority::new(FAR) };
+        let lan = Self { name, nodes: (0..nodes).map(|_| None).collect(), authority: Authority::new(DEFAULT_EXPIRY) };
         lan.connect().expect("the namespaces should be created");
         lan.write_tokens("tokens", "5a");
         for host in lan.hosts() {
-            lan.authority.sign(NodeId(host), FAR);
+            lan.authority.sign(NodeId(host), DEFAULT_EXPIRY);
         }
         Some(lan)
     }
@@ -81,7 +81,7 @@ impl Lan {
         ip(&["-n", &switch, "link", "add", "br0", "type", "bridge"])?;
         ip(&["-n", &switch, "link", "set", "br0", "up"])?;
         for host in self.hosts().chain([OPERATOR]) {
-            let namespace = self.space(host);
+            let namespace = self.namespace(host);
             let port = format!("p{host}");
             ip(&["netns", "add", &namespace])?;
             ip(&["-n", &switch, "link", "add", &port, "type", "veth", "peer", "name", "eth0", "netns", &namespace])?;
@@ -102,7 +102,7 @@ impl Lan {
         format!("{}s", self.name)
     }
 
-    pub fn space(&self, host: u64) -> String {
+    pub fn namespace(&self, host: u64) -> String {
         format!("{}h{host}", self.name)
     }
 
@@ -122,15 +122,15 @@ impl Lan {
             .expect("the file should be writable");
     }
 
-    pub fn on(&self, host: u64) -> Command {
+    pub fn command_on(&self, host: u64) -> Command {
         let mut command = Command::new("ip");
-        command.args(["netns", "exec", &self.space(host)]).current_dir(self.path(""));
+        command.args(["netns", "exec", &self.namespace(host)]).current_dir(self.path(""));
         command
     }
 
     /// Runs a system tool on a host.
     pub fn run_on(&self, host: u64, arguments: &[&str]) {
-        let output = finish(self.on(host).args(arguments));
+        let output = finish(self.command_on(host).args(arguments));
         assert_eq!(output.code, 0, "{arguments:?}: {output:?}");
     }
 
@@ -139,9 +139,9 @@ impl Lan {
     pub fn start_node(&mut self, host: u64, change: impl FnOnce(String) -> String) {
         self.kill(host);
         let flags = change(self.flags(host));
-        let mut command = self.on(host);
+        let mut command = self.command_on(host);
         command.args([PROGRAM, "node"]).args(flags.split_whitespace()).stdin(Stdio::null()).stdout(Stdio::null());
-        self.nodes[host as usize - 1] = Some(Owned(capture::spawn(&mut command)));
+        self.nodes[host as usize - 1] = Some(ChildGuard(capture::spawn(&mut command)));
     }
 
     pub fn kill(&mut self, host: u64) {
@@ -166,7 +166,7 @@ impl Lan {
     pub fn console(&self, host: u64, arguments: &[&str]) -> Command {
         let endpoints: Vec<_> = self.hosts().map(|host| format!("{}:9001", address(host))).collect();
         let (verb, rest) = arguments.split_first().expect("the arguments should name a subcommand");
-        let mut command = self.on(host);
+        let mut command = self.command_on(host);
         command.args([
             PROGRAM,
             verb,
@@ -181,12 +181,12 @@ impl Lan {
         command
     }
 
-    pub fn ask(&self, arguments: &[&str]) -> Ran {
+    pub fn run(&self, arguments: &[&str]) -> CommandOutput {
         finish(&mut self.console(OPERATOR, arguments))
     }
 
     pub fn status(&self) -> Value {
-        serde_json::from_str(&self.ask(&["status", "-o", "json"]).stdout).unwrap_or(Value::Null)
+        serde_json::from_str(&self.run(&["status", "-o", "json"]).stdout).unwrap_or(Value::Null)
     }
 
     pub fn leader(&self) -> Option<u64> {
@@ -199,17 +199,17 @@ impl Lan {
 
     /// Writes a key, and returns whether the write was acknowledged.
     pub fn set(&self, key: &str, value: u64) -> bool {
-        self.ask(&["submit", "SET", key, &value.to_string()]).code == 0
+        self.run(&["submit", "SET", key, &value.to_string()]).code == 0
     }
 
     pub fn get(&self, key: &str) -> String {
-        self.ask(&["read", key]).stdout.trim().to_owned()
+        self.run(&["read", key]).stdout.trim().to_owned()
     }
 }
 
 impl Drop for Lan {
     fn drop(&mut self) {
-        for namespace in self.hosts().chain([OPERATOR]).map(|host| self.space(host)).chain([self.switch()]) {
+        for namespace in self.hosts().chain([OPERATOR]).map(|host| self.namespace(host)).chain([self.switch()]) {
             let _ = ip(&["netns", "del", &namespace]);
         }
     }

@@ -27,7 +27,7 @@ impl Load {
 
     /// Stops the workload after its pending operations, and asserts that its history is
     /// linearizable.
-    pub fn end(mut self) -> (Vec<HistoryRecord>, Summary) {
+    pub fn finish(mut self) -> (Vec<HistoryRecord>, Summary) {
         kill_process(Pid::from_child(&self.child), Signal::INT).expect("the signal should be sent");
         let status = retry(|| {
             if let Some(status) = self.child.try_wait().expect("the process status should be available") {

@@ -26,7 +26,7 @@ pub struct Member {
 }
 
 /// Returns valid settings for a cluster of three nodes.
-pub fn three(root: &Path, extra_args: &[&str]) -> BTreeMap<u64, Member> {
+pub fn three_members(root: &Path, extra_args: &[&str]) -> BTreeMap<u64, Member> {
     // Hold all listeners at the same time, so that the ports are distinct.
     let free: Vec<_> = (0..6).map(|_| TcpListener::bind("127.0.0.1:0").expect("the address should be free")).collect();
     let ports: Vec<_> = free.iter().map(|free| free.local_addr().expect("the socket should be bound").port()).collect();
@@ -67,29 +67,29 @@ impl Member {
     }
 
     /// Starts the node, with `--bootstrap` if its data directory does not exist.
-    pub fn start(&self) -> Running {
+    pub fn start(&self) -> NodeProcess {
         let mut command = self.command();
         if !self.dir.exists() {
             command.arg("--bootstrap");
         }
         let log = std::fs::OpenOptions::new().create(true).append(true).open(self.dir.with_extension("stderr"));
         let child = command.stderr(log.expect("the file should be created")).spawn().expect("the process should start");
-        Running { child }
+        NodeProcess { child }
     }
 
     /// Runs the node until it exits, and returns its exit code and standard error.
-    pub fn end(&self, extra_args: &[&str]) -> (Option<i32>, String) {
+    pub fn run_to_exit(&self, extra_args: &[&str]) -> (Option<i32>, String) {
         let output = self.command().args(extra_args).stderr(Stdio::piped()).output().expect("the command should run");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     }
 }
 
 /// A node process, which is killed on drop.
-pub struct Running {
+pub struct NodeProcess {
     child: Child,
 }
 
-impl Running {
+impl NodeProcess {
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
@@ -98,7 +98,7 @@ impl Running {
         kill_process(Pid::from_child(&self.child), signal).expect("the signal should be sent");
     }
 
-    pub fn has_ended(&mut self) -> bool {
+    pub fn has_exited(&mut self) -> bool {
         self.child.try_wait().expect("the process status should be available").is_some()
     }
 
@@ -110,7 +110,7 @@ impl Running {
     /// Sends SIGTERM and waits for the process to exit.
     pub fn terminate(mut self) {
         self.signal(Signal::TERM);
-        until("the node to exit", || self.has_ended().then_some(()));
+        until("the node to exit", || self.has_exited().then_some(()));
     }
 
     /// Returns the resident memory of the process, in KiB.
@@ -129,7 +129,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for NodeProcess {
     fn drop(&mut self) {
         // The process may have exited already.
         let _ = self.child.kill();
@@ -138,7 +138,7 @@ impl Drop for Running {
 }
 
 /// Runs a subcommand against these control ports.
-pub fn ask(verb: &str, controls: &[u16], extra_args: &[&str]) -> Output {
+pub fn run_subcommand(verb: &str, controls: &[u16], extra_args: &[&str]) -> Output {
     let endpoints: Vec<_> = controls.iter().map(|port| format!("127.0.0.1:{port}")).collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
     command.args([verb, "--endpoints", &endpoints.join(",")]).args(extra_args).stdin(Stdio::null());
@@ -147,7 +147,7 @@ pub fn ask(verb: &str, controls: &[u16], extra_args: &[&str]) -> Output {
 
 /// Returns the output of `status -o json`, or null if it is not JSON.
 pub fn status(controls: &[u16]) -> Value {
-    serde_json::from_slice(&ask("status", controls, &["-o", "json"]).stdout).unwrap_or_default()
+    serde_json::from_slice(&run_subcommand("status", controls, &["-o", "json"]).stdout).unwrap_or_default()
 }
 
 /// Returns the entry for node `id` in a status document.
@@ -158,7 +158,7 @@ pub fn node(status: &Value, id: u64) -> &Value {
 
 /// Waits until node `reporter` raises an alarm that contains `pattern`, and returns the alarm's
 /// text.
-pub fn alarm(controls: &[u16], reporter: u64, pattern: &str) -> String {
+pub fn wait_for_alarm(controls: &[u16], reporter: u64, pattern: &str) -> String {
     let mut last_alarms = Value::Null;
     retry(|| {
         last_alarms = match status(controls) {
@@ -177,20 +177,20 @@ pub fn alarm(controls: &[u16], reporter: u64, pattern: &str) -> String {
 /// Repeats a write until it is acknowledged.
 pub fn write(controls: &[u16], key: &str, value: &str) {
     until("a write is acknowledged", || {
-        ask("submit", controls, &[&format!("SET {key} {value}")]).status.success().then_some(())
+        run_subcommand("submit", controls, &[&format!("SET {key} {value}")]).status.success().then_some(())
     });
 }
 
 /// Repeats a read until it succeeds, and returns the value.
 pub fn read(controls: &[u16], key: &str) -> String {
     until("a read is answered", || {
-        let output = ask("read", controls, &[key]);
+        let output = run_subcommand("read", controls, &[key]);
         output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
     })
 }
 
 /// Copies a directory recursively.
-pub fn copy(from: &Path, to: &Path) {
+pub fn copy_dir(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).expect("the directory should be created");
     for entry in std::fs::read_dir(from).expect("the directory should be readable").flatten() {
         let path = entry.path();

@@ -14,7 +14,7 @@ use super::wait::{eventually, retry};
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_raft-tui");
 
 /// Exit code of a node that was removed from its cluster.
-pub const REMOVED: i32 = 76;
+pub const EXIT_REMOVED: i32 = 76;
 
 /// A cluster of node processes, which are killed on drop.
 pub struct Nodes {
@@ -82,7 +82,7 @@ impl Nodes {
             self.restart(id);
         }
         // Wait for a listener, because subcommands give up quickly if they cannot connect.
-        eventually!(TcpStream::connect(self.control(1)).is_ok(), "n1 does not listen: {}", self.said(1));
+        eventually!(TcpStream::connect(self.control(1)).is_ok(), "n1 does not listen: {}", self.stderr_tail(1));
     }
 
     /// Returns the path of a file in the cluster's temporary directory.
@@ -203,13 +203,13 @@ impl Nodes {
     }
 
     /// Waits for a node to exit, and returns its exit code.
-    pub fn wait_end(&mut self, id: u64) -> Option<i32> {
+    pub fn wait_for_exit(&mut self, id: u64) -> Option<i32> {
         let mut child = self.children.remove(&id).unwrap_or_else(|| panic!("n{id} is not running"));
         retry(|| {
             if let Some(status) = child.try_wait().expect("the process status should be available") {
                 return Ok(status.code());
             }
-            Err(format!("n{id} is still running: {}", self.said(id)))
+            Err(format!("n{id} is still running: {}", self.stderr_tail(id)))
         })
     }
 
@@ -221,7 +221,7 @@ impl Nodes {
             if let Some(status) = child.try_wait().expect("the process status should be available") {
                 return Ok(status);
             }
-            Err(format!("n{id} is still running after SIGTERM: {}", self.said(id)))
+            Err(format!("n{id} is still running after SIGTERM: {}", self.stderr_tail(id)))
         })
     }
 
@@ -232,7 +232,7 @@ impl Nodes {
         let ended: Vec<_> =
             self.children.iter_mut().filter_map(|(id, child)| Some((*id, ended(child)?.code()))).collect();
         for (id, code) in &ended {
-            assert_eq!(*code, Some(REMOVED), "n{id} ended: {}", self.said(*id));
+            assert_eq!(*code, Some(EXIT_REMOVED), "n{id} ended: {}", self.stderr_tail(*id));
             self.children.remove(id);
             self.removed.insert(*id);
         }
@@ -240,7 +240,7 @@ impl Nodes {
     }
 
     /// Returns the last five lines of a node's standard error.
-    pub fn said(&self, id: u64) -> String {
+    pub fn stderr_tail(&self, id: u64) -> String {
         let text = std::fs::read_to_string(self.path(&format!("n{id}.stderr"))).unwrap_or_default();
         let lines: Vec<_> = text.lines().collect();
         lines[lines.len().saturating_sub(5)..].join(" | ")
@@ -262,8 +262,8 @@ impl Nodes {
         let mut command = self.command("attach");
         command.arg("--json").arg(self.endpoints());
         let mut console = Program::spawn(&mut command);
-        console.good("wait leader");
-        console.good("arm drill 60m nemesis");
+        console.request_ok("wait leader");
+        console.request_ok("arm drill 60m nemesis");
         console
     }
 }

@@ -27,8 +27,8 @@ pub struct Members {
 }
 
 impl Members {
-    pub fn of(console: &mut Program) -> Self {
-        let status = console.good("status");
+    pub fn fetch(console: &mut Program) -> Self {
+        let status = console.request_ok("status");
         let cluster = &status["status"]["cluster"];
         let ids = |field: &str| -> Vec<u64> {
             let names = cluster[field].as_array().unwrap_or_else(|| panic!("{status}"));
@@ -37,14 +37,14 @@ impl Members {
         Self { voters: ids("voters"), learners: ids("learners"), is_joint: !ids("outgoing").is_empty() }
     }
 
-    pub fn has(&self, id: u64) -> bool {
+    pub fn contains(&self, id: u64) -> bool {
         self.voters.contains(&id) || self.learners.contains(&id)
     }
 }
 
 /// Counts membership changes by kind.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Changed {
+pub struct ChangeCounts {
     /// The number of nodes that were added, including replacements.
     pub added: u64,
     pub replaced: u64,
@@ -60,9 +60,9 @@ pub struct Changed {
     pub unaware: u64,
 }
 
-impl Changed {
+impl ChangeCounts {
     /// Returns the number of changes that succeeded.
-    pub const fn done(&self) -> u64 {
+    pub const fn succeeded(&self) -> u64 {
         self.added + self.removed + self.role_changes + self.moved + self.transferred
     }
 }
@@ -78,7 +78,7 @@ pub struct Operator {
     spare: Option<u64>,
     /// The removed nodes that are still running, each with the time at which the removal was seen.
     leaving: BTreeMap<u64, Instant>,
-    pub changed: Changed,
+    pub changes: ChangeCounts,
 }
 
 fn pick(rng: &mut Rng, nodes: &[u64]) -> u64 {
@@ -93,25 +93,25 @@ impl Operator {
             pending_moves: BTreeMap::new(),
             spare: None,
             leaving: BTreeMap::new(),
-            changed: Changed::default(),
+            changes: ChangeCounts::default(),
         }
     }
 
     /// Requests the next membership change, unless the previous one is still pending.
-    pub fn go_on(&mut self, nodes: &mut Nodes, rng: &mut Rng) {
+    pub fn step(&mut self, nodes: &mut Nodes, rng: &mut Rng) {
         if let Some(request) = &self.pending {
-            let Some(answer) = self.console.answered() else { return };
-            self.changed.count(request, &answer);
+            let Some(answer) = self.console.try_answer() else { return };
+            self.changes.count(request, &answer);
             self.pending_moves.retain(|_, line| line != request || answer["ok"] != true);
             self.pending = None;
         }
-        let members = Members::of(&mut self.console);
+        let members = Members::fetch(&mut self.console);
         if members.voters.is_empty() || members.is_joint {
             return;
         }
-        self.spare.take_if(|spare| members.has(*spare));
+        self.spare.take_if(|spare| members.contains(*spare));
         self.reap_removed(nodes, &members);
-        self.pending_moves.retain(|id, _| members.has(*id));
+        self.pending_moves.retain(|id, _| members.contains(*id));
         let pending_move = self.pending_moves.values().next().cloned();
         let line = pending_move.unwrap_or_else(|| self.choose(nodes, rng, &members));
         assert!(self.console.write(&line), "the console should accept input");
@@ -122,11 +122,11 @@ impl Operator {
     /// time.
     fn reap_removed(&mut self, nodes: &mut Nodes, members: &Members) {
         nodes.take_removed();
-        let left = nodes.ids().into_iter().filter(|id| !members.has(*id) && self.spare != Some(*id));
+        let left = nodes.ids().into_iter().filter(|id| !members.contains(*id) && self.spare != Some(*id));
         self.leaving = left.map(|id| (id, self.leaving.get(&id).copied().unwrap_or_else(Instant::now))).collect();
         for (id, _) in self.leaving.extract_if(.., |_, since| since.elapsed() > REMOVAL_TIMEOUT) {
             nodes.discard(id);
-            self.changed.unaware += 1;
+            self.changes.unaware += 1;
         }
     }
 
@@ -170,28 +170,28 @@ impl Operator {
 
     /// Finishes the pending change and waits for removed nodes to exit. Returns the final
     /// membership.
-    pub fn end(mut self, nodes: &mut Nodes) -> (Members, Changed) {
+    pub fn finish(mut self, nodes: &mut Nodes) -> (Members, ChangeCounts) {
         if let Some(request) = self.pending.take() {
             let answer = self.console.answer().expect("the program should answer");
-            self.changed.count(&request, &answer);
+            self.changes.count(&request, &answer);
             self.pending_moves.retain(|_, line| *line != request || answer["ok"] != true);
         }
         retry(|| {
-            let members = Members::of(&mut self.console);
-            self.spare.take_if(|spare| members.has(*spare));
+            let members = Members::fetch(&mut self.console);
+            self.spare.take_if(|spare| members.contains(*spare));
             self.reap_removed(nodes, &members);
-            self.pending_moves.retain(|id, _| members.has(*id));
+            self.pending_moves.retain(|id, _| members.contains(*id));
             let console = &mut self.console;
-            self.pending_moves.retain(|_, line| console.ask(line)["ok"] != true);
+            self.pending_moves.retain(|_, line| console.request(line)["ok"] != true);
             if self.leaving.is_empty() && self.pending_moves.is_empty() && !members.is_joint {
-                return Ok((members, self.changed));
+                return Ok((members, self.changes));
             }
             Err(format!("{:?} are still running: {members:?}", self.leaving))
         })
     }
 }
 
-impl Changed {
+impl ChangeCounts {
     fn count(&mut self, request: &str, answer: &Value) {
         if answer["ok"] != true {
             self.refused += 1;

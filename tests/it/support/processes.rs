@@ -40,7 +40,7 @@ impl Nodes {
             nodes.write_private("all.token", &all);
         }
         for id in 1..=count {
-            nodes.run(id);
+            nodes.start_node(id);
         }
         for id in 1..=count {
             nodes.wait_ready(id);
@@ -73,7 +73,7 @@ impl Nodes {
     }
 
     /// Starts a node, which must not be running.
-    pub fn run(&mut self, id: usize) {
+    pub fn start_node(&mut self, id: usize) {
         let peers: Vec<_> =
             self.peers.iter().enumerate().map(|(index, port)| format!("{}=127.0.0.1:{port}", index + 1)).collect();
         let ready = self.path(&format!("ready-{id}"));
@@ -114,8 +114,8 @@ impl Nodes {
     }
 
     /// Waits for a node to exit, and returns its exit code.
-    pub fn wait_end(&mut self, id: usize) -> Option<i32> {
-        eventually!(!self.runs(id), "n{id} is still running");
+    pub fn wait_for_exit(&mut self, id: usize) -> Option<i32> {
+        eventually!(!self.is_running(id), "n{id} is still running");
         self.children[id - 1]
             .take()
             .expect("the node should be running")
@@ -125,7 +125,7 @@ impl Nodes {
     }
 
     /// Returns whether the node's process is still running.
-    pub fn runs(&mut self, id: usize) -> bool {
+    pub fn is_running(&mut self, id: usize) -> bool {
         self.children[id - 1]
             .as_mut()
             .is_some_and(|child| child.try_wait().expect("the process status should be available").is_none())

@@ -18,7 +18,7 @@ pub struct Program {
     input: Option<ChildStdin>,
     lines: Receiver<String>,
     /// All output lines received so far, for assertions and failure messages.
-    pub heard: Vec<String>,
+    pub output: Vec<String>,
 }
 
 impl Program {
@@ -40,7 +40,7 @@ impl Program {
             }
         });
         let input = child.stdin.take();
-        Self { child, input, lines, heard: Vec::new() }
+        Self { child, input, lines, output: Vec::new() }
     }
 
     pub fn id(&self) -> u32 {
@@ -57,12 +57,12 @@ impl Program {
         match self.next(TIMEOUT) {
             Ok(answer) => Some(answer),
             Err(RecvTimeoutError::Disconnected) => None,
-            Err(RecvTimeoutError::Timeout) => panic!("no answer in time; recent output: {:#?}", self.last()),
+            Err(RecvTimeoutError::Timeout) => panic!("no answer in time; recent output: {:#?}", self.recent_output()),
         }
     }
 
     /// Returns the next answer if it has already arrived.
-    pub fn answered(&mut self) -> Option<Value> {
+    pub fn try_answer(&mut self) -> Option<Value> {
         self.next(Duration::ZERO).ok()
     }
 
@@ -70,47 +70,47 @@ impl Program {
         loop {
             let line = self.lines.recv_timeout(timeout)?;
             let value: Value = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{line}: {error}"));
-            self.heard.push(line);
+            self.output.push(line);
             if value["e"] == "answer" {
                 return Ok(value);
             }
         }
     }
 
-    pub fn last(&self) -> &[String] {
-        &self.heard[self.heard.len().saturating_sub(40)..]
+    pub fn recent_output(&self) -> &[String] {
+        &self.output[self.output.len().saturating_sub(40)..]
     }
 
     /// Sends a command and returns its answer, which may be an error.
-    pub fn ask(&mut self, line: &str) -> Value {
-        assert!(self.write(line), "cannot send `{line}`; recent output: {:#?}", self.last());
-        self.answer().unwrap_or_else(|| panic!("`{line}` got no answer; recent output: {:#?}", self.last()))
+    pub fn request(&mut self, line: &str) -> Value {
+        assert!(self.write(line), "cannot send `{line}`; recent output: {:#?}", self.recent_output());
+        self.answer().unwrap_or_else(|| panic!("`{line}` got no answer; recent output: {:#?}", self.recent_output()))
     }
 
     /// Sends a command, asserts that it succeeds, and returns its answer.
-    pub fn good(&mut self, line: &str) -> Value {
-        let answer = self.ask(line);
-        assert_eq!(answer["ok"], true, "`{line}` got {answer}; recent output: {:#?}", self.last());
+    pub fn request_ok(&mut self, line: &str) -> Value {
+        let answer = self.request(line);
+        assert_eq!(answer["ok"], true, "`{line}` got {answer}; recent output: {:#?}", self.recent_output());
         answer
     }
 
     /// Sends a read, with retries. On a busy machine, the leader may fail to confirm its quorum in
     /// time.
-    pub fn read_soon(&mut self, line: &str) -> Value {
+    pub fn read_with_retries(&mut self, line: &str) -> Value {
         for _ in 0..20 {
-            let answer = self.ask(line);
+            let answer = self.request(line);
             if answer["kind"] != "not_applied" {
                 return answer;
             }
         }
-        panic!("`{line}` was never answered; recent output: {:#?}", self.last());
+        panic!("`{line}` was never answered; recent output: {:#?}", self.recent_output());
     }
 
     /// Repeats a leadership transfer until it succeeds. On a busy machine, the target may not be
     /// ready in time.
-    pub fn good_soon(&mut self, line: &str) {
+    pub fn transfer_with_retries(&mut self, line: &str) {
         for _ in 0..20 {
-            let answer = self.ask(line);
+            let answer = self.request(line);
             // An earlier transfer may have succeeded after its timeout.
             if answer["ok"] == true
                 || answer["text"].as_str().is_some_and(|text| text.contains("is already the leader"))
@@ -119,40 +119,40 @@ impl Program {
             }
             // On a busy machine, an unrelated election may be in progress.
             if answer["code"] == "no_leader" {
-                self.good("wait leader");
+                self.request_ok("wait leader");
                 continue;
             }
             assert!(
                 answer["code"] == "not_ready" || answer["code"] == "timed_out",
                 "`{line}` got {answer}; recent output: {:#?}",
-                self.last()
+                self.recent_output()
             );
         }
-        panic!("`{line}` never succeeded; recent output: {:#?}", self.last());
+        panic!("`{line}` never succeeded; recent output: {:#?}", self.recent_output());
     }
 
-    pub fn all_good(&mut self, lines: &[&str]) {
+    pub fn request_all_ok(&mut self, lines: &[&str]) {
         for line in lines {
-            self.good(line);
+            self.request_ok(line);
         }
     }
 
     /// Sends a read and returns the value as text.
     pub fn value(&mut self, line: &str) -> String {
-        let answer = self.read_soon(line);
+        let answer = self.read_with_retries(line);
         answer["reply"].as_str().unwrap_or_else(|| panic!("`{line}` got {answer}")).to_owned()
     }
 
     /// Waits for a leader and returns its name, such as `n1`.
     pub fn leader(&mut self) -> String {
-        let answer = self.good("wait leader");
+        let answer = self.request_ok("wait leader");
         let text = answer["text"].as_str().unwrap_or_default();
         text.split_whitespace().find(|word| word.starts_with('n')).expect("the answer should name a node").to_owned()
     }
 
     /// Counts the output lines that contain `text`.
-    pub fn told(&self, text: &str) -> usize {
-        self.heard.iter().filter(|line| line.contains(text)).count()
+    pub fn count_lines(&self, text: &str) -> usize {
+        self.output.iter().filter(|line| line.contains(text)).count()
     }
 
     /// Kills the program with SIGKILL, and returns all its output lines.
@@ -160,16 +160,16 @@ impl Program {
         self.child.kill().expect("the signal should be sent");
         self.child.wait().expect("the process should exit");
         while let Ok(line) = self.lines.recv() {
-            self.heard.push(line);
+            self.output.push(line);
         }
-        std::mem::take(&mut self.heard)
+        std::mem::take(&mut self.output)
     }
 
     /// Closes the program's input and waits for it to exit.
-    pub fn end(mut self) -> ExitStatus {
+    pub fn finish(mut self) -> ExitStatus {
         self.input = None;
         while let Ok(line) = self.lines.recv_timeout(TIMEOUT) {
-            self.heard.push(line);
+            self.output.push(line);
         }
         self.child.wait().expect("the process should exit")
     }
@@ -194,7 +194,7 @@ pub struct Acknowledged {
 
 impl Acknowledged {
     /// Records the written value if `answer` acknowledges a `SET` command.
-    pub fn note(&mut self, answer: &Value) {
+    pub fn record(&mut self, answer: &Value) {
         if answer["e"] != "answer" || answer["kind"] != "applied" {
             return;
         }
@@ -209,7 +209,7 @@ impl Acknowledged {
     }
 
     /// Asserts that no acknowledged write has been lost.
-    pub fn check(&self, program: &mut Program, after: &str) {
+    pub fn assert_none_lost(&self, program: &mut Program, after: &str) {
         for (key, value) in &self.newest {
             let read: u64 = program.value(&format!("read k{key}")).parse().expect("the number should parse");
             assert!(read >= *value, "k{key} had {value} acknowledged and has {read} after {after}");

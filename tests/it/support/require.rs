@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 
 use raft_tui::util::process;
 
-use super::command::Owned;
+use super::command::ChildGuard;
 use super::wait::until;
 
 /// Lines of `PROGRAM DEBIAN-PACKAGE`. CI installs its tools from the same file.
@@ -117,10 +117,10 @@ fn succeeds(program: &str, arguments: &[&str]) -> bool {
 
 /// Attaches strace to a sibling process, which Yama may forbid even if tracing a child works.
 fn can_attach_strace() -> bool {
-    let target = Owned(Command::new("cat").stdin(Stdio::piped()).spawn().expect("cat should start"));
+    let target = ChildGuard(Command::new("cat").stdin(Stdio::piped()).spawn().expect("cat should start"));
     let pid = target.0.id().to_string();
     let strace = Command::new("strace").args(["-p", &pid]).stderr(Stdio::null()).spawn();
-    let mut strace = Owned(strace.expect("strace should start"));
+    let mut strace = ChildGuard(strace.expect("strace should start"));
     until("strace to attach or exit", || {
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
         let is_attached = !status.contains("TracerPid:\t0\n");
@@ -133,7 +133,7 @@ fn missing_program_skips_visibly_and_fails_in_ci() {
     let mut test = Command::new(std::env::current_exe().expect("the test binary should have a path"));
     test.args(["--ignored", "processes::unix::pki::certs_adds_nodes"]).env_clear();
     let local = super::command::finish(&mut test);
-    assert!(local.code == 0 && local.has(&["SKIPPED", "install the package openssl"]), "{local:?}");
+    assert!(local.code == 0 && local.contains_all(&["SKIPPED", "install the package openssl"]), "{local:?}");
     let ci = super::command::finish(test.env("CI", "true"));
-    assert!(ci.code != 0 && ci.has(&["cannot be skipped in CI", "install the package openssl"]), "{ci:?}");
+    assert!(ci.code != 0 && ci.contains_all(&["cannot be skipped in CI", "install the package openssl"]), "{ci:?}");
 }

@@ -25,7 +25,7 @@ pub struct Screen {
 
 impl Screen {
     pub fn new(width: u16, height: u16, view: ClusterView) -> Self {
-        let capabilities = if view.session.hosting == Hosting::InProcess { views::LAB } else { views::ALL };
+        let capabilities = if view.session.hosting == Hosting::InProcess { views::IN_PROCESS } else { views::ALL };
         Self::with(width, height, view, capabilities)
     }
 
@@ -41,13 +41,13 @@ impl Screen {
     }
 
     /// Returns a copy with the same state and no collected effects.
-    pub fn again(&self) -> Self {
+    pub fn duplicate(&self) -> Self {
         Self { state: self.state.clone(), theme: self.theme.clone(), effects: Vec::new() }
     }
 
     /// Applies the sample events of [`views::story`].
-    pub fn story(mut self) -> Self {
-        for observation in views::story() {
+    pub fn with_sample_events(mut self) -> Self {
+        for observation in views::failover_events() {
             self.observe(observation);
         }
         self
@@ -67,7 +67,7 @@ impl Screen {
         self.event(UiEvent::View(Arc::new(view)));
     }
 
-    pub fn at(&mut self, now_ms: u64) {
+    pub fn tick(&mut self, now_ms: u64) {
         self.event(UiEvent::Tick { now_ms });
     }
 
@@ -80,8 +80,8 @@ impl Screen {
     }
 
     /// Returns the operations requested since the last call.
-    pub fn asked(&mut self) -> Vec<Operation> {
-        let asked = |effect| if let Effect::Ask(request) = effect { Some(request.operation) } else { None };
+    pub fn take_requests(&mut self) -> Vec<Operation> {
+        let asked = |effect| if let Effect::Send(request) = effect { Some(request.operation) } else { None };
         std::mem::take(&mut self.effects).into_iter().filter_map(asked).collect()
     }
 
@@ -92,12 +92,12 @@ impl Screen {
     }
 
     /// Returns the screen as text, without trailing spaces.
-    pub fn picture(&self) -> String {
+    pub fn text(&self) -> String {
         buffer_text(&self.buffer())
     }
 
     /// Returns the screen as text, followed by one line per run of equally styled cells.
-    pub fn picture_and_styles(&self) -> String {
+    pub fn text_with_styles(&self) -> String {
         let buffer = self.buffer();
         let mut out = buffer_text(&buffer);
         out += "\n";
@@ -124,7 +124,7 @@ impl Screen {
 
     /// Returns whether one line of the screen contains all of `texts`.
     pub fn shows(&self, texts: &[&str]) -> bool {
-        self.picture().lines().any(|line| texts.iter().all(|text| line.contains(text)))
+        self.text().lines().any(|line| texts.iter().all(|text| line.contains(text)))
     }
 }
 

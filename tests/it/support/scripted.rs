@@ -1,13 +1,13 @@
 //! A scripted node that sends consoles whatever a test specifies, over loopback TCP.
 
 use raft_tui::server::control::protocol::{
-    Admission, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, FollowDetail, FromConsole, FromNode,
-    HELLO_BYTES_MAX, Hello, Member, NodeState, Proof, VERSIONS, Welcome,
+    Admission, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, FromConsole, FromNode, HELLO_BYTES_MAX, Hello,
+    Member, NodeState, Proof, SubscriptionLevel, VERSIONS, Welcome,
 };
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use raft_tui::model::{Access, RefusalCode, RunState, Surroundings};
+use raft_tui::model::{Access, NodeEnvironment, RefusalCode, RunState};
 use raft_tui::raft::{Epoch, NodeId};
 use raft_tui::server::control::client::{Connection, ConnectionSpec, NodeSnapshot};
 use raft_tui::transport::frame::{FrameReader, FrameWriter, frames};
@@ -73,7 +73,7 @@ pub fn spec(address: String) -> ConnectionSpec {
         token: None,
         token_file: None,
         tls: None,
-        detail: FollowDetail::Everything { every_ms: 50 },
+        detail: SubscriptionLevel::Everything { interval_ms: 50 },
     }
 }
 
@@ -111,7 +111,7 @@ pub fn sample_state(epoch: u64, now_us: u64) -> NodeState {
         consoles: 1,
         console_bytes: 0,
         dropped_details: 0,
-        environment: Surroundings::default(),
+        environment: NodeEnvironment::default(),
         sent: Vec::new(),
         tail: [].into(),
     }
@@ -145,7 +145,7 @@ impl ConsoleConnection {
             {
                 FromConsole::Alive { echo } => self.send(FromNode::Alive { echo }).await,
                 FromConsole::Request { id, request: ControlRequest::Journal, .. } => {
-                    let reply = ControlReply::Refused { code: RefusalCode::Unsupported, why: "no journal".into() };
+                    let reply = ControlReply::Refused { code: RefusalCode::Unsupported, message: "no journal".into() };
                     self.send(FromNode::Reply { id, reply }).await;
                 }
                 message => return message,

@@ -9,7 +9,7 @@ use raft_tui::engine::{Credentials, EngineOptions};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::json;
 
-use super::command::Ran;
+use super::command::CommandOutput;
 use super::etcd::{CLIENT_PORT, Etcd};
 use super::require::{Need, require};
 use super::shell::Shell;
@@ -68,7 +68,7 @@ impl SecuredEtcd {
         let cert = format!("--cert-file={cert}");
         let key = format!("--key-file={key}");
         let secure = ["--trusted-ca-file", &ca, &cert, &key, "--client-cert-auth", "--bcrypt-cost=4", "--pre-vote"];
-        let etcd = etcd.with(&[&secure, flags].concat());
+        let etcd = etcd.start_members(&[&secure, flags].concat());
         enable_auth(&etcd);
         let cluster = Self { endpoints: (0..3).map(|member| etcd.address(member, CLIENT_PORT)).collect(), etcd, shell };
         cluster.make_leader(0);
@@ -97,10 +97,10 @@ impl SecuredEtcd {
     }
 
     /// Repeats a script until it exits with `code` and prints all `parts`.
-    pub fn until(&self, script: &str, code: i32, parts: &[&str]) -> Ran {
+    pub fn until(&self, script: &str, code: i32, parts: &[&str]) -> CommandOutput {
         retry(|| {
             let output = self.shell.run(script);
-            if output.code == code && output.has(parts) {
+            if output.code == code && output.contains_all(parts) {
                 Ok(output)
             } else {
                 Err(format!("{script}: {} {}", output.code, output.text))
@@ -108,7 +108,7 @@ impl SecuredEtcd {
         })
     }
 
-    pub fn etcdctl(&self, member: usize, arguments: &str) -> Ran {
+    pub fn etcdctl(&self, member: usize, arguments: &str) -> CommandOutput {
         self.until(&self.etcdctl_line(member, arguments), 0, &[])
     }
 
@@ -121,7 +121,7 @@ impl SecuredEtcd {
     }
 
     /// Repeats a `raft-tui` subcommand until it exits with `code` and prints all `parts`.
-    pub fn expect(&self, arguments: &str, code: i32, parts: &[&str]) -> Ran {
+    pub fn expect(&self, arguments: &str, code: i32, parts: &[&str]) -> CommandOutput {
         self.until(&self.line(arguments), code, parts)
     }
 

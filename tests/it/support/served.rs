@@ -10,14 +10,14 @@ use tokio::task::JoinHandle;
 use super::nodes::free_ports;
 
 /// A running single-node cluster with a custom state machine.
-pub struct Served {
+pub struct EmbeddedServer {
     /// The node's control address.
     pub control: String,
     stop: oneshot::Sender<()>,
     running: JoinHandle<bool>,
 }
 
-impl Served {
+impl EmbeddedServer {
     pub async fn start<M: StateMachine>(
         data_dir: PathBuf,
         machine: impl Fn() -> M + Clone + Send + Sync + 'static,

@@ -11,7 +11,7 @@ use raft_tui::engine::{EngineDescriptor, nats};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::command::{Owned, Ran, finish, run_with};
+use super::command::{ChildGuard, CommandOutput, finish, run_with};
 use super::require::{Need, require, require_server};
 use super::wait::{TIMEOUT, retry};
 
@@ -41,14 +41,14 @@ fn is_isolated() -> bool {
         .arg(std::env::current_exe().expect("the test binary should have a path"));
     rerun.args(["--ignored", "--exact", std::thread::current().name().expect("the test thread should have a name")]);
     let output = finish(rerun.env("RAFT_TUI_TEST_ISOLATED", "1").env("CI", "1"));
-    assert!(output.code == 0 && output.has(&["1 passed"]), "{}", output.text);
+    assert!(output.code == 0 && output.contains_all(&["1 passed"]), "{}", output.text);
     false
 }
 
 pub struct Servers {
     pub engine: &'static EngineDescriptor,
     subnet: String,
-    members: Vec<Option<Owned>>,
+    members: Vec<Option<ChildGuard>>,
     /// The token for API requests that the test sends directly.
     pub root_token: String,
     /// The token that is passed to raft-tui.
@@ -73,7 +73,7 @@ impl Servers {
                 .expect("the file should be writable");
             let mut command = Command::new(&program);
             command.env_clear().env("HOME", home).env("CHECKPOINT_DISABLE", "1").args(arguments.split(' ')).arg(file);
-            servers.members.push(Some(Owned(
+            servers.members.push(Some(ChildGuard(
                 command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the process should start"),
             )));
         }
@@ -199,17 +199,17 @@ impl Servers {
         });
     }
 
-    pub fn run(&self, line: &str) -> Ran {
+    pub fn run(&self, line: &str) -> CommandOutput {
         let environment = [("RAFT_TUI_ENDPOINTS", &*self.endpoints()), (self.engine.variables.token, &self.token)];
         run_with(&line.split(' ').collect::<Vec<_>>(), &environment)
     }
 
     /// Repeats a command until it exits with `code` and prints all `parts`.
     #[track_caller]
-    pub fn expect(&self, line: &str, code: i32, parts: &[&str]) -> Ran {
+    pub fn expect(&self, line: &str, code: i32, parts: &[&str]) -> CommandOutput {
         retry(|| {
             let output = self.run(line);
-            if output.code == code && output.has(parts) {
+            if output.code == code && output.contains_all(parts) {
                 Ok(output)
             } else {
                 Err(format!("exit code {}: {}", output.code, output.text))

@@ -11,22 +11,22 @@ use tokio::sync::mpsc;
 
 use super::wait::TIMEOUT;
 
-pub struct Driven {
+pub struct TestSession {
     pub session: Session,
     pub channels: Channels,
     guard: Option<Guard>,
     last_id: u64,
-    pub heard: Vec<String>,
+    pub events: Vec<String>,
 }
 
-impl Driven {
+impl TestSession {
     pub fn start(spec: Spec) -> Self {
-        Self::over(native::start(spec).expect("the cluster should start"))
+        Self::new(native::start(spec).expect("the cluster should start"))
     }
 
     /// Wraps an existing session.
-    pub fn over((session, guard): (Session, Guard)) -> Self {
-        Self { channels: session.open_channels(), session, guard: Some(guard), last_id: 0, heard: Vec::new() }
+    pub fn new((session, guard): (Session, Guard)) -> Self {
+        Self { channels: session.open_channels(), session, guard: Some(guard), last_id: 0, events: Vec::new() }
     }
 
     /// Waits until the cluster view meets a condition. `what` names the condition on failure.
@@ -43,7 +43,7 @@ impl Driven {
     }
 
     /// Runs a command and returns its answer, which may be a failure.
-    pub async fn ask(&mut self, line: &str) -> Answer {
+    pub async fn request(&mut self, line: &str) -> Answer {
         self.last_id += 1;
         let id = self.last_id;
         let operation = grammar::parse(line).unwrap_or_else(|error| panic!("{line}: {error}"));
@@ -53,7 +53,7 @@ impl Driven {
                 match self.channels.observations.recv().await.expect("the session should be open") {
                     Observation::Answered { id: answered, answer } if answered == id => return answer,
                     Observation::Answered { .. } | Observation::Branch { .. } => {}
-                    Observation::Event(event) => self.heard.push(format!("{:?}", event.what)),
+                    Observation::Event(event) => self.events.push(format!("{:?}", event.kind)),
                 }
             }
         };
@@ -61,33 +61,33 @@ impl Driven {
             Ok(answer) => answer,
             Err(tokio::time::error::Elapsed { .. }) => panic!(
                 "`{line}` was not answered; last events: {:#?}",
-                &self.heard[self.heard.len().saturating_sub(20)..]
+                &self.events[self.events.len().saturating_sub(20)..]
             ),
         }
     }
 
     /// Runs a command and panics if it fails.
-    pub async fn good(&mut self, line: &str) -> Answer {
-        let answer = self.ask(line).await;
+    pub async fn request_ok(&mut self, line: &str) -> Answer {
+        let answer = self.request(line).await;
         assert!(
-            answer.is_good(),
+            answer.is_ok(),
             "`{line}` got {answer:?}; last events: {:#?}\n{:#?}",
-            &self.heard[self.heard.len().saturating_sub(40)..],
+            &self.events[self.events.len().saturating_sub(40)..],
             self.view()
         );
         answer
     }
 
     /// Runs commands in order and panics if any fails.
-    pub async fn all_good(&mut self, lines: &[&str]) {
+    pub async fn request_all_ok(&mut self, lines: &[&str]) {
         for line in lines {
-            self.good(line).await;
+            self.request_ok(line).await;
         }
     }
 
     /// Runs a read or write, and returns the state machine's reply as text.
     pub async fn value(&mut self, line: &str) -> String {
-        match self.good(line).await {
+        match self.request_ok(line).await {
             Answer::Client {
                 outcome: ClientOutcome::Value { reply, .. } | ClientOutcome::Applied { reply, .. },
                 ..
@@ -101,11 +101,11 @@ impl Driven {
     }
 
     /// Shuts down the cluster and returns all received events.
-    pub async fn end(mut self) -> Vec<String> {
-        self.good("quit").await;
+    pub async fn finish(mut self) -> Vec<String> {
+        self.request_ok("quit").await;
         let guard = self.guard.take().expect("the guard should be present");
-        assert_eq!(guard.ended().await, None, "no node should have halted");
-        self.heard
+        assert_eq!(guard.join().await, None, "no node should have halted");
+        self.events
     }
 }
 
@@ -128,12 +128,12 @@ pub fn without_injectors(session: Session) -> Session {
                 | Operation::FlipByte { .. }
         )
     };
-    without(session, is_fault, Some("so it is"))
+    skipping(session, is_fault, Some("so it is"))
 }
 
 /// Wraps a session so that matching operations are skipped. They get the reply `answer`, or no
 /// reply if that is `None`.
-pub fn without(session: Session, is_skipped: fn(&Operation) -> bool, answer: Option<&'static str>) -> Session {
+pub fn skipping(session: Session, is_skipped: fn(&Operation) -> bool, answer: Option<&'static str>) -> Session {
     let view = session.view.clone();
     let Session { capabilities, commands, .. } = session;
     let Channels { requests, mut observations } = session.into_channels();

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use super::command::{Ran, finish};
+use super::command::{CommandOutput, finish};
 use super::nodes::PROGRAM;
 
 pub struct Shell(TempDir);
@@ -42,16 +42,16 @@ impl Shell {
         command
     }
 
-    pub fn run(&self, script: &str) -> Ran {
+    pub fn run(&self, script: &str) -> CommandOutput {
         finish(&mut self.command(script))
     }
 
     /// Runs a script that must exit with `code` and print all `parts`.
     #[track_caller]
-    pub fn expect(&self, script: &str, code: i32, parts: &[&str]) -> Ran {
+    pub fn expect(&self, script: &str, code: i32, parts: &[&str]) -> CommandOutput {
         let output = self.run(script);
         assert!(
-            output.code == code && output.has(parts),
+            output.code == code && output.contains_all(parts),
             "`{script}`: expected {code} {parts:?}, got {} {:.900}",
             output.code,
             output.text

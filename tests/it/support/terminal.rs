@@ -42,11 +42,11 @@ const fn size(columns: u16, rows: u16) -> PtySize {
 impl Terminal {
     /// Starts `raft-tui` on a terminal of the given size.
     pub fn start(columns: u16, rows: u16, arguments: &[&str]) -> Self {
-        Self::start_in(columns, rows, arguments, &[])
+        Self::start_with_env(columns, rows, arguments, &[])
     }
 
     /// Like [`Self::start`], but sets additional environment variables.
-    pub fn start_in(columns: u16, rows: u16, arguments: &[&str], environment: &[(&str, &str)]) -> Self {
+    pub fn start_with_env(columns: u16, rows: u16, arguments: &[&str], environment: &[(&str, &str)]) -> Self {
         let mut command = CommandBuilder::new(env!("CARGO_BIN_EXE_raft-tui"));
         command.args(arguments);
         Self::set_default_env(&mut command);
@@ -68,7 +68,7 @@ impl Terminal {
     }
 
     /// Starts an arbitrary program on a terminal of the given size.
-    pub fn other(columns: u16, rows: u16, program: &str, arguments: &[&str]) -> Self {
+    pub fn start_program(columns: u16, rows: u16, program: &str, arguments: &[&str]) -> Self {
         let mut command = CommandBuilder::new(program);
         command.args(arguments);
         Self::set_default_env(&mut command);
@@ -76,7 +76,7 @@ impl Terminal {
     }
 
     /// Runs one test of the current binary on a terminal, with `variable` set in its environment.
-    pub fn this_test(columns: u16, rows: u16, test: &str, variable: &str, value: &str) -> Self {
+    pub fn start_test(columns: u16, rows: u16, test: &str, variable: &str, value: &str) -> Self {
         let mut command = CommandBuilder::new(std::env::current_exe().expect("the test binary should have a path"));
         command.args(["--exact", test, "--nocapture"]);
         Self::set_default_env(&mut command);
@@ -135,17 +135,17 @@ impl Terminal {
     }
 
     /// Returns the text on the screen.
-    pub fn picture(&self) -> String {
+    pub fn screen(&self) -> String {
         self.parsers().screen.screen().contents()
     }
 
     /// Returns whether the alternate screen is active.
-    pub fn is_taken(&self) -> bool {
+    pub fn is_alternate_screen(&self) -> bool {
         self.parsers().screen.screen().alternate_screen()
     }
 
     /// Returns whether any cell has a foreground color other than the default.
-    pub fn is_coloured(&self) -> bool {
+    pub fn is_colored(&self) -> bool {
         let parsers = self.parsers();
         let screen = parsers.screen.screen();
         let (rows, columns) = screen.size();
@@ -154,13 +154,13 @@ impl Terminal {
     }
 
     /// Waits for the program's terminal queries, and replies with `answers`.
-    pub fn answer(&mut self, answers: &str) {
+    pub fn answer_queries(&mut self, answers: &str) {
         self.until("the terminal queries", |_| self.parsers().allow_list.sent_queries);
         self.press(answers);
     }
 
     /// Allows the program to set the clipboard.
-    pub fn let_copy(&self) {
+    pub fn allow_clipboard(&self) {
         self.parsers().allow_list.may_copy = true;
     }
 
@@ -172,7 +172,7 @@ impl Terminal {
     }
 
     /// Returns the number of frames that were drawn with synchronized output.
-    pub fn whole_frames(&self) -> usize {
+    pub fn synchronized_frames(&self) -> usize {
         self.parsers().allow_list.frames
     }
 
@@ -202,7 +202,7 @@ impl Terminal {
 
     /// Waits until the screen's text satisfies `condition`.
     pub fn until(&self, what: &str, condition: impl Fn(&str) -> bool) {
-        eventually!(condition(&self.picture()), "waiting for {what}:\n{}", self.picture());
+        eventually!(condition(&self.screen()), "waiting for {what}:\n{}", self.screen());
     }
 
     /// Waits until the screen contains `text`.
@@ -211,12 +211,12 @@ impl Terminal {
     }
 
     /// Waits until the program leaves the alternate screen.
-    pub fn until_left(&self) {
-        self.until("the normal screen", |_| !self.is_taken());
+    pub fn until_normal_screen(&self) {
+        self.until("the normal screen", |_| !self.is_alternate_screen());
     }
 
     /// Returns the exit status, or `None` if the program is still running.
-    pub fn ended(&mut self) -> Option<ExitStatus> {
+    pub fn try_wait(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().expect("the process status should be available")
     }
 
@@ -228,8 +228,8 @@ impl Terminal {
     }
 
     /// Waits for the program to exit.
-    pub fn end(&mut self) -> ExitStatus {
-        retry(|| self.ended().ok_or_else(|| format!("the program does not exit:\n{}", self.picture())))
+    pub fn wait(&mut self) -> ExitStatus {
+        retry(|| self.try_wait().ok_or_else(|| format!("the program does not exit:\n{}", self.screen())))
     }
 }
 

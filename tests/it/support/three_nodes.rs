@@ -4,34 +4,34 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::members::{Member, Running, ask, node, read, status, three, write};
+use super::members::{Member, NodeProcess, node, read, run_subcommand, status, three_members, write};
 use super::wait::until;
 
 pub struct Cluster {
     pub root: tempfile::TempDir,
     pub members: BTreeMap<u64, Member>,
-    pub running: BTreeMap<u64, Running>,
+    pub running: BTreeMap<u64, NodeProcess>,
 }
 
 impl Cluster {
     /// Starts three nodes, writes the key `first`, and waits until all nodes have applied it.
     pub fn start() -> Self {
-        let mut cluster = Self::still();
+        let mut cluster = Self::prepare();
         for id in 1..=3 {
-            cluster.run(id);
+            cluster.start_node(id);
         }
         cluster.write("first");
-        cluster.settled();
+        cluster.wait_converged();
         cluster
     }
 
-    pub fn still() -> Self {
+    pub fn prepare() -> Self {
         let root = tempfile::tempdir().expect("the temp dir should be created");
-        let members = three(root.path(), &[]);
+        let members = three_members(root.path(), &[]);
         Self { root, members, running: BTreeMap::new() }
     }
 
-    pub fn run(&mut self, id: u64) {
+    pub fn start_node(&mut self, id: u64) {
         self.running.insert(id, self.members[&id].start());
     }
 
@@ -52,7 +52,7 @@ impl Cluster {
     }
 
     /// Waits until all three nodes are running and have applied the whole log.
-    pub fn settled(&self) {
+    pub fn wait_converged(&self) {
         until("all nodes to apply the log", || {
             let status = status(&self.controls());
             let last = &node(&status, 1)["log"]["last"];
@@ -62,14 +62,14 @@ impl Cluster {
     }
 
     /// Asserts that each key still has the value that [`Self::write`] gave it.
-    pub fn has(&self, keys: &[&str]) {
+    pub fn assert_has_keys(&self, keys: &[&str]) {
         for key in keys {
             assert_eq!(read(&self.controls(), key), *key);
         }
     }
 
     /// Waits for a leader, and returns its id and term.
-    pub fn stand(&self) -> (Value, Value) {
+    pub fn leader_and_term(&self) -> (Value, Value) {
         until("a leader", || {
             let status = status(&self.controls());
             let cluster = &status["cluster"];
@@ -79,9 +79,9 @@ impl Cluster {
 
     /// Waits until `check` gives a warning that contains `text`. This may take an election, if the
     /// previous leader was excluded.
-    pub fn is_warned(&self, text: &str) {
+    pub fn wait_for_warning(&self, text: &str) {
         until(text, || {
-            let output = ask("check", &self.controls(), &["--expect", "3"]);
+            let output = run_subcommand("check", &self.controls(), &["--expect", "3"]);
             let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
             (output.status.code() == Some(1) && stdout.contains(text)).then_some(())
         });

@@ -37,12 +37,12 @@ pub struct Checker {
 
 impl Checker {
     /// Creates a checker for a cluster with the given number of voters.
-    pub fn of(voters: usize) -> Self {
+    pub fn new(voters: usize) -> Self {
         Self { voters, ..Self::default() }
     }
 
     /// Checks the next line of the trace.
-    pub fn line(&mut self, text: &str) {
+    pub fn check_line(&mut self, text: &str) {
         let line = Line { text, fields: serde_json::from_str(text).unwrap_or_else(|error| panic!("{text}: {error}")) };
         let id = line.string("node").expect("the field should be a string");
         let event = line.string("ev").expect("the field should be a string");

@@ -27,7 +27,7 @@ impl Cable {
         Arc::new(Self { plugged: watch::Sender::new(true), blocked_address: Some(address) })
     }
 
-    pub fn plug(&self, plugged: bool) {
+    pub fn set_plugged(&self, plugged: bool) {
         self.plugged.send_replace(plugged);
     }
 }

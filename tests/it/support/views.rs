@@ -6,9 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raft_tui::model::cluster_view::LinkState;
 use raft_tui::model::{
-    Access, ActiveFault, Alarm, Answer, Can, Capabilities, ClientsView, ClusterEvent, ClusterEventKind, ClusterView,
-    Hosting, Latency, LinkRule, Links, LoadView, LogFacts, Metrics, NodeView, Observation, OwnReport, Pace, Reach,
-    RunState, SessionMode, SessionView,
+    Access, ActiveFault, Alarm, Answer, Capabilities, ClientsView, ClusterEvent, ClusterEventKind, ClusterView,
+    ConnectionInfo, Hosting, Latency, LinkRule, Links, LoadView, LogFacts, Metrics, NativeReport, NodeView,
+    Observation, Pace, RunState, SessionMode, SessionView, Supported,
 };
 use raft_tui::raft::event::{ProgressMode, StepDownReason};
 use raft_tui::raft::status::Status;
@@ -19,16 +19,16 @@ use raft_tui::raft::{
 
 use super::board;
 
-pub const ALL: Capabilities = capabilities(Can::Yes);
+pub const ALL: Capabilities = capabilities(Supported::Yes);
 /// The capabilities of an in-process cluster.
-pub const LAB: Capabilities = Capabilities {
-    pause: Can::No("nodes in this process cannot be paused one by one"),
-    arm: Can::No("this console started the cluster: there is no need to arm"),
+pub const IN_PROCESS: Capabilities = Capabilities {
+    pause: Supported::No("nodes in this process cannot be paused one by one"),
+    arm: Supported::No("this console started the cluster: there is no need to arm"),
     ..ALL
 };
-pub const NONE: Capabilities = capabilities(Can::No("that cannot be done from here"));
+pub const NONE: Capabilities = capabilities(Supported::No("that cannot be done from here"));
 
-const fn capabilities(all: Can) -> Capabilities {
+const fn capabilities(all: Supported) -> Capabilities {
     Capabilities {
         crash: all,
         restart: all,
@@ -40,9 +40,9 @@ const fn capabilities(all: Can) -> Capabilities {
         files: all,
         arm: all,
         simulation: all,
-        clients: Can::Yes,
-        admin: Can::Yes,
-        is_own: true,
+        clients: Supported::Yes,
+        admin: Supported::Yes,
+        owns_cluster: true,
     }
 }
 
@@ -51,13 +51,13 @@ fn id(number: u64) -> NodeId {
 }
 
 /// Builds term runs from (first index, term) pairs.
-pub fn runs(runs: &[(u64, u64)]) -> Vec<TermRun> {
+pub fn term_runs(runs: &[(u64, u64)]) -> Vec<TermRun> {
     runs.iter().map(|(first, term)| TermRun { first: Index(*first), term: Term(*term) }).collect()
 }
 
 /// Returns the report of a follower of n3 in term 7, with a log up to index 131.
-pub fn report(number: u64) -> OwnReport {
-    OwnReport {
+pub fn report(number: u64) -> NativeReport {
+    NativeReport {
         status: Status {
             id: id(number),
             epoch: Epoch(1),
@@ -79,7 +79,7 @@ pub fn report(number: u64) -> OwnReport {
             election_timeout: 16 + number * 5 % 13,
             heartbeat_in: 0,
             digest: Digest(0x8f3a_11c2 << 96),
-            terms: runs(&[(97, 5), (104, 6), (123, 7)]),
+            terms: term_runs(&[(97, 5), (104, 6), (123, 7)]),
             quarantined: false,
             receiving: None,
             halted: None,
@@ -112,15 +112,15 @@ pub fn follower(number: u64) -> NodeView {
 }
 
 /// Modifies a node's report and rebuilds its view.
-pub fn change(node: &mut NodeView, change: impl FnOnce(&mut OwnReport)) {
-    let mut report = *node.own.take().expect("the node should have a native report");
+pub fn change(node: &mut NodeView, change: impl FnOnce(&mut NativeReport)) {
+    let mut report = *node.native.take().expect("the node should have a native report");
     change(&mut report);
-    let connection = node.reach.take();
-    let environment = node.surroundings.clone();
+    let connection = node.connection.take();
+    let environment = node.environment.clone();
     let reported_us = node.reported_us;
     *node = NodeView {
-        reach: connection,
-        surroundings: environment,
+        connection,
+        environment,
         reported_us,
         ..NodeView::new(node.id, node.run_state.clone(), Some(report))
     };
@@ -171,7 +171,7 @@ pub fn healthy(count: u64) -> ClusterView {
         now_us: 42_118_000,
         real_us: 210_590_000,
         unix_us: 1_797_951_600_000_000,
-        pace: Pace::PEOPLE,
+        pace: Pace::INTERACTIVE,
         stopped: false,
         seed: 4821,
         nodes: nodes.collect(),
@@ -189,17 +189,17 @@ pub fn healthy(count: u64) -> ClusterView {
         data_dir: String::from("/tmp/raft-tui-4821 (removed on exit)"),
         dropped_details: 0,
         alarms: Vec::new(),
-        safety: board::whole(count as usize),
+        safety: board::all_rules_hold(count as usize),
         session: SessionView {
             hosting: Hosting::InProcess,
-            mode: SessionMode::Own,
+            mode: SessionMode::Owner,
             chaos: true,
-            may: Access::Chaos,
+            max_access: Access::Chaos,
             chaos_allowed: true,
             console_bytes_per_second: None,
             values_masked: false,
         },
-        past: Arc::default(),
+        history: Arc::default(),
         forecast_log: Arc::default(),
     }
 }
@@ -264,7 +264,7 @@ pub fn busy() -> ClusterView {
         down.durable = Index(117);
         down.commit = Index(117);
         down.applied = Index(117);
-        down.terms = runs(&[(97, 5), (104, 6)]);
+        down.terms = term_runs(&[(97, 5), (104, 6)]);
         down.digest = Digest(0x1140_77aa << 96);
     });
     view.faults = vec![ActiveFault {
@@ -274,15 +274,15 @@ pub fn busy() -> ClusterView {
         disk_delay_us: None,
         disk_full: false,
         since_us: 31_790_000,
-        left_us: None,
-        by: None,
-        own: true,
+        remaining_us: None,
+        injected_by: None,
+        is_ours: true,
     }];
     view.links = vec![LinkState {
         links: Links::One { from: id(3), to: id(2) },
         rule: LinkRule::Delay { delay_us: 80_000, jitter_us: 0 },
     }];
-    view.load = Some(LoadView { per_second: 20, left_us: Some(4_200_000) });
+    view.load = Some(LoadView { per_second: 20, remaining_us: Some(4_200_000) });
     view.clients.waiting = 3;
     view
 }
@@ -307,7 +307,7 @@ pub fn replacing(is_joint: bool) -> ClusterView {
             report.status.durable = Index(88);
             report.status.commit = Index(88);
             report.status.applied = Index(88);
-            report.status.terms = runs(&[(1, 5)]);
+            report.status.terms = term_runs(&[(1, 5)]);
         });
         added.at(Index(128))
     };
@@ -346,7 +346,7 @@ pub fn election() -> ClusterView {
 }
 
 /// Returns a cluster whose leader, n3, has received no response for five seconds.
-pub fn deaf() -> ClusterView {
+pub fn leader_without_contact() -> ClusterView {
     let mut view = healthy(5);
     change(&mut view.nodes[2], |report| {
         report.status.peers.iter_mut().for_each(|peer| peer.silent_ticks = 500);
@@ -366,7 +366,7 @@ pub fn partitioned() -> ClusterView {
     let mut view = healthy(5);
     let cut_off = |status: &mut Status| {
         status.hard_state.current_term = Term(6);
-        status.terms = runs(&[(97, 5), (104, 6)]);
+        status.terms = term_runs(&[(97, 5), (104, 6)]);
         status.last = LogPosition::new(126, 6);
         status.durable = Index(126);
         status.commit = Index(122);
@@ -397,9 +397,9 @@ pub fn partitioned() -> ClusterView {
         disk_delay_us: None,
         disk_full: false,
         since_us: 38_400_000,
-        left_us: None,
-        by: None,
-        own: true,
+        remaining_us: None,
+        injected_by: None,
+        is_ours: true,
     }];
     for one in [1, 2] {
         for other in [3, 4, 5] {
@@ -430,7 +430,7 @@ pub fn broken_disks() -> ClusterView {
         status.quarantined = true;
         status.epoch = Epoch(2);
         status.last = LogPosition::new(119, 6);
-        status.terms = runs(&[(97, 5), (104, 6)]);
+        status.terms = term_runs(&[(97, 5), (104, 6)]);
         status.applied = Index(110);
         status.commit = Index(110);
         status.durable = Index(119);
@@ -446,7 +446,7 @@ pub fn broken_disks() -> ClusterView {
         report.metrics.uncommitted_us = Some(4_200_000);
     });
     let why = "the disk refused a write (input/output error): restart n4 when it is repaired";
-    view.nodes[3].run_state = RunState::Halted { why: String::from(why) };
+    view.nodes[3].run_state = RunState::Halted { reason: String::from(why) };
     view
 }
 
@@ -457,8 +457,8 @@ pub fn stopped() -> ClusterView {
     view
 }
 
-fn reach(number: u64, age_us: u64) -> Reach {
-    Reach {
+fn reach(number: u64, age_us: u64) -> ConnectionInfo {
+    ConnectionInfo {
         indirect: raft_tui::model::IndirectEvidence::default(),
         peer_address: String::new(),
         failure: None,
@@ -480,24 +480,24 @@ pub fn attached() -> ClusterView {
     view.session.mode = SessionMode::Observe;
     view.session.console_bytes_per_second = Some(12_300);
     for node in &mut view.nodes {
-        node.reach = Some(reach(node.id.0, 80_000 + node.id.0 * 10_000));
+        node.connection = Some(reach(node.id.0, 80_000 + node.id.0 * 10_000));
     }
     view
 }
 
 /// Returns an attached cluster with n2's report stale, n4 paused, n5 unreachable and two alarms.
-pub fn half_heard() -> ClusterView {
+pub fn partly_unreachable() -> ClusterView {
     let mut view = attached();
-    view.nodes[1].reach = Some(reach(2, 3_200_000));
+    view.nodes[1].connection = Some(reach(2, 3_200_000));
     view.nodes[3].run_state = RunState::Paused;
-    let why = String::from("connection refused");
-    view.nodes[4].run_state = RunState::Unreachable { since_us: view.real_us - 12_400_000, why };
-    view.nodes[4].reach = Some(reach(5, 12_900_000));
+    let reason = String::from("connection refused");
+    view.nodes[4].run_state = RunState::Unreachable { since_us: view.real_us - 12_400_000, reason };
+    view.nodes[4].connection = Some(reach(5, 12_900_000));
     change(&mut view.nodes[4], |report| {
         report.status.last = LogPosition::new(117, 6);
-        report.status.terms = runs(&[(97, 5), (104, 6)]);
+        report.status.terms = term_runs(&[(97, 5), (104, 6)]);
     });
-    board::unheard(&mut view, 2, "no reports from n2 and n5 for 12s");
+    board::mark_unreported(&mut view, 2, "no reports from n2 and n5 for 12s");
     let alarm = |node, text: &str| Alarm::new(id(node), String::from(text));
     view.alarms = vec![
         alarm(1, "clock is 4.1 s ahead of n3: set it right"),
@@ -510,7 +510,7 @@ pub fn half_heard() -> ClusterView {
 pub fn drill() -> ClusterView {
     let mut view = attached();
     view.session.mode =
-        SessionMode::Armed { access: Access::Chaos, left_us: 598_000_000, reason: String::from("game day 7") };
+        SessionMode::Armed { access: Access::Chaos, remaining_us: 598_000_000, reason: String::from("game day 7") };
     view.faults = vec![
         ActiveFault {
             number: 1,
@@ -519,9 +519,9 @@ pub fn drill() -> ClusterView {
             disk_delay_us: None,
             disk_full: false,
             since_us: 31_790_000,
-            left_us: Some(41_600_000),
-            by: Some(String::from("alice")),
-            own: false,
+            remaining_us: Some(41_600_000),
+            injected_by: Some(String::from("alice")),
+            is_ours: false,
         },
         ActiveFault {
             number: 2,
@@ -530,9 +530,9 @@ pub fn drill() -> ClusterView {
             disk_delay_us: None,
             disk_full: false,
             since_us: 36_200_000,
-            left_us: Some(8_300_000),
-            by: None,
-            own: true,
+            remaining_us: Some(8_300_000),
+            injected_by: None,
+            is_ours: true,
         },
     ];
     view.links = vec![LinkState {
@@ -543,14 +543,14 @@ pub fn drill() -> ClusterView {
 }
 
 /// Returns an attached cluster in which n5 has never been reachable.
-pub fn never_heard() -> ClusterView {
+pub fn never_reached() -> ClusterView {
     let mut view = attached();
-    let why = String::from("no route to host");
+    let reason = String::from("no route to host");
     view.nodes[4] = NodeView {
-        reach: Some(Reach { address: String::from("10.0.0.5:7300"), ..Reach::default() }),
-        ..NodeView::new(id(5), RunState::Unreachable { since_us: 0, why }, None)
+        connection: Some(ConnectionInfo { address: String::from("10.0.0.5:7300"), ..ConnectionInfo::default() }),
+        ..NodeView::new(id(5), RunState::Unreachable { since_us: 0, reason }, None)
     };
-    board::unheard(&mut view, 1, "no reports from n5");
+    board::mark_unreported(&mut view, 1, "no reports from n5");
     // The leader has no progress record for n5 either.
     change(&mut view.nodes[2], |report| {
         report.status.peers.pop();
@@ -559,7 +559,7 @@ pub fn never_heard() -> ClusterView {
 }
 
 fn cluster_event(number: u64, at_us: u64, kind: ClusterEventKind) -> Observation {
-    Observation::Event(Arc::new(ClusterEvent { number, at_us, what: kind }))
+    Observation::Event(Arc::new(ClusterEvent { number, at_us, kind }))
 }
 
 fn in_node(node: u64, term: u64, cause: Cause, kind: EventKind) -> ClusterEventKind {
@@ -626,7 +626,7 @@ fn takeover() -> Vec<Observation> {
                 EventKind::BecameFollower { leader: Some(id(3)) },
             ),
         ),
-        cluster_event(10, 30_100_000, ClusterEventKind::Faults { what: String::from("n3>n2 is delayed by 80ms") }),
+        cluster_event(10, 30_100_000, ClusterEventKind::Faults { message: String::from("n3>n2 is delayed by 80ms") }),
         cluster_event(11, 33_000_000, ClusterEventKind::RunState { node: id(1), run_state: RunState::Running }),
         cluster_event(
             12,
@@ -647,7 +647,7 @@ fn takeover() -> Vec<Observation> {
 }
 
 /// Returns the events of a failover from n1 to n3, followed by twelve writes.
-pub fn story() -> Vec<Observation> {
+pub fn failover_events() -> Vec<Observation> {
     let mut out = takeover();
     for step in 0..12u64 {
         let at_us = 34_000_000 + step * 640_000;
@@ -663,7 +663,7 @@ pub fn story() -> Vec<Observation> {
             ClusterEventKind::Applied {
                 node: id(3),
                 index,
-                after: Index(index.0 - 1),
+                previous_index: Index(index.0 - 1),
                 command: format!("SET k{step} v{step}"),
             },
         ));
@@ -702,7 +702,7 @@ pub fn hostile(text: &str) -> ClusterView {
     text.clone_into(&mut view.name);
     text.clone_into(&mut view.data_dir);
     text.clone_into(&mut view.faults[0].text);
-    view.nodes[3].run_state = RunState::Halted { why: text.to_owned() };
+    view.nodes[3].run_state = RunState::Halted { reason: text.to_owned() };
     change(&mut view.nodes[0], |report| report.notes = vec![text.to_owned()]);
     view
 }
@@ -713,28 +713,29 @@ pub fn hostile_attached(text: &str) -> ClusterView {
     text.clone_into(&mut view.name);
     for fault in &mut view.faults {
         text.clone_into(&mut fault.text);
-        fault.by = fault.by.as_ref().map(|_| text.to_owned());
+        fault.injected_by = fault.injected_by.as_ref().map(|_| text.to_owned());
     }
     for node in &mut view.nodes {
-        let reach = node.reach.get_or_insert_default();
+        let reach = node.connection.get_or_insert_default();
         text.clone_into(&mut reach.address);
         text.clone_into(&mut reach.version);
         change(node, |report| report.notes = vec![text.to_owned()]);
     }
-    view.nodes[4].run_state = RunState::Unreachable { since_us: 0, why: text.to_owned() };
+    view.nodes[4].run_state = RunState::Unreachable { since_us: 0, reason: text.to_owned() };
     view.alarms = vec![Alarm::new(id(1), text.to_owned()), Alarm::new(id(4), text.to_owned())];
-    view.session.mode = SessionMode::Armed { access: Access::Chaos, left_us: 598_000_000, reason: text.to_owned() };
+    view.session.mode =
+        SessionMode::Armed { access: Access::Chaos, remaining_us: 598_000_000, reason: text.to_owned() };
     view
 }
 
 /// The answer to a command that was applied as entry 132 of term 7.
-pub fn applied_answer(reply: &[u8], took_us: u64) -> Answer {
+pub fn applied_answer(reply: &[u8], elapsed_us: u64) -> Answer {
     let outcome = ClientOutcome::Applied { position: LogPosition::new(132, 7), reply: Bytes::copy_from_slice(reply) };
-    Answer::Client { outcome, node: Some(NodeId(3)), took_us }
+    Answer::Client { outcome, node: Some(NodeId(3)), elapsed_us }
 }
 
 /// The answer to a query that n3 answered at entry 132.
-pub fn value_answer(reply: &[u8], took_us: u64) -> Answer {
+pub fn value_answer(reply: &[u8], elapsed_us: u64) -> Answer {
     let outcome = ClientOutcome::Value { index: Index(132), reply: Bytes::copy_from_slice(reply) };
-    Answer::Client { outcome, node: Some(NodeId(3)), took_us }
+    Answer::Client { outcome, node: Some(NodeId(3)), elapsed_us }
 }

@@ -9,7 +9,7 @@ use raft_tui::cli::headless::client::{self, ClientArguments};
 use raft_tui::cli::headless::ctl::{self, CtlArguments, Script};
 use raft_tui::cli::headless::load::{self, LoadArguments};
 use raft_tui::cli::headless::submit::{self, SubmitArguments};
-use raft_tui::cli::headless::{End, Headless};
+use raft_tui::cli::headless::{Headless, ShutdownSignal};
 use raft_tui::cli::{Arguments, Command, Exit};
 use raft_tui::engine::native::Spec;
 use raft_tui::engine::{AttachSpec, attach, native};
@@ -18,14 +18,14 @@ use raft_tui::session::{Guard, Session};
 use raft_tui::transport::net::Tcp;
 
 use crate::support::second_machine::Ledger;
-use crate::support::served::Served;
+use crate::support::served::EmbeddedServer;
 use crate::support::wait::retry_async;
 
 async fn ledger() -> (Session, Guard) {
     let spec = Spec { seed: 7, ..Spec::new(1).real_time().in_memory() }.with_machine(Ledger::default);
     let (session, guard) = native::start(spec).expect("the cluster should start");
     let leads = Operation::Wait { condition: Condition::Leader, timeout_us: 30_000_000 };
-    assert!(session.request(leads, None).await.is_ok_and(|answer| answer.is_good()));
+    assert!(session.request(leads, None).await.is_ok_and(|answer| answer.is_ok()));
     (session, guard)
 }
 
@@ -42,11 +42,11 @@ async fn assert_load_succeeds(connect: impl AsyncFn() -> (Session, Guard)) {
     retry_async(async || {
         let (session, guard) = connect().await;
         let mut out = Vec::new();
-        let exit = load::run(session, &arguments, &mut out, &mut Vec::new(), &End::never())
+        let exit = load::run(session, &arguments, &mut out, &mut Vec::new(), &ShutdownSignal::never())
             .await
             .expect("the load should run");
-        guard.ended().await;
-        if exit == Exit::Fine { Ok(()) } else { Err(String::from_utf8_lossy(&out).into_owned()) }
+        guard.join().await;
+        if exit == Exit::Success { Ok(()) } else { Err(String::from_utf8_lossy(&out).into_owned()) }
     })
     .await;
 }
@@ -60,34 +60,34 @@ async fn submit_and_ctl_parse_the_commands_of_the_clusters_machine() {
     let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("the command should run");
     assert_eq!(
         (exit, String::from_utf8_lossy(&out).as_ref()),
-        (Exit::Fine, "\\x01\\x00\\x00\\x00\\x00\\x00\\x00\\x00\n")
+        (Exit::Success, "\\x01\\x00\\x00\\x00\\x00\\x00\\x00\\x00\n")
     );
-    guard.ended().await;
+    guard.join().await;
 
     let (session, guard) = ledger().await;
     let arguments = SubmitArguments { command: vec!["SET a 1".into()], ..SubmitArguments::default() };
     let error =
         submit::submit(session, &arguments, &mut out, &mut err).await.expect_err("the ledger should reject SET");
     assert_eq!(error.to_string(), "an amount is a whole number");
-    guard.ended().await;
+    guard.join().await;
 
     let (session, guard) = ledger().await;
     let arguments = CtlArguments { operation: vec!["submit".into(), "70".into()], ..CtlArguments::default() };
     let script = Script::read(&arguments).expect("the script should parse");
     out.clear();
-    let exit = ctl::run(session, &arguments, &script, &mut out, &mut err, &End::never())
+    let exit = ctl::run(session, &arguments, &script, &mut out, &mut err, &ShutdownSignal::never())
         .await
         .expect("the command should run");
-    assert_eq!(exit, Exit::Fine);
+    assert_eq!(exit, Exit::Success);
     assert!(String::from_utf8_lossy(&out).starts_with("= submit 70: "), "{out:?}");
-    guard.ended().await;
+    guard.join().await;
 }
 
 /// An attached console knows only the name of the cluster's state machine.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_attached_console_submits_the_commands_of_any_machine() {
     let dir = tempfile::tempdir().expect("the temporary directory should be created");
-    let node = Served::start(dir.path().join("n1"), Ledger::default).await;
+    let node = EmbeddedServer::start(dir.path().join("n1"), Ledger::default).await;
     let session = || attach(AttachSpec::new(Arc::new(Tcp), vec![node.control.clone()]));
     let mut out = Vec::new();
     let mut err = Vec::new();
@@ -96,8 +96,8 @@ async fn an_attached_console_submits_the_commands_of_any_machine() {
         let arguments = SubmitArguments { command: vec![command.into()], ..SubmitArguments::default() };
         out.clear();
         let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("the command should run");
-        assert_eq!((exit == Exit::Fine, String::from_utf8_lossy(&out).as_ref()), (!said.is_empty(), said));
-        guard.ended().await;
+        assert_eq!((exit == Exit::Success, String::from_utf8_lossy(&out).as_ref()), (!said.is_empty(), said));
+        guard.join().await;
     }
     assert_eq!(String::from_utf8_lossy(&err), "failed without any effect: an amount is a whole number\n");
 
@@ -113,16 +113,17 @@ async fn load_supports_custom_machine_and_rejects_key_value_options() {
 
     let (session, guard) = ledger().await;
     let arguments = load_arguments(&["--mix", "get=1", "--duration", "100ms"]);
-    let error = load::run(session, &arguments, &mut out, &mut err, &End::never())
+    let error = load::run(session, &arguments, &mut out, &mut err, &ShutdownSignal::never())
         .await
         .expect_err("the custom machine should be rejected");
     assert!(error.to_string().contains("this cluster runs the state machine `ledger`"), "{error}");
-    guard.ended().await;
+    guard.join().await;
 
     let (session, guard) = ledger().await;
     // With empty input, `client` could exit before it checks the state machine.
     let line = std::io::Cursor::new(br#"{"op":1,"f":"get","k":"x"}"#.to_vec());
-    let error = client::run(ready(Ok(session)), &ClientArguments::default(), line, &mut out, &End::never()).await;
+    let error =
+        client::run(ready(Ok(session)), &ClientArguments::default(), line, &mut out, &ShutdownSignal::never()).await;
     assert!(error.expect_err("the custom machine should be rejected").to_string().contains("use `submit`"));
-    tokio::time::timeout(Duration::from_secs(30), guard.ended()).await.expect("shutdown should complete");
+    tokio::time::timeout(Duration::from_secs(30), guard.join()).await.expect("shutdown should complete");
 }

@@ -54,7 +54,7 @@ impl HistoryFile {
     /// Records the outcome of an operation.
     pub fn end(&mut self, op: u64, outcome: &OperationOutcome) {
         let now = self.now();
-        if let Some(record) = self.recorder.end(now, op, outcome.what()) {
+        if let Some(record) = self.recorder.end(now, op, outcome.to_history_event()) {
             self.write(&record);
         }
     }

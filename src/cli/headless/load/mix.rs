@@ -215,7 +215,7 @@ impl Picker {
     /// Remembers the outcome, so that a later CAS can succeed.
     pub fn learn(&mut self, picked: Picked, outcome: &OperationOutcome) {
         let Picked::Keyed { call, slot, .. } = picked else { return };
-        let HistoryEvent::Ok { result, .. } = outcome.what() else { return };
+        let HistoryEvent::Ok { result, .. } = outcome.to_history_event() else { return };
         let Some(slot) = self.slots.get_mut(slot) else { return };
         slot.last_value = match (call, result) {
             (Call::Set(value), CallResult::Done) | (Call::Cas { new: value, .. }, CallResult::Bool(true)) => {

@@ -19,10 +19,10 @@ use clap::Args;
 use tokio::time::Instant;
 
 use super::outcome::OperationOutcome;
-use super::{End, Endpoints, not_armed, time};
+use super::{Endpoints, ShutdownSignal, arming_error, time};
 use crate::check::history::VALUE_MAX;
 use crate::cli::Exit;
-use crate::cli::errors::NotReached;
+use crate::cli::errors::UnreachableError;
 use crate::drill::workload::{Generator, Pacing, Workload};
 use crate::machine::{self, CommandSet};
 use crate::model::{Access, Condition, Operation, values};
@@ -118,7 +118,7 @@ struct MixedWorkload {
     picker: Mutex<Picker>,
     tally: Mutex<Tally>,
     history: Option<Mutex<HistoryFile>>,
-    end: End,
+    end: ShutdownSignal,
 }
 
 struct PendingOperation {
@@ -149,11 +149,11 @@ impl Workload for MixedWorkload {
     }
 
     fn is_stopped(&self) -> bool {
-        self.end.has_come()
+        self.end.is_requested()
     }
 
     async fn interrupted(&self) {
-        self.end.came().await;
+        self.end.requested().await;
     }
 }
 
@@ -181,15 +181,15 @@ pub async fn run(
     arguments: &LoadArguments,
     out: &mut dyn Write,
     err: &mut dyn Write,
-    end: &End,
+    end: &ShutdownSignal,
 ) -> anyhow::Result<Exit> {
     let custom = custom_commands(session.commands, arguments)?;
     let history = arguments.history.as_deref().map(|path| HistoryFile::create(path, arguments.clients)).transpose()?;
-    let request_timeout = arguments.endpoints.patience();
+    let request_timeout = arguments.endpoints.timeout_or_default();
     if !is_reached(&*session.settled(request_timeout).await) {
-        return Err(NotReached::in_time().into());
+        return Err(UnreachableError::timed_out().into());
     }
-    session.arm(Access::Operator, &arguments.arm, request_timeout).await.map_err(not_armed)?;
+    session.arm(Access::Operator, &arguments.arm, request_timeout).await.map_err(arming_error)?;
     // Exclude the first election from the measurement. If no leader emerges, run the load anyway.
     let wait = Operation::Wait { condition: Condition::Leader, timeout_us: request_timeout.as_micros() as u64 };
     let _ = session.request(wait, Some(request_timeout)).await;
@@ -213,7 +213,7 @@ pub async fn run(
     loop {
         tokio::select! {
             () = generator.join() => break,
-            () = end.came() => break,
+            () = end.requested() => break,
             _ = progress.tick(), if show_progress => {
                 write!(err, "\r{}\x1b[K", lock(&workload.tally).progress(started.elapsed()))?;
                 err.flush()?;
@@ -229,10 +229,10 @@ pub async fn run(
     let mut tally = lock(&workload.tally);
     tally.close(workload.sent.load(Ordering::Relaxed));
     let text = if arguments.json {
-        tally.json(arguments.clients, elapsed, end.has_come()).to_string()
+        tally.json(arguments.clients, elapsed, end.is_requested()).to_string()
     } else {
-        tally.table(arguments.clients, elapsed, end.has_come())
+        tally.table(arguments.clients, elapsed, end.is_requested())
     };
     writeln!(out, "{text}")?;
-    Ok(if tally.ok() > 0 { Exit::Fine } else { Exit::Failed })
+    Ok(if tally.ok() > 0 { Exit::Success } else { Exit::Failed })
 }

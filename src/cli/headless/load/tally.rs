@@ -42,11 +42,11 @@ impl Tally {
                 let latencies = if is_read { &mut self.reads } else { &mut self.writes };
                 latencies.saturating_record(us.max(1));
             }
-            OperationOutcome::Fail { why: reason, .. } => {
+            OperationOutcome::Fail { reason, .. } => {
                 self.failed += 1;
                 self.first_error.get_or_insert_with(|| format!("failed: {reason}"));
             }
-            OperationOutcome::Info { why: reason, .. } => {
+            OperationOutcome::Info { reason, .. } => {
                 self.unknown += 1;
                 self.first_error.get_or_insert_with(|| format!("unknown: {reason}"));
             }

@@ -8,7 +8,7 @@ use crate::check::clients::check_history;
 use crate::check::history::{self, Call, HistoryEvent, VALUE_MAX};
 use crate::cli::headless::load::mix::{Mix, Picked, Picker};
 use crate::cli::headless::load::{self, LoadArguments};
-use crate::cli::headless::{End, Headless};
+use crate::cli::headless::{Headless, ShutdownSignal};
 use crate::cli::{Arguments, Command, Exit};
 use crate::model::{Operation, Target};
 use crate::support::headless::started;
@@ -51,10 +51,10 @@ async fn history_is_linearizable_across_leader_crash() {
         }
         drop(operator);
     };
-    let end = End::never();
+    let end = ShutdownSignal::never();
     let (exit, ()) = tokio::join!(load::run(session, &arguments, &mut out, &mut err, &end), crashing);
-    assert_eq!(exit.expect("the load should finish"), Exit::Fine);
-    guard.ended().await;
+    assert_eq!(exit.expect("the load should finish"), Exit::Success);
+    guard.join().await;
     let records = history::read(&std::fs::read_to_string(&file).expect("the history file should exist"))
         .expect("the history should parse");
     let summary = check_history(&records).unwrap_or_else(|violation| panic!("{violation:?}"));
@@ -84,8 +84,10 @@ async fn fixed_rate_sends_expected_number_of_operations() {
         arguments(&["--clients", "4", "--rate", "100/s", "--duration", "2s", "--json", "--mix", "set=1,get=1"]);
     let mut out = Vec::new();
     let mut err = Vec::new();
-    let exit = load::run(session, &arguments, &mut out, &mut err, &End::never()).await.expect("the load should finish");
-    assert_eq!(exit, Exit::Fine);
+    let exit = load::run(session, &arguments, &mut out, &mut err, &ShutdownSignal::never())
+        .await
+        .expect("the load should finish");
+    assert_eq!(exit, Exit::Success);
     let output = json(&out);
     assert_eq!(
         output["ok"].as_u64().zip(output["failed"].as_u64()).map(|(ok, failed)| ok + failed),
@@ -100,7 +102,7 @@ async fn fixed_rate_sends_expected_number_of_operations() {
             "{output}"
         );
     }
-    guard.ended().await;
+    guard.join().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -119,14 +121,14 @@ async fn latency_is_measured_from_scheduled_start() {
         operator.request(Operation::Resume, None).await.expect("the session should be open");
         drop(operator);
     };
-    let end = End::never();
+    let end = ShutdownSignal::never();
     let (exit, ()) = tokio::join!(load::run(session, &arguments, &mut out, &mut err, &end), stalling);
-    assert_eq!(exit.expect("the load should finish"), Exit::Fine);
+    assert_eq!(exit.expect("the load should finish"), Exit::Success);
     let output = json(&out);
     // About 100 operations were due during the one-second stall, and half waited over 500 ms.
     let p90 = output["writes"]["p90_us"].as_u64().expect("the field should be a number");
     assert!(p90 > 300_000, "a stall of a second shows in more than one operation: {output}");
-    guard.ended().await;
+    guard.join().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -135,18 +137,18 @@ async fn interrupted_load_prints_summary() {
     let arguments = arguments(&["--clients", "2", "--duration", "10m"]);
     let mut out = Vec::new();
     let mut err = Vec::new();
-    let (call, end) = End::new();
+    let (call, end) = ShutdownSignal::new();
     let mut view = session.view.clone();
     let calling = async {
         view.wait_for(|view| view.clients.applied > 10).await.expect("the session should be open");
         call.send_replace(true);
     };
     let (exit, ()) = tokio::join!(load::run(session, &arguments, &mut out, &mut err, &end), calling);
-    assert_eq!(exit.expect("the load should finish"), Exit::Fine);
+    assert_eq!(exit.expect("the load should finish"), Exit::Success);
     let text = String::from_utf8(out).expect("the text should be UTF-8");
     assert!(text.starts_with("2 clients, ") && text.contains("s, interrupted: "), "{text}");
     assert!(text.lines().all(|line| line.len() <= 80), "{text}");
-    guard.ended().await;
+    guard.join().await;
 }
 
 #[test]

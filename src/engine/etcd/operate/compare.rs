@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::survey::{Problem, Survey, Surveyed};
+use super::survey::{Problem, Survey, SurveyedMember};
 use super::{EtcdError, POLL_INTERVAL};
 use crate::check::revisions::outliers;
 use crate::engine::etcd::messages::{HashKvRequest, HashKvResponse};
@@ -20,7 +20,7 @@ struct Hash {
     value: u32,
 }
 
-async fn hash(member: &Surveyed, revision: i64) -> Option<(u64, Hash)> {
+async fn hash(member: &SurveyedMember, revision: i64) -> Option<(u64, Hash)> {
     let api = member.api.as_ref()?;
     for revision in [revision, 0] {
         match api.call::<HashKvResponse>("Maintenance/HashKV", &HashKvRequest { revision }, HASH_TIMEOUT).await {
@@ -30,7 +30,7 @@ async fn hash(member: &Surveyed, revision: i64) -> Option<(u64, Hash)> {
             }
             // Older releases reject a compacted revision even if it is current. Retry with revision
             // 0.
-            Err(error) if error.why.contains("compacted") => {}
+            Err(error) if error.message.contains("compacted") => {}
             Err(_) => break,
         }
     }
@@ -109,7 +109,7 @@ impl Survey {
     }
 }
 
-impl Surveyed {
+impl SurveyedMember {
     pub(super) const fn has_suspect_data(&self) -> bool {
         matches!(self.problem, Some(Problem::Diverged | Problem::Unverified))
     }

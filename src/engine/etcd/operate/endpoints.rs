@@ -36,7 +36,7 @@ fn connect(options: &EngineOptions, address: &str, login_addresses: Vec<String>)
 impl Endpoint {
     async fn sample(api: Api) -> Result<Self, String> {
         let list = || api.call::<MemberListResponse>("Cluster/MemberList", &(), READ_TIMEOUT);
-        let first = list().await.map_err(|error| format!("{}: {}", api.member.address, error.why))?;
+        let first = list().await.map_err(|error| format!("{}: {}", api.member.address, error.message))?;
         // Concurrent calls use separate connections.
         let replies = join_all((0..SAMPLES).map(|_| list())).await.into_iter().flatten().chain([first]);
         let lists = replies.map(|reply| {

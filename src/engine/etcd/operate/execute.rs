@@ -48,7 +48,7 @@ impl Step {
             }
             Self::ClearAlarms => clear_alarms(api, survey).await?,
             Self::SaveSnapshot { file, replaces, .. } => {
-                let failed = |source| EtcdError::File { what: format!("writing {}", file.display()), source };
+                let failed = |source| EtcdError::File { context: format!("writing {}", file.display()), source };
                 NewFile::remove_abandoned(file);
                 let mut new = NewFile::new(file, durable::PRIVATE).map_err(failed)?;
                 let bytes = snapshot::download(api, &mut new).await?;
@@ -58,7 +58,7 @@ impl Step {
                 return Ok(StepResult { ok: true, text, backup: Some(contents) });
             }
             Self::CheckStoredMembers(_) => {
-                let failed = |source| EtcdError::File { what: format!("checking the snapshot of {name}"), source };
+                let failed = |source| EtcdError::File { context: format!("checking the snapshot of {name}"), source };
                 // The snapshot contains all data, so use an unnamed file that cannot outlive the
                 // process.
                 let mut file = tempfile::tempfile_in(durable::temp_dir()).map_err(failed)?;
@@ -98,7 +98,7 @@ async fn add_learner(api: &Api, survey: &Survey, name: &str, peer_url: &str) -> 
 async fn compact(survey: &Survey, revision: i64) -> Result<String, EtcdError> {
     for api in survey.voters().filter_map(|member| member.api.as_ref()) {
         match api.call::<()>("KV/Compact", &CompactionRequest { revision, physical: true }, REWRITE_TIMEOUT).await {
-            Err(error) if !error.why.contains("has been compacted") => return Err(error.into()),
+            Err(error) if !error.message.contains("has been compacted") => return Err(error.into()),
             _ => {}
         }
     }

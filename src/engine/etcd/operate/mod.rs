@@ -29,7 +29,7 @@ use plan::Step;
 pub use plan::{EtcdPlan, PlannedStep};
 pub use snapshot::BackupContents;
 pub use survey::EtcdMajority;
-use survey::{Survey, Surveyed};
+use survey::{Survey, SurveyedMember};
 
 /// How long members get to catch up after a step.
 const RECOVERY_TIMEOUT: Duration = Duration::from_mins(1);
@@ -48,7 +48,7 @@ pub enum EtcdOperation {
     Replace { old: String, name: String, peer_url: String },
     Defragment,
     Reclaim,
-    SaveSnapshot { file: PathBuf, replaces: bool },
+    SaveSnapshot { file: PathBuf, overwrite: bool },
     UpgradeCheck,
 }
 
@@ -62,13 +62,13 @@ pub enum EtcdError {
     /// The step was attempted, and may have taken effect.
     #[error("{0}")]
     Failed(String),
-    #[error("{what}")]
-    File { what: String, source: std::io::Error },
+    #[error("{context}")]
+    File { context: String, source: std::io::Error },
 }
 
 impl From<RequestError> for EtcdError {
     fn from(error: RequestError) -> Self {
-        Self::Failed(error.why)
+        Self::Failed(error.message)
     }
 }
 
@@ -140,7 +140,7 @@ impl EtcdOperator {
     }
 
     fn was_healthy_voter(&self, id: u64) -> bool {
-        self.expected.member(id).is_ok_and(Surveyed::is_healthy_voter)
+        self.expected.member(id).is_ok_and(SurveyedMember::is_healthy_voter)
     }
 
     /// Inspects the cluster, and fails if it has changed since the user accepted the plan.
@@ -189,9 +189,9 @@ impl Api {
             match moved.await {
                 Ok(result) => Ok(NodeReply::Done(result.text)),
                 Err(EtcdError::Refused(reason) | EtcdError::Unreachable(reason)) => {
-                    Ok(NodeReply::Refused { code: RefusalCode::NotReady, why: reason })
+                    Ok(NodeReply::Refused { code: RefusalCode::NotReady, message: reason })
                 }
-                Err(error) => Err(RequestError { maybe_acted: true, why: error.to_string() }),
+                Err(error) => Err(RequestError { was_sent: true, message: error.to_string() }),
             }
         })
     }

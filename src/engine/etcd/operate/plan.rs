@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::survey::{EtcdMajority, Survey, Surveyed};
+use super::survey::{EtcdMajority, Survey, SurveyedMember};
 use super::{EtcdError, EtcdOperation};
 use crate::engine::etcd::commands::{LONG_TIMEOUT, etcdctl};
 use crate::engine::etcd::messages::Member;
@@ -60,13 +60,13 @@ fn healthy_follower(survey: &Survey) -> Result<u64, EtcdError> {
     })
 }
 
-fn can_be_saved(member: &Surveyed) -> bool {
+fn can_be_saved(member: &SurveyedMember) -> bool {
     member.api.is_some() && !member.is_learner && !member.has_suspect_data()
 }
 
 /// Returns the voters to compact and defragment. Under NOSPACE, unreachable voters are skipped,
 /// because writes have already stopped.
-fn maintained(survey: &Survey) -> impl Iterator<Item = &Surveyed> {
+fn maintained(survey: &Survey) -> impl Iterator<Item = &SurveyedMember> {
     survey.voters().filter(|voter| voter.api.is_some() || !survey.has_alarm("NOSPACE"))
 }
 
@@ -103,7 +103,7 @@ fn steps(operation: &EtcdOperation, survey: &Survey) -> Result<Vec<Step>, EtcdEr
             let revision = survey.leader()?.status.header.unwrap_or_default().revision;
             [vec![Step::Compact { revision }], defragmentation(survey)?, vec![Step::ClearAlarms]].concat()
         }
-        EtcdOperation::SaveSnapshot { file, replaces } => {
+        EtcdOperation::SaveSnapshot { file, overwrite: replaces } => {
             // Prefer a healthy follower, but accept any voter: a backup matters most when the
             // majority is lost.
             let answering = survey.members.iter().filter(|member| can_be_saved(member));
@@ -129,7 +129,7 @@ fn steps(operation: &EtcdOperation, survey: &Survey) -> Result<Vec<Step>, EtcdEr
 
 fn notes(operation: &EtcdOperation, survey: &Survey) -> Vec<String> {
     let mut notes = survey.problems();
-    for Surveyed { name, is_learner, api, .. } in &survey.members {
+    for SurveyedMember { name, is_learner, api, .. } in &survey.members {
         notes.push(match operation {
             EtcdOperation::Reclaim if api.is_none() => {
                 format!("{name} is left out, and may raise NOSPACE again when it returns")
@@ -145,7 +145,7 @@ fn notes(operation: &EtcdOperation, survey: &Survey) -> Vec<String> {
         && survey
             .members
             .iter()
-            .flat_map(Surveyed::peer_urls)
+            .flat_map(SurveyedMember::peer_urls)
             .all(|url| url.split(':').next() != peer_url.split(':').next())
     {
         notes.push("the new peer URL has another scheme than those of all members; check http and https".to_owned());
@@ -214,7 +214,7 @@ impl Step {
     }
 
     /// Returns the member to which this step's request is sent.
-    pub(super) fn receiver<'a>(&self, survey: &'a Survey) -> Result<&'a Surveyed, EtcdError> {
+    pub(super) fn receiver<'a>(&self, survey: &'a Survey) -> Result<&'a SurveyedMember, EtcdError> {
         match self {
             Self::Defragment(id) | Self::SaveSnapshot { from: id, .. } | Self::CheckStoredMembers(id) => {
                 survey.member(*id)
@@ -237,7 +237,7 @@ impl Step {
             return Ok(projected);
         }
         survey.leader()?;
-        let all_healthy = || survey.voters().try_for_each(Surveyed::require_healthy);
+        let all_healthy = || survey.voters().try_for_each(SurveyedMember::require_healthy);
         match self {
             Self::MoveLeader(id) => {
                 // A transfer to an unhealthy member would block all writes until etcd aborts it.
@@ -254,9 +254,10 @@ impl Step {
                     })?;
                     refuse_if(it.is_learner, || format!("{} is still a learner: promote or remove it first", it.name))?;
                 }
-                projected
-                    .members
-                    .push(Surveyed::absent(&Member { id: NEW, is_learner: true, ..Member::default() }, String::new()));
+                projected.members.push(SurveyedMember::absent(
+                    &Member { id: NEW, is_learner: true, ..Member::default() },
+                    String::new(),
+                ));
             }
             Self::Promote(id) => {
                 survey.member(*id)?.require_healthy()?;
@@ -265,12 +266,12 @@ impl Step {
             Self::Remove(id) => {
                 // Never remove a healthy voter while another voter's data may be damaged.
                 if survey.member(*id)?.is_healthy_voter() {
-                    survey.voters().filter(|it| it.has_suspect_data()).try_for_each(Surveyed::require_healthy)?;
+                    survey.voters().filter(|it| it.has_suspect_data()).try_for_each(SurveyedMember::require_healthy)?;
                 }
                 projected.members.retain(|member| member.id != *id);
             }
             Self::Compact { .. } | Self::Defragment(_) | Self::ClearAlarms => {
-                maintained(survey).try_for_each(Surveyed::require_healthy)?;
+                maintained(survey).try_for_each(SurveyedMember::require_healthy)?;
                 refuse_if(survey.has_alarm("CORRUPT"), || {
                     "etcd has raised CORRUPT: stop the damaged member, run `etcdctl alarm disarm`, then replace it"
                         .into()
@@ -288,7 +289,7 @@ impl Step {
     }
 
     fn describe(self, survey: &Survey) -> Result<PlannedStep, EtcdError> {
-        let Surveyed { name: receiver, status, api, .. } = self.receiver(survey)?;
+        let SurveyedMember { name: receiver, status, api, .. } = self.receiver(survey)?;
         let name = |id: &u64| survey.member(*id).map(|member| &member.name);
         let [total, used] = [status.db_size, status.db_size_in_use].map(|bytes| size(bytes.unsigned_abs()));
         let (text, command) = match &self {

@@ -36,7 +36,7 @@ pub(super) enum Problem {
 }
 
 #[derive(Clone)]
-pub(super) struct Surveyed {
+pub(super) struct SurveyedMember {
     pub(super) id: u64,
     /// The member's name, or its ID if it has never started.
     pub(super) name: String,
@@ -55,7 +55,7 @@ pub(super) struct Surveyed {
 #[derive(Clone)]
 pub(super) struct Survey {
     pub(super) cluster_name: String,
-    pub(super) members: Vec<Surveyed>,
+    pub(super) members: Vec<SurveyedMember>,
     /// The ID and term of the leader, if a majority follows it and it serves linearizable reads.
     pub(super) leadership: Option<(u64, u64)>,
     /// The pairs of members whose data has been found to differ, now or earlier.
@@ -64,11 +64,15 @@ pub(super) struct Survey {
     pub(super) verified: BTreeSet<u64>,
 }
 
-impl Surveyed {
+impl SurveyedMember {
     pub(super) fn absent(listed: &Member, reason: String) -> Self {
         Self {
             id: listed.id,
-            name: if listed.name.is_empty() { format!("{:x}", listed.id) } else { directory::word(&listed.name) },
+            name: if listed.name.is_empty() {
+                format!("{:x}", listed.id)
+            } else {
+                directory::sanitize_name(&listed.name)
+            },
             is_learner: listed.is_learner,
             listed: listed.clone(),
             api: None,
@@ -84,7 +88,7 @@ impl Surveyed {
         for api in candidates.into_iter().flatten() {
             match Self::query_at(listed, api).await {
                 Ok(member) => return member,
-                Err(error) => reason = reason.or(Some(error.why)),
+                Err(error) => reason = reason.or(Some(error.message)),
             }
         }
         Self::absent(listed, reason.unwrap_or_default())
@@ -131,7 +135,7 @@ impl Surveyed {
 async fn read(api: &Api, is_learner: bool) -> Result<(), Problem> {
     let range = KeyRange { key: "health".into(), count_only: true, serializable: is_learner, ..KeyRange::default() };
     match api.call::<()>("KV/Range", &range, READ_TIMEOUT).await {
-        Err(error) if !error.why.contains("permission denied") => Err(Problem::ReadFailed(error.why)),
+        Err(error) if !error.message.contains("permission denied") => Err(Problem::ReadFailed(error.message)),
         _ => Ok(()),
     }
 }
@@ -151,7 +155,10 @@ impl Survey {
     async fn of(endpoints: &Endpoints, listed: &[Member], earlier: Option<&Self>) -> Self {
         let queries = listed.iter().map(|member| {
             let known = earlier.and_then(|earlier| earlier.member(member.id).ok()?.api.clone());
-            Surveyed::query(member, known.map_or_else(|| endpoints.candidates(member, listed), |api| Ok(vec![api])))
+            SurveyedMember::query(
+                member,
+                known.map_or_else(|| endpoints.candidates(member, listed), |api| Ok(vec![api])),
+            )
         });
         let mut survey = Self {
             cluster_name: track::cluster_name("etcd", endpoints.cluster_id.into()),
@@ -172,7 +179,7 @@ impl Survey {
         // member list reveals it.
         for member in self.members.iter_mut().filter(|it| it.is_healthy_voter()) {
             if member.reported_members.iter().filter(|it| voters.contains(&it.id)).count() < needed {
-                *member = Surveyed::absent(&member.listed, "it serves another cluster with the same id".into());
+                *member = SurveyedMember::absent(&member.listed, "it serves another cluster with the same id".into());
             }
         }
         let is_named = |id| self.voters().filter(|voter| voter.status.leader == id).count() >= needed;
@@ -199,7 +206,7 @@ impl Survey {
         try_join_all(reads).await.map(drop)
     }
 
-    pub(super) fn voters(&self) -> impl Iterator<Item = &Surveyed> {
+    pub(super) fn voters(&self) -> impl Iterator<Item = &SurveyedMember> {
         self.members.iter().filter(|member| !member.is_learner)
     }
 
@@ -208,7 +215,7 @@ impl Survey {
     }
 
     /// Returns the unhealthy members. Failed reads are omitted if they result from a lost majority.
-    pub(super) fn unhealthy(&self) -> impl Iterator<Item = (&Surveyed, &Problem)> {
+    pub(super) fn unhealthy(&self) -> impl Iterator<Item = (&SurveyedMember, &Problem)> {
         let is_explained = self.leadership.is_none() && self.voters().any(|voter| voter.api.is_none());
         let all = self.members.iter().filter_map(|member| Some((member, member.problem.as_ref()?)));
         all.filter(move |(_, problem)| !(is_explained && matches!(problem, Problem::ReadFailed(_))))
@@ -223,7 +230,7 @@ impl Survey {
         names.into_iter().map(|(problem, names)| format!("{}: {problem}", names.join(" "))).collect()
     }
 
-    pub(super) fn leader(&self) -> Result<&Surveyed, EtcdError> {
+    pub(super) fn leader(&self) -> Result<&SurveyedMember, EtcdError> {
         let Some((id, _)) = self.leadership else {
             let reason = Some(self.problems().join("; ")).filter(|problems| !problems.is_empty());
             let reason = reason.as_deref().unwrap_or("an election may be in progress");
@@ -232,7 +239,7 @@ impl Survey {
         self.member(id)
     }
 
-    pub(super) fn member(&self, id: u64) -> Result<&Surveyed, EtcdError> {
+    pub(super) fn member(&self, id: u64) -> Result<&SurveyedMember, EtcdError> {
         self.members
             .iter()
             .find(|it| it.id == id)
@@ -240,7 +247,7 @@ impl Survey {
     }
 
     /// The member with this name or id.
-    pub(super) fn named(&self, name: &str) -> Result<&Surveyed, EtcdError> {
+    pub(super) fn named(&self, name: &str) -> Result<&SurveyedMember, EtcdError> {
         let found: Vec<_> =
             self.members.iter().filter(|it| it.name == name || format!("{:x}", it.id) == name).collect();
         if let [only] = found[..] {
@@ -261,7 +268,7 @@ impl Survey {
         )))
     }
 
-    pub(super) fn is_leader(&self, member: &Surveyed) -> bool {
+    pub(super) fn is_leader(&self, member: &SurveyedMember) -> bool {
         self.leadership.is_some_and(|(id, _)| id == member.id)
     }
 

@@ -219,7 +219,7 @@ impl Inner {
             let rate = host.service.spec.clock.rate();
             if rate != host.clock_rate {
                 host.clock_rate = rate;
-                self.world.set_clock(*node, 1_000 * u64::from(rate.cluster) / u64::from(rate.own));
+                self.world.set_clock(*node, 1_000 * u64::from(rate.cluster) / u64::from(rate.node));
             }
             let disk = &host.service.spec.disk;
             if disk.differ_from(&host.disk) {
@@ -362,7 +362,7 @@ impl Inner {
         if !is_intentional && self.worst_halt != Some(HaltReason::Violation) {
             self.worst_halt = Some(halt_reason);
         }
-        self.on_stopped(node, RunState::Halted { why: message });
+        self.on_stopped(node, RunState::Halted { reason: message });
     }
 
     /// Halts all nodes after a safety violation. The violation is attributed to `node`, which acted
@@ -379,7 +379,7 @@ impl Inner {
         let is_alive = |host: &Host| matches!(host.service.run_state(), RunState::Starting | RunState::Running);
         let alive = self.hosts.iter().filter(|(_, host)| is_alive(host));
         for node in alive.map(|(node, _)| *node).collect::<Vec<_>>() {
-            self.on_stopped(node, RunState::Halted { why: message.clone() });
+            self.on_stopped(node, RunState::Halted { reason: message.clone() });
         }
     }
 

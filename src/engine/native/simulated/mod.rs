@@ -23,15 +23,15 @@ use super::member::{self, ControlPort, Direct};
 use super::{Spec, in_process};
 use crate::machine::{self, CommandSet};
 use crate::model::{
-    Can, Capabilities, Dropped, Hosting, LinkMeasurements, NodeView, Pace, PeerTraffic, RunState, SentMessage,
-    StoredFile, Traffic,
+    Capabilities, Dropped, Hosting, LinkMeasurements, NodeView, Pace, PeerTraffic, RunState, SentMessage, StoredFile,
+    Supported, Traffic,
 };
 use crate::node::driver::HaltReason;
 use crate::raft::{Epoch, NodeId, Term};
 use crate::server::Timing;
 use crate::server::control::client::{NodeEvent, NodeSnapshot};
 use crate::server::control::port::NodeService as _;
-use crate::server::control::protocol::{ControlRequest, FollowDetail, Precondition};
+use crate::server::control::protocol::{ControlRequest, Precondition, SubscriptionLevel};
 use crate::server::host::service::{HostedNode, Network};
 use crate::session::clock::SessionClock;
 use crate::session::hub::{Hub, HubConfig};
@@ -61,14 +61,14 @@ const START_UNIX_US: u64 = 1_767_225_600_000_000;
 /// The maximum number of queued requests per node. Further requests are rejected as busy.
 const REQUESTS_MAX: usize = 4_096;
 
-const CAPABILITIES: Capabilities = Capabilities { pause: Can::Yes, ..in_process::CAPABILITIES };
+const CAPABILITIES: Capabilities = Capabilities { pause: Supported::Yes, ..in_process::CAPABILITIES };
 
 /// Starts a simulated cluster, which runs until the session quits or is dropped. The nodes always
 /// use in-memory logs and the default state machine, regardless of `spec`. Must be called within a
 /// tokio runtime.
 pub fn start(spec: &Spec) -> Result<(Session, Guard), ClusterError> {
     if spec.nodes == 0 || spec.nodes > NODES_MAX {
-        return Err(ClusterError::Nodes { nodes: spec.nodes, max: NODES_MAX });
+        return Err(ClusterError::InvalidNodeCount { nodes: spec.nodes, max: NODES_MAX });
     }
     Ok(serve(spec, Simulated::started(spec)))
 }
@@ -142,7 +142,7 @@ impl ControlPort for SimulatedPort {
         self.direct.take_events()
     }
 
-    fn follow(&self, detail: FollowDetail) {
+    fn follow(&self, detail: SubscriptionLevel) {
         self.direct.follow(detail);
     }
 }
@@ -505,7 +505,7 @@ mod tests {
         let simulated = Simulated::started(&spec);
         let shared = Arc::clone(&simulated.shared);
         let (session, guard) = serve(&spec, simulated);
-        let mut done = async |line: &str| {
+        let done = async |line: &str| {
             let answer = session.request(grammar::parse(line).expect("the operation should parse"), None).await;
             assert!(matches!(answer, Ok(Answer::Done(_) | Answer::Client { .. })), "{line}: {answer:?}");
         };
@@ -521,6 +521,6 @@ mod tests {
         let is_halted = |node: &NodeView| matches!(node.run_state, RunState::Halted { .. });
         assert!(broken.nodes.iter().all(is_halted), "{:#?}", broken.nodes);
         drop((session, view));
-        assert_eq!(guard.ended().await, Some(HaltReason::Violation));
+        assert_eq!(guard.join().await, Some(HaltReason::Violation));
     }
 }

@@ -11,7 +11,7 @@ use crate::model::{Answer, ClusterView, Observation, Request, grammar};
 use crate::node::ClientOutcome;
 use crate::raft::MessageKind;
 use crate::support::node_dirs::copy;
-use crate::support::session::Driven;
+use crate::support::session::TestSession;
 
 fn fast(nodes: u64) -> Spec {
     Spec { seed: 7, ..Spec::new(nodes).real_time().in_memory() }
@@ -19,28 +19,28 @@ fn fast(nodes: u64) -> Spec {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_elects_leader_and_applies_writes() {
-    let mut cluster = Driven::start(fast(5));
-    cluster.all_good(&["wait leader", "submit SET a 1", "submit INCR n 5"]).await;
+    let mut cluster = TestSession::start(fast(5));
+    cluster.request_all_ok(&["wait leader", "submit SET a 1", "submit INCR n 5"]).await;
     assert_eq!(cluster.value("read a").await, "1");
     assert_eq!(cluster.value("read n").await, "5");
-    cluster.good("wait converged").await;
-    let events = cluster.end().await;
+    cluster.request_ok("wait converged").await;
+    let events = cluster.finish().await;
     assert!(!events.iter().any(|text| text.contains("Crashed")), "nodes that are shut down did not crash: {events:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn crashed_leader_is_replaced_and_catches_up() {
-    let mut cluster = Driven::start(fast(5));
-    cluster.all_good(&["wait leader", "submit SET a 1", "crash leader", "wait leader", "submit SET a 2"]).await;
-    cluster.all_good(&["restart all", "wait converged"]).await;
+    let mut cluster = TestSession::start(fast(5));
+    cluster.request_all_ok(&["wait leader", "submit SET a 1", "crash leader", "wait leader", "submit SET a 2"]).await;
+    cluster.request_all_ok(&["restart all", "wait converged"]).await;
     assert_eq!(cluster.value("read a").await, "2");
-    cluster.end().await;
+    cluster.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn crash_succeeds_despite_immediate_restart() {
-    let mut cluster = Driven::start(fast(3));
-    cluster.all_good(&["wait leader", "wait converged"]).await;
+    let mut cluster = TestSession::start(fast(3));
+    cluster.request_all_ok(&["wait leader", "wait converged"]).await;
     for (id, line) in [(100, "crash n2"), (101, "restart n2")] {
         let request = Request::new(id, grammar::parse(line).expect("the operation should parse"));
         cluster.channels.requests.send(request).await.expect("the session should accept requests");
@@ -52,47 +52,47 @@ async fn crash_succeeds_despite_immediate_restart() {
             break answer;
         }
     };
-    assert!(answer.is_good(), "{answer:?}");
-    cluster.end().await;
+    assert!(answer.is_ok(), "{answer:?}");
+    cluster.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn data_survives_restart_of_all_nodes() {
     let dir = tempfile::tempdir().unwrap();
-    let spec = Spec { disks: Disks::Folder(dir.path().join("data")), ..fast(3) };
-    let mut cluster = Driven::start(spec.clone());
-    cluster.all_good(&["wait leader", "submit SET a 1", "crash all", "restart all", "wait leader"]).await;
+    let spec = Spec { disks: Disks::Directory(dir.path().join("data")), ..fast(3) };
+    let mut cluster = TestSession::start(spec.clone());
+    cluster.request_all_ok(&["wait leader", "submit SET a 1", "crash all", "restart all", "wait leader"]).await;
     assert_eq!(cluster.value("read a").await, "1");
-    cluster.end().await;
-    let mut cluster = Driven::start(spec);
-    cluster.good("wait leader").await;
+    cluster.finish().await;
+    let mut cluster = TestSession::start(spec);
+    cluster.request_ok("wait leader").await;
     assert_eq!(cluster.value("read a").await, "1");
-    cluster.end().await;
+    cluster.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn majority_commits_while_old_leader_is_isolated() {
-    let mut cluster = Driven::start(fast(5));
-    cluster.all_good(&["wait leader", "submit SET a 1", "isolate leader"]).await;
-    cluster.all_good(&["wait leader", "submit SET a 2", "heal", "wait converged"]).await;
+    let mut cluster = TestSession::start(fast(5));
+    cluster.request_all_ok(&["wait leader", "submit SET a 1", "isolate leader"]).await;
+    cluster.request_all_ok(&["wait leader", "submit SET a 2", "heal", "wait converged"]).await;
     assert_eq!(cluster.value("read a").await, "2");
-    let answer = cluster.ask("crash n9").await;
+    let answer = cluster.request("crash n9").await;
     assert!(matches!(answer, Answer::Refused { .. }), "{answer:?}");
-    cluster.end().await;
+    cluster.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn isolated_leader_serves_reads_during_its_lease() {
     let mut spec = fast(3);
     spec.timing.lease_reads = true;
-    let mut cluster = Driven::start(spec);
+    let mut cluster = TestSession::start(spec);
     // The lease lasts 112 ms of cluster time, so slow the clock to isolate the leader before it
     // expires.
-    cluster.all_good(&["wait leader", "submit SET a 1", "pace 1/500", "isolate leader"]).await;
+    cluster.request_all_ok(&["wait leader", "submit SET a 1", "pace 1/500", "isolate leader"]).await;
     assert_eq!(cluster.value("read lease a").await, "1");
-    cluster.all_good(&["pace real", "wait leader", "submit SET a 2"]).await;
+    cluster.request_all_ok(&["pace real", "wait leader", "submit SET a 2"]).await;
     assert_eq!(cluster.value("read lease a").await, "2");
-    cluster.end().await;
+    cluster.finish().await;
 }
 
 /// A key-value store that takes 100 ms to apply each command.
@@ -128,7 +128,7 @@ impl StateMachine for Slow {
 
 fn heartbeats_sent(view: &ClusterView) -> u64 {
     let leader = view.leader().expect("there should be a leader");
-    let counts = &leader.own.as_ref().expect("the node should have a report").metrics.messages_by_kind;
+    let counts = &leader.native.as_ref().expect("the node should have a report").metrics.messages_by_kind;
     counts.iter().find(|(kind, ..)| *kind == MessageKind::Heartbeat).map_or(0, |(_, _, sent)| *sent)
 }
 
@@ -140,15 +140,15 @@ async fn slow_state_machine_does_not_delay_heartbeats() {
     spec.timing.election_timeout_ticks = 150;
     spec.timing.heartbeat_ticks = 2;
     spec.client_timeout_ticks = 6_000;
-    let mut cluster = Driven::start(spec);
-    cluster.good("wait leader").await;
+    let mut cluster = TestSession::start(spec);
+    cluster.request_ok("wait leader").await;
     let leads = |view: &ClusterView| {
         view.leader().map(|leader| (leader.id, leader.status().map(|status| status.hard_state.current_term)))
     };
     let view = cluster.until("a leader is reported", |view| view.leader().is_some()).await;
     let led = leads(&view);
     let sent = heartbeats_sent(&view);
-    cluster.all_good(&["load 100/s 500ms", "submit SET a 1", "wait converged"]).await;
+    cluster.request_all_ok(&["load 100/s 500ms", "submit SET a 1", "wait converged"]).await;
     let view = cluster.view();
     assert_eq!(leads(&view), led, "no election");
     // Each follower should get five heartbeats per command, but only one if applying blocked Raft.
@@ -157,7 +157,7 @@ async fn slow_state_machine_does_not_delay_heartbeats() {
     let sent = heartbeats_sent(&view) - sent;
     assert!(sent > 5 * commands, "{sent} heartbeats to two followers during {commands} commands");
     assert_eq!(cluster.value("read a").await, "1");
-    cluster.end().await;
+    cluster.finish().await;
 }
 
 /// A node that has lost data must not vote, or it could elect a leader that lacks acknowledged
@@ -166,15 +166,15 @@ async fn slow_state_machine_does_not_delay_heartbeats() {
 async fn wiped_or_rolled_back_node_refuses_to_start() {
     let root = tempfile::tempdir().unwrap();
     let data = root.path().join("data");
-    let spec = Spec { disks: Disks::Folder(data.clone()), ..fast(3) };
-    let mut cluster = Driven::start(spec.clone());
-    cluster.all_good(&["wait leader", "submit SET a 1", "wait converged"]).await;
-    cluster.end().await;
+    let spec = Spec { disks: Disks::Directory(data.clone()), ..fast(3) };
+    let mut cluster = TestSession::start(spec.clone());
+    cluster.request_all_ok(&["wait leader", "submit SET a 1", "wait converged"]).await;
+    cluster.finish().await;
     let backup = root.path().join("backup");
     copy(&data.join("node-3"), &backup);
-    let mut cluster = Driven::start(spec.clone());
-    cluster.all_good(&["wait leader", "crash n2", "wait leader", "submit SET a 2"]).await;
-    cluster.end().await;
+    let mut cluster = TestSession::start(spec.clone());
+    cluster.request_all_ok(&["wait leader", "crash n2", "wait leader", "submit SET a 2"]).await;
+    cluster.finish().await;
 
     // Remove the `made` field, which earlier releases did not write.
     let toml = data.join("cluster.toml");
@@ -188,49 +188,46 @@ async fn wiped_or_rolled_back_node_refuses_to_start() {
             assert!(!data.join("node-3").exists(), "the missing directory should not be recreated");
             copy(&backup, &data.join("node-3"));
         }
-        let mut cluster = Driven::start(spec.clone());
-        cluster.all_good(&["wait leader", "submit SET b 1"]).await;
+        let mut cluster = TestSession::start(spec.clone());
+        cluster.request_all_ok(&["wait leader", "submit SET b 1"]).await;
         assert_eq!(cluster.value("read a").await, "2");
         let message = if restored {
             "is an older copy of the node's data directory"
         } else {
             "is empty, but previously held this node's data"
         };
-        match cluster.ask("restart n3").await {
-            Answer::Refused { why: actual, .. } => assert!(actual.contains(message), "{actual}"),
+        match cluster.request("restart n3").await {
+            Answer::Refused { message: actual, .. } => assert!(actual.contains(message), "{actual}"),
             other => panic!("{other:?}"),
         }
-        cluster.good("quit").await;
+        cluster.request_ok("quit").await;
     }
 
     // The wiped node must be detected even if the `peers` file is lost.
     fs::write(&toml, text).unwrap();
     fs::remove_dir_all(data.join("node-3")).unwrap();
     fs::remove_file(data.join("peers")).unwrap();
-    let mut cluster = Driven::start(spec);
-    cluster.good("wait leader").await;
-    let answer = cluster.ask("restart n3").await;
+    let mut cluster = TestSession::start(spec);
+    cluster.request_ok("wait leader").await;
+    let answer = cluster.request("restart n3").await;
     assert!(
-        matches!(&answer, Answer::Refused { why: message, .. } if message.contains("previously held this node's data")),
+        matches!(&answer, Answer::Refused { message, .. } if message.contains("previously held this node's data")),
         "{answer:?}"
     );
     assert_eq!(cluster.value("read b").await, "1");
-    cluster.good("quit").await;
+    cluster.request_ok("quit").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn impossible_wait_is_refused_immediately() {
-    let mut cluster = Driven::start(fast(3));
+    let mut cluster = TestSession::start(fast(3));
     // Waiting for a condition that is already true succeeds even while the clock is stopped.
-    cluster.all_good(&["wait leader", "wait converged", "stop", "wait applied n1 1", "resume"]).await;
+    cluster.request_all_ok(&["wait leader", "wait converged", "stop", "wait applied n1 1", "resume"]).await;
     // These waits outlast the test's timeout, so the test passes only if they are refused early.
     let mut refused = async |before: &str, line: &str, expected: &str| {
-        cluster.good(before).await;
-        let answer = cluster.ask(&format!("{line} timeout 10m")).await;
-        assert!(
-            matches!(&answer, Answer::Refused { why: message, .. } if message.contains(expected)),
-            "{line}: {answer:?}"
-        );
+        cluster.request_ok(before).await;
+        let answer = cluster.request(&format!("{line} timeout 10m")).await;
+        assert!(matches!(&answer, Answer::Refused { message, .. } if message.contains(expected)), "{line}: {answer:?}");
     };
     refused("status", "wait applied n9 1", "there is no n9").await;
     refused("status", "wait down n9", "there is no n9").await;
@@ -245,15 +242,15 @@ async fn impossible_wait_is_refused_immediately() {
     refused("crash n3", "wait applied n1 99", "no node has entry 99").await;
     refused("crash all", "wait leader", "restart first").await;
     refused("status", "wait applied n1 5", "restart it first").await;
-    cluster.all_good(&["restart all", "wait leader"]).await;
-    cluster.end().await;
+    cluster.request_all_ok(&["restart all", "wait leader"]).await;
+    cluster.finish().await;
 }
 
 /// Stale reports must not make the console treat healed links as still cut.
 #[tokio::test(flavor = "multi_thread")]
 async fn operations_succeed_immediately_after_heal() {
-    let mut cluster = Driven::start(fast(3));
-    cluster.good("wait leader").await;
+    let mut cluster = TestSession::start(fast(3));
+    cluster.request_ok("wait leader").await;
     for (fault, heal, line) in [
         ("isolate all", "heal", "wait leader"),
         ("partition n1/n2/n3", "heal", "submit SET a 1"),
@@ -261,41 +258,41 @@ async fn operations_succeed_immediately_after_heal() {
         ("partition n1/n2/n3", "partition n1,n2/n3", "submit SET a 2"),
         ("isolate all", "heal all", "wait leader"),
     ] {
-        cluster.all_good(&["heal", "wait converged", fault]).await;
+        cluster.request_all_ok(&["heal", "wait converged", fault]).await;
         cluster.until("there is no leader", |view| view.leader().is_none()).await;
-        cluster.all_good(&[heal, line]).await;
+        cluster.request_all_ok(&[heal, line]).await;
     }
-    cluster.end().await;
+    cluster.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn status_includes_acknowledged_writes() {
-    let mut cluster = Driven::start(fast(3));
-    cluster.good("wait leader").await;
+    let mut cluster = TestSession::start(fast(3));
+    cluster.request_ok("wait leader").await;
     for value in 0..20 {
         let Answer::Client { outcome: ClientOutcome::Applied { position, .. }, .. } =
-            cluster.good(&format!("submit SET a {value}")).await
+            cluster.request_ok(&format!("submit SET a {value}")).await
         else {
             panic!("the write should be applied")
         };
-        let Answer::Status(view) = cluster.good("status").await else { panic!("expected a status") };
+        let Answer::Status(view) = cluster.request_ok("status").await else { panic!("expected a status") };
         let newest = view.nodes.iter().filter_map(|node| node.commit).max();
         assert!(newest >= Some(position.index), "{newest:?} is older than {position}");
     }
-    cluster.end().await;
+    cluster.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn stepping_the_clock_completes_an_election() {
-    let mut cluster = Driven::start(fast(3));
-    cluster.all_good(&["wait leader", "wait converged", "crash leader", "stop"]).await;
+    let mut cluster = TestSession::start(fast(3));
+    cluster.request_all_ok(&["wait leader", "wait converged", "crash leader", "stop"]).await;
     for _ in 0..200 {
         let before_us = cluster.view().now_us;
-        cluster.good("step").await;
+        cluster.request_ok("step").await;
         let view = cluster.view();
         assert!(view.stopped && view.now_us >= before_us);
         if view.leader().is_some() {
-            cluster.end().await;
+            cluster.finish().await;
             return;
         }
     }

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::engine::native::{RunScript, RunScriptError, SeedPlan, Spec, start_exact};
+use crate::engine::native::{RunScript, RunScriptError, SeedPlan, Spec, start_replayable};
 use crate::model::{Answer, ClusterView, Observation, Pace, Request, grammar};
 use crate::raft::{NodeId, Term};
 use crate::sim::{DrivenWorld, Limits, Profile, RunPlan, World};
-use crate::support::session::Driven;
+use crate::support::session::TestSession;
 use crate::support::wait::TIMEOUT;
 use crate::util::sweep::sweep;
 use crate::util::sync::lock;
@@ -18,7 +18,7 @@ const COMPARED_US: u64 = 1_500_000;
 
 /// Runs the operations in a simulation, and returns its early events and its replay script.
 async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
-    let (session, guard, run) = start_exact(Spec::new(script.nodes), script).expect("the cluster should start");
+    let (session, guard, run) = start_replayable(Spec::new(script.nodes), script).expect("the cluster should start");
     let mut view = session.view.clone();
     let mut channels = session.into_channels();
     let mut reported = Vec::new();
@@ -27,14 +27,14 @@ async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
             let operation = grammar::parse(line).expect("the operation should parse");
             channels
                 .requests
-                .send(Request { id, operation, within: Some(TIMEOUT) })
+                .send(Request { id, operation, timeout: Some(TIMEOUT) })
                 .await
                 .expect("the session should accept requests");
             loop {
                 match channels.observations.recv().await.expect("the session should be open") {
                     Observation::Event(event) => reported.push(event),
                     Observation::Branch { name, .. } => panic!("unexpected switch to branch {name}"),
-                    Observation::Answered { answer, .. } => break assert!(answer.is_good(), "{line}: {answer:?}"),
+                    Observation::Answered { answer, .. } => break assert!(answer.is_ok(), "{line}: {answer:?}"),
                 }
             }
         }
@@ -53,7 +53,7 @@ async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
         reported.push(event);
     }
     drop(channels);
-    assert_eq!(guard.ended().await, None);
+    assert_eq!(guard.join().await, None);
     let run = lock(&run)[0].1.clone();
     let early = reported.iter().filter(|event| event.at_us < COMPARED_US);
     (early.map(|event| format!("{event:?}")).collect(), run)
@@ -83,16 +83,16 @@ fn invalid_replay_string_is_rejected() {
     }
 }
 
-fn simulated(seed: u64) -> Driven {
+fn simulated(seed: u64) -> TestSession {
     let script = RunScript::new(seed, 5, Pace::REAL);
-    let (session, guard, _) = start_exact(Spec::new(5), script).expect("the cluster should start");
-    Driven::over((session, guard))
+    let (session, guard, _) = start_replayable(Spec::new(5), script).expect("the cluster should start");
+    TestSession::new((session, guard))
 }
 
 /// Returns the message in an answer.
 fn message(answer: &Answer) -> &str {
     match answer {
-        Answer::Done(message) | Answer::Refused { why: message, .. } => message,
+        Answer::Done(message) | Answer::Refused { message, .. } => message,
         other => panic!("{other:?}"),
     }
 }
@@ -100,22 +100,22 @@ fn message(answer: &Answer) -> &str {
 #[tokio::test]
 async fn rewind_creates_an_independent_branch() {
     let mut cluster = simulated(3);
-    cluster.all_good(&["wait leader", "submit SET a 1"]).await;
+    cluster.request_all_ok(&["wait leader", "submit SET a 1"]).await;
     let before_us = cluster.until("a write is applied", |view| view.clients.applied == 1).await.now_us;
-    cluster.all_good(&["submit SET a 2", "wait converged"]).await;
-    let back = cluster.good(&format!("rewind {before_us}us other")).await;
+    cluster.request_all_ok(&["submit SET a 2", "wait converged"]).await;
+    let back = cluster.request_ok(&format!("rewind {before_us}us other")).await;
     assert!(message(&back).contains("on other") && message(&back).contains("main is kept"), "{back:?}");
     let view = cluster.until("the other branch is seen", |view| view.branch == "other").await;
     assert!(view.now_us < before_us + 1_000_000, "{} {before_us}", view.now_us);
     assert_eq!(cluster.value("read a").await, "1");
-    cluster.all_good(&["submit SET a 3", "wait converged"]).await;
+    cluster.request_all_ok(&["submit SET a 3", "wait converged"]).await;
     cluster.until("the events are reported", |view| view.now_us > before_us + 500_000).await;
-    let compared = cluster.good("compare main").await;
+    let compared = cluster.request_ok("compare main").await;
     let expected = ["events are the same", "on other at", "on main at"];
     assert!(expected.iter().all(|word| message(&compared).contains(word)), "{compared:?}");
-    cluster.good("branch main").await;
+    cluster.request_ok("branch main").await;
     assert_eq!(cluster.value("read a").await, "2");
-    cluster.good("branch other").await;
+    cluster.request_ok("branch other").await;
     assert_eq!(cluster.value("read a").await, "3");
     for (invalid, expected) in [
         ("rewind 10h", "specify an earlier time"),
@@ -123,16 +123,16 @@ async fn rewind_creates_an_independent_branch() {
         ("branch nowhere", "there is no branch nowhere"),
         ("compare other", "is the current branch"),
     ] {
-        let refused = cluster.ask(invalid).await;
-        assert!(!refused.is_good() && message(&refused).contains(expected), "{invalid}: {refused:?}");
+        let refused = cluster.request(invalid).await;
+        assert!(!refused.is_ok() && message(&refused).contains(expected), "{invalid}: {refused:?}");
     }
-    cluster.end().await;
+    cluster.finish().await;
 }
 
 #[tokio::test]
 async fn switching_branches_fails_pending_operations() {
     let mut cluster = simulated(6);
-    cluster.good("wait leader").await;
+    cluster.request_ok("wait leader").await;
     for (id, line) in [(1_001, "wait down n5"), (1_002, "rewind 0s")] {
         let request = Request::new(id, grammar::parse(line).expect("the operation should parse"));
         cluster.channels.requests.send(request).await.expect("the session should accept requests");
@@ -147,17 +147,17 @@ async fn switching_branches_fails_pending_operations() {
         }
     }
     assert!(
-        matches!(&answers[&1_001], Answer::TimedOut { why: reason } if reason.contains("switched branches")),
+        matches!(&answers[&1_001], Answer::TimedOut { message: reason } if reason.contains("switched branches")),
         "{answers:?}"
     );
-    assert!(answers[&1_002].is_good(), "{answers:?}");
-    cluster.end().await;
+    assert!(answers[&1_002].is_ok(), "{answers:?}");
+    cluster.finish().await;
 }
 
 #[tokio::test]
 async fn breakpoint_stops_the_clock_and_step_advances_it() {
     let mut cluster = simulated(4);
-    cluster.all_good(&["wait leader", "break n9 becomes leader", "break term>=2", "crash leader"]).await;
+    cluster.request_all_ok(&["wait leader", "break n9 becomes leader", "break term>=2", "crash leader"]).await;
     let view = cluster.until("the clock is stopped", |view| view.stopped).await;
     let terms = |view: &ClusterView| view.nodes.iter().filter_map(|node| node.term).max();
     assert_eq!(terms(&view), Some(Term(2)), "{view:#?}");
@@ -165,24 +165,24 @@ async fn breakpoint_stops_the_clock_and_step_advances_it() {
     let mut votes = 0;
     for _ in 0..40 {
         let before_us = cluster.view().now_us;
-        let step = cluster.good("step").await;
+        let step = cluster.request_ok("step").await;
         assert!(message(&step).starts_with("stopped at"), "{step:?}");
         votes += u64::from(message(&step).contains("RequestVote"));
         assert!(cluster.view().now_us <= before_us + 1_000_000, "a step is short");
     }
     assert!(votes >= 2, "the steps should show a vote request and its reply");
     assert!(
-        cluster.heard.iter().any(|line| line.contains("the clock stopped at a breakpoint: term>=2")),
+        cluster.events.iter().any(|line| line.contains("the clock stopped at a breakpoint: term>=2")),
         "{:?}",
-        cluster.heard
+        cluster.events
     );
-    cluster.all_good(&["resume", "wait leader"]).await;
-    cluster.good("break message all type=AppendEntries").await;
-    let refused = cluster.ask("break term>=2").await;
+    cluster.request_all_ok(&["resume", "wait leader"]).await;
+    cluster.request_ok("break message all type=AppendEntries").await;
+    let refused = cluster.request("break term>=2").await;
     assert!(message(&refused).contains("is already true"), "{refused:?}");
-    cluster.good("load 10/s").await;
+    cluster.request_ok("load 10/s").await;
     cluster.until("the earlier breakpoint stops the clock", |view| view.stopped).await;
-    cluster.end().await;
+    cluster.finish().await;
 }
 
 #[tokio::test]
@@ -194,29 +194,31 @@ async fn held_message_can_be_delivered_dropped_or_duplicated() {
         .leader()
         .expect("there should be a leader")
         .id;
-    let refused = cluster.ask("release").await;
+    let refused = cluster.request("release").await;
     assert!(message(&refused).contains("no message is being held"), "{refused:?}");
     for (release, text) in [("release", "arrives now"), ("release drop", "is lost"), ("release twice", "twice")] {
-        cluster.good(&format!("hold {leader} type=AppendEntries")).await;
+        cluster.request_ok(&format!("hold {leader} type=AppendEntries")).await;
         // The write commits despite the held message, because the other followers form a majority.
-        cluster.good("submit SET a 1").await;
-        let released = cluster.good(release).await;
+        cluster.request_ok("submit SET a 1").await;
+        let released = cluster.request_ok(release).await;
         assert!(message(&released).contains(&format!("AppendEntries from {leader}")), "{released:?}");
         assert!(message(&released).contains(text), "{released:?}");
-        assert!(cluster.heard.iter().any(|line| line.contains("is being held: use release")), "{:?}", cluster.heard);
-        cluster.good("wait converged").await;
+        assert!(cluster.events.iter().any(|line| line.contains("is being held: use release")), "{:?}", cluster.events);
+        cluster.request_ok("wait converged").await;
     }
     let follower = (1..=5).map(NodeId).find(|node| *node != leader).expect("there should be a follower");
-    cluster.all_good(&[&format!("crash-after {follower} 3"), "submit SET b 1", &format!("wait down {follower}")]).await;
-    let refused = cluster.ask(&format!("crash-after {follower} 1")).await;
+    cluster
+        .request_all_ok(&[&format!("crash-after {follower} 3"), "submit SET b 1", &format!("wait down {follower}")])
+        .await;
+    let refused = cluster.request(&format!("crash-after {follower} 1")).await;
     assert!(message(&refused).contains("is not running"), "{refused:?}");
-    cluster.all_good(&[&format!("restart {follower}"), "wait converged"]).await;
-    let ran_out = cluster.good(&format!("campaign {follower}")).await;
+    cluster.request_all_ok(&[&format!("restart {follower}"), "wait converged"]).await;
+    let ran_out = cluster.request_ok(&format!("campaign {follower}")).await;
     assert!(message(&ran_out).contains("expired"), "{ran_out:?}");
-    let refused = cluster.ask(&format!("campaign {leader}")).await;
+    let refused = cluster.request(&format!("campaign {leader}")).await;
     assert!(message(&refused).contains("is the leader"), "{refused:?}");
-    assert!(cluster.heard.iter().any(|line| line.contains("BecamePreCandidate")), "{:?}", cluster.heard);
-    cluster.end().await;
+    assert!(cluster.events.iter().any(|line| line.contains("BecamePreCandidate")), "{:?}", cluster.events);
+    cluster.finish().await;
 }
 
 #[test]
@@ -240,23 +242,23 @@ fn observing_a_simulation_keeps_its_fingerprint() {
 #[tokio::test]
 async fn seeded_run_shows_generated_writes_and_faults() {
     let plan = SeedPlan { profile: Profile::Crash, limits: Limits { nodes: Some(3), ..Limits::default() } };
-    let script = RunScript::of_seed(5, plan, Pace { cluster: 10, real: 1 });
+    let script = RunScript::from_seed(5, plan, Pace { cluster: 10, real: 1 });
     let again: RunScript = script.to_string().parse().expect("the replay string should parse");
     assert_eq!((&again, again.nodes), (&script, 3));
-    let (session, guard, _) = start_exact(Spec::new(3), again).expect("the cluster should start");
-    let mut cluster = Driven::over((session, guard));
-    cluster.until("a node is down", |view| view.running() < 3).await;
+    let (session, guard, _) = start_replayable(Spec::new(3), again).expect("the cluster should start");
+    let mut cluster = TestSession::new((session, guard));
+    cluster.until("a node is down", |view| view.running_count() < 3).await;
     let is_written = |view: &ClusterView| view.nodes.iter().any(|node| node.applied.is_some_and(|index| index.0 > 5));
     cluster.until("its clients write", is_written).await;
     cluster.until("its end is reached", |view| view.stopped).await;
-    cluster.good("why").await;
+    cluster.request_ok("why").await;
     assert!(
-        cluster.heard.iter().any(|line| line.contains("the run of this seed has finished")),
+        cluster.events.iter().any(|line| line.contains("the run of this seed has finished")),
         "{:#?}",
-        cluster.heard
+        cluster.events
     );
-    assert!(cluster.heard.iter().any(|line| line.contains("fault injected by the seed: [")), "{:#?}", cluster.heard);
-    cluster.end().await;
+    assert!(cluster.events.iter().any(|line| line.contains("fault injected by the seed: [")), "{:#?}", cluster.events);
+    cluster.finish().await;
 }
 
 /// Enabling a mutant affects the whole process, so this test must run in its own process.
@@ -271,10 +273,10 @@ async fn breakpoint_stops_at_violation_of_enabled_mutant() {
     });
     let (seed, violation, at_us) = failing.expect("some seed should find the bug");
     let plan = SeedPlan { profile: Profile::Everything, limits: Limits::default() };
-    let script = RunScript::of_seed(seed, plan, Pace { cluster: 10, real: 1 });
-    let (session, guard, _) = start_exact(Spec::new(script.nodes), script).expect("the cluster should start");
-    let mut cluster = Driven::over((session, guard));
-    cluster.good("break violation").await;
+    let script = RunScript::from_seed(seed, plan, Pace { cluster: 10, real: 1 });
+    let (session, guard, _) = start_replayable(Spec::new(script.nodes), script).expect("the cluster should start");
+    let mut cluster = TestSession::new((session, guard));
+    cluster.request_ok("break violation").await;
     let view = cluster.until("the clock is stopped", |view| view.stopped).await;
     let reported = view.safety.violations().next().map(|rule| rule.verdict.to_string());
     println!("seed {seed} at {at_us} us: {violation}; on the screen at {} us: {reported:?}", view.now_us);

@@ -20,8 +20,8 @@ async fn operate(session: &mut Session, lines: &[(&str, &str)]) {
             .request(grammar::parse(line).expect("the operation should parse"), None)
             .await
             .expect("the session should be open");
-        let text = narrate::answer(&answer);
-        assert!(answer.is_good() && text.contains(expected), "{line}: {text}");
+        let text = narrate::describe_answer(&answer);
+        assert!(answer.is_ok() && text.contains(expected), "{line}: {text}");
     }
 }
 
@@ -39,7 +39,7 @@ async fn simulation_runs_faster_than_real_time() {
     assert!(view.real_us > 60_000_000, "a minute has passed for the session");
     assert!(began.elapsed().as_secs() < 60, "less than a minute of real time should pass");
     drop(session);
-    assert_eq!(guard.ended().await, None);
+    assert_eq!(guard.join().await, None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -82,7 +82,7 @@ async fn simulated_cluster_supports_membership_and_fault_operations() {
     assert_eq!(states, [2, 3, 4].map(|node| (node, RunState::Running)));
     assert_eq!(view.safety.verdict().name(), "ok", "{:?}", view.safety);
     drop(session);
-    assert_eq!(guard.ended().await, None);
+    assert_eq!(guard.join().await, None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -91,16 +91,17 @@ async fn paused_node_stops_reporting_and_invalid_command_is_refused() {
     operate(&mut session, &[("wait leader", "leads"), ("pause n1", "paused"), ("load 10/s 5s", "applied")]).await;
     let view = session.view.borrow().clone();
     let paused = view.node(NodeId(1)).expect("the node should be a member");
-    let age_us = paused.reach.as_ref().and_then(|reach| reach.age_us);
+    let age_us = paused.connection.as_ref().and_then(|reach| reach.age_us);
     assert!(paused.run_state == RunState::Paused && age_us > Some(4_000_000), "{age_us:?}");
     let garbage = Operation::Submit { command: bytes::Bytes::from_static(b"\xff\xff"), via: None };
     let answer = session.request(garbage, None).await.expect("the session should be open");
     assert!(
-        !answer.is_good() && narrate::answer(&answer).contains("not a valid command for the simulated state machine"),
+        !answer.is_ok()
+            && narrate::describe_answer(&answer).contains("not a valid command for the simulated state machine"),
         "{answer:?}"
     );
     drop(session);
-    assert_eq!(guard.ended().await, None);
+    assert_eq!(guard.join().await, None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -111,13 +112,13 @@ async fn clock_skew_changes_heartbeat_rate() {
     let mut sent = Vec::new();
     for rate in ["real", "2", "1/2"] {
         let skew = grammar::parse(&format!("skew-clock leader {rate}")).expect("the operation should parse");
-        assert!(session.request(skew, None).await.is_ok_and(|answer| answer.is_good()), "{rate}");
+        assert!(session.request(skew, None).await.is_ok_and(|answer| answer.is_ok()), "{rate}");
         let count = async || {
             let Ok(Answer::Status(view)) = session.request(Operation::Status, None).await else {
                 panic!("expected a status")
             };
             let leader = view.leader().expect("there should still be a leader");
-            leader.own.as_ref().expect("the node should have a report").metrics.messages_out
+            leader.native.as_ref().expect("the node should have a report").metrics.messages_out
         };
         let before = count().await;
         tokio::time::sleep(Duration::from_secs(20)).await;
@@ -127,7 +128,7 @@ async fn clock_skew_changes_heartbeat_rate() {
     assert!(fast.abs_diff(2 * usual) < usual / 5 && slow.abs_diff(usual / 2) < usual / 5, "{sent:?}");
     operate(&mut session, &[("skew-clock all real", "back to normal speed")]).await;
     drop(session);
-    assert_eq!(guard.ended().await, None);
+    assert_eq!(guard.join().await, None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -138,7 +139,7 @@ async fn byte_flip_requires_stopped_node_which_then_recovers() {
         .request(grammar::parse("flip-byte n2 log").expect("the operation should parse"), None)
         .await
         .expect("the session should be open");
-    assert!(narrate::answer(&refused).contains("crash it first"), "{refused:?}");
+    assert!(narrate::describe_answer(&refused).contains("crash it first"), "{refused:?}");
     let lines = [
         ("crash n2", "n2 crashed"),
         ("flip-byte n2 log", "is flipped"),
@@ -148,10 +149,10 @@ async fn byte_flip_requires_stopped_node_which_then_recovers() {
     operate(&mut session, &lines).await;
     let Ok(Answer::Status(view)) = session.request(Operation::Status, None).await else { panic!("expected a status") };
     let node = view.node(NodeId(2)).expect("the node should be a member");
-    let notes = &node.own.as_ref().expect("the node should have a report").notes;
+    let notes = &node.native.as_ref().expect("the node should have a report").notes;
     assert!(notes.iter().any(|note| note.contains("damaged")) && !node.is_quarantined(), "{notes:?}");
     drop(session);
-    assert_eq!(guard.ended().await, None);
+    assert_eq!(guard.join().await, None);
 }
 
 /// Starts a cluster in which the given disk fault keeps learner n4 from storing the last entry.
@@ -178,6 +179,6 @@ async fn timed_out_promotion_reports_unknown_outcome() {
     let (session, _guard) = with_a_slow_learner("stall-disk n4").await;
     let answer =
         session.request(grammar::parse("member promote n4").unwrap(), None).await.expect("the session should be open");
-    let text = narrate::answer(&answer);
-    assert!(!answer.is_good() && text.contains("the change may still complete"), "{text}");
+    let text = narrate::describe_answer(&answer);
+    assert!(!answer.is_ok() && text.contains("the change may still complete"), "{text}");
 }

@@ -97,13 +97,13 @@ pub enum Contact {
     Lost(SourceError),
 }
 
-/// The settings of a [`Track`].
+/// The settings of a [`MemberTracker`].
 #[derive(Clone, Debug)]
-pub struct TrackSpec {
+pub struct TrackerConfig {
     /// The name of the engine.
     pub engine: String,
     /// The polling interval of the [`SourceRole::Position`] sources.
-    pub every_us: u64,
+    pub interval_us: u64,
     /// The election timeout that the user gave.
     pub election_timeout_us: Option<u64>,
     /// The engine's default, for members that do not report theirs.
@@ -112,7 +112,7 @@ pub struct TrackSpec {
     pub oldest_version: &'static str,
 }
 
-impl TrackSpec {
+impl TrackerConfig {
     #[must_use]
     pub fn new(
         engine: &str,
@@ -122,7 +122,7 @@ impl TrackSpec {
     ) -> Self {
         Self {
             engine: engine.to_owned(),
-            every_us: options.poll_interval().as_micros() as u64,
+            interval_us: options.poll_interval().as_micros() as u64,
             election_timeout_us: options.election_timeout.map(|timeout| timeout.as_micros() as u64),
             default_election_timeout_us,
             oldest_version,
@@ -174,8 +174,8 @@ struct History {
 
 /// Tracks the readings of the member at one address.
 #[derive(Debug)]
-pub struct Track {
-    spec: TrackSpec,
+pub struct MemberTracker {
+    spec: TrackerConfig,
     slots: Vec<Slot>,
     history: History,
     epoch: Epoch,
@@ -184,9 +184,9 @@ pub struct Track {
     changes: Vec<(u64, String)>,
 }
 
-impl Track {
+impl MemberTracker {
     #[must_use]
-    pub fn new(spec: TrackSpec, sources: impl IntoIterator<Item = SourceSpec>) -> Self {
+    pub fn new(spec: TrackerConfig, sources: impl IntoIterator<Item = SourceSpec>) -> Self {
         let slot = |spec| Slot { spec, last: None, began_us: 0, ended_us: 0, pending_us: None, failing_us: None };
         let slots = sources.into_iter().map(slot).collect();
         Self { spec, slots, history: History::default(), epoch: Epoch(1), connected_us: 0, changes: Vec::new() }
@@ -206,7 +206,7 @@ impl Track {
         let reported = || self.first(|reading| reading.election_timeout_us);
         let us = self.spec.election_timeout_us.or_else(reported).unwrap_or(self.spec.default_election_timeout_us);
         // Shorter times cannot be observed by polling.
-        us.max(self.spec.every_us / 2)
+        us.max(self.spec.interval_us / 2)
     }
 
     /// Records the start of a call.
@@ -239,7 +239,7 @@ impl Track {
         slot.failing_us = has_failed.then(|| slot.failing_us.unwrap_or(slot.began_us));
         slot.last = Some(result);
         match slot.reading().cloned() {
-            Some(reading) => self.take(source, now_us, reading, directory),
+            Some(reading) => self.add_reading(source, now_us, reading, directory),
             None if slot.spec.role == SourceRole::Counters => self.history.counters = None,
             None => {}
         }
@@ -260,7 +260,7 @@ impl Track {
         self.history.member = Some(member);
     }
 
-    fn take(&mut self, source: usize, now_us: u64, reading: SourceReading, directory: &mut Directory) {
+    fn add_reading(&mut self, source: usize, now_us: u64, reading: SourceReading, directory: &mut Directory) {
         let history = &mut self.history;
         if let Some(id) = reading.cluster {
             history.cluster_read_us = now_us;
@@ -268,7 +268,7 @@ impl Track {
                 Some((id, reading.cluster_name.as_deref().map_or_else(|| cluster_name(&self.spec.engine, id), text)));
         }
         if let Some(members) = reading.members {
-            directory.list(&members);
+            directory.register(&members);
             history.members_read_us = now_us;
             let commit = history.position.as_ref().and_then(|(_, position)| position.commit);
             history.members = Some((members, commit.unwrap_or(0)));
@@ -352,12 +352,14 @@ impl Track {
     fn explain(&self, error: &SourceError) -> SourceError {
         let failing_us = self.with_role(SourceRole::Position).filter_map(|slot| slot.failing_us).max();
         let recent = self.slots.iter().filter(|slot| Some(slot.ended_us) >= failing_us).filter_map(Slot::reading);
-        match recent.filter_map(|reading| reading.if_silent.as_ref()).min_by_key(|(cause, _)| *cause == Cause::NotReady)
+        match recent
+            .filter_map(|reading| reading.timeout_cause.as_ref())
+            .min_by_key(|(cause, _)| *cause == Cause::NotReady)
         {
             Some((cause, message)) if error.failure == ConnectFailure::NoAnswer => {
                 SourceError::reported(*cause, text(message))
             }
-            Some(_) | None => SourceError { why: text(&error.why), ..error.clone() },
+            Some(_) | None => SourceError { message: text(&error.message), ..error.clone() },
         }
     }
 
@@ -514,17 +516,18 @@ mod tests {
     use super::*;
 
     /// Returns the track of a leader with one source for its position and one for its cluster id.
-    fn leader(id: &str, directory: &mut Directory) -> Track {
+    fn leader(id: &str, directory: &mut Directory) -> MemberTracker {
         let sources =
             [SourceRole::Position, SourceRole::Members].map(|role| SourceSpec { name: "", provides: "", role });
-        let mut track = Track::new(TrackSpec::new("test", &EngineOptions::default(), 1_000_000, "1"), sources);
+        let mut track =
+            MemberTracker::new(TrackerConfig::new("test", &EngineOptions::default(), 1_000_000, "1"), sources);
         track.end(0, 1, Ok(reconnected(id)), directory);
-        track.end(1, 2, Ok(SourceReading::default().of_cluster("lab".into())), directory);
+        track.end(1, 2, Ok(SourceReading::default().with_cluster_name("lab".into())), directory);
         track
     }
 
     fn reconnected(id: &str) -> SourceReading {
-        let position = Some(RaftPosition::of(Role::Leader));
+        let position = Some(RaftPosition::with_role(Role::Leader));
         SourceReading { member: Some(id.into()), position, is_new_connection: true, ..SourceReading::default() }
     }
 
@@ -535,7 +538,7 @@ mod tests {
         assert_eq!(one.group(), other.group());
         one.end(0, 3, Ok(reconnected("one")), directory);
         assert_ne!(one.group(), other.group());
-        one.end(1, 4, Ok(SourceReading::default().of_cluster("lab".into())), directory);
+        one.end(1, 4, Ok(SourceReading::default().with_cluster_name("lab".into())), directory);
         assert_eq!(one.group(), other.group());
     }
 }

@@ -1,25 +1,25 @@
 //! Builds the report of a member from its readings and their history.
 
-use super::{Contact, STUCK_AFTER_US, Slot, SourceRole, Track, text};
+use super::{Contact, MemberTracker, STUCK_AFTER_US, Slot, SourceRole, text};
 use crate::engine::polled::addresses::Location;
 use crate::engine::polled::counters::Counters;
 use crate::engine::polled::directory::Directory;
 use crate::engine::polled::reading::RaftPosition;
 use crate::model::exchange::Member;
 use crate::model::{
-    Access, Alarm, AlarmKind, Backlog, Cause, DatabaseSize, FollowerProgress, Latency, LinkTraffic, NodeReport,
-    Polling, ReadProbe, RunState, SourceStatus, Surroundings, Vitals,
+    Access, Alarm, AlarmKind, Backlog, Cause, DatabaseSize, FollowerProgress, Latency, LinkTraffic, NodeEnvironment,
+    NodeReport, Polling, ReadProbe, RunState, SourceStatus, Vitals,
 };
 use crate::raft::{Configuration, Index, LogPosition, NodeId, Role, Term};
 use crate::session::member::{MemberIdentity, MemberState, PolledState};
 
-impl Track {
+impl MemberTracker {
     /// Returns the member's identity and state, or `None` if the member is not responding.
     pub fn state(&self, now_us: u64, directory: &mut Directory) -> Option<(MemberIdentity, MemberState)> {
         let Contact::Live { ended_us, .. } = self.contact() else { return None };
         let (own_id, (_, position)) = self.history.member.as_ref().zip(self.history.position.as_ref())?;
         if let Some(name) = self.first(|reading| reading.name.as_ref()).filter(|_| !directory.is_named(own_id)) {
-            directory.name(own_id, name, directory.has_name(name));
+            directory.set_name(own_id, name, directory.has_name(name));
         }
         let id = directory.id(own_id)?;
         let known = self.known_members(own_id, position, directory);
@@ -52,7 +52,7 @@ impl Track {
             id,
             run_state: if self.is_sealed() { RunState::Sealed } else { RunState::Running },
             report: Some(report),
-            own: None,
+            native: None,
             now_us,
             faults: Vec::new(),
             links: Vec::new(),
@@ -62,9 +62,9 @@ impl Track {
             revisions: self.history.revisions.iter().copied().collect(),
             polled: Some(self.polled_state(&known, now_us, directory)),
             dropped_details: 0,
-            surroundings: Surroundings {
+            environment: NodeEnvironment {
                 certificate_days: self.slots.iter().filter_map(|slot| slot.reading()?.certificate_days).min(),
-                ..Surroundings::default()
+                ..NodeEnvironment::default()
             },
             sent: Vec::new(),
             tail: std::sync::Arc::default(),
@@ -104,7 +104,7 @@ impl Track {
         if position.leader_silent_us.is_none() {
             return counted;
         }
-        let age_us = position.heard.get(native_id).copied();
+        let age_us = position.peer_contact_us.get(native_id).copied();
         let (received_bytes, sent_bytes) =
             counted.map(|it| (it.received_bytes, it.sent_bytes)).or_else(|| age_us.map(|_| (0, 0)))?;
         Some(LinkTraffic {
@@ -112,7 +112,7 @@ impl Track {
             received_bytes,
             sent_bytes,
             silent_us: age_us.unwrap_or(0),
-            heard_within_us: age_us,
+            received_within_us: age_us,
             sending_us: age_us.unwrap_or(0),
         })
     }
@@ -276,7 +276,7 @@ impl Track {
         let for_us = slot.failing_us.or(slot.pending_us).map_or(0, |since_us| now_us.saturating_sub(since_us));
         let is_long = for_us > 2 * self.election_timeout_us();
         match slot.reading().and_then(|reading| reading.probe.as_ref()) {
-            Some(Err(message)) => is_long.then(|| ReadProbe::Failed { why: text(message) }),
+            Some(Err(message)) => is_long.then(|| ReadProbe::Failed { message: text(message) }),
             _ if is_long => Some(ReadProbe::Waiting { for_us }),
             Some(Ok(())) => Some(ReadProbe::Ok),
             None => None,
@@ -292,7 +292,7 @@ impl Track {
         let source = |slot: &Slot| SourceStatus {
             name: slot.spec.name.to_owned(),
             provides: slot.spec.provides.to_owned(),
-            missing: slot.error().map(|error| text(&error.why)),
+            missing: slot.error().map(|error| text(&error.message)),
         };
         let reports_ages = history.position.as_ref().is_some_and(|(_, position)| position.leader_silent_us.is_some());
         let has_enough_samples = history.first_us.is_some_and(|first_us| first_us + needed_us <= now_us)
@@ -300,7 +300,7 @@ impl Track {
         let needs_samples = !reports_ages && self.with_role(SourceRole::Counters).next().is_some();
         let too_old = self.first(|reading| self.spec.too_old(reading.version.as_ref()?));
         Polling {
-            every_us: self.spec.every_us,
+            interval_us: self.spec.interval_us,
             is_warm: (has_enough_samples || !needs_samples)
                 && self.with_role(SourceRole::Details).all(|slot| slot.last.is_some()),
             counters_age_us: counters.map(|counters| now_us.saturating_sub(counters.last_us)),

@@ -61,12 +61,12 @@ impl ServerState {
             Err(refused) => Err(refused),
         };
         entry.result = match &begun {
-            Ok(BackupPart::Begun { covers, .. }) => format!("started, up to entry {}", covers.last),
+            Ok(BackupPart::Begun { meta, .. }) => format!("started, up to entry {}", meta.last),
             Ok(_) => "begun".to_owned(),
             Err(refused) => format!("refused: {refused}"),
         };
         self.audit(entry);
-        begun.map_or_else(|Refused { code, why }| ControlReply::Refused { code, why }, ControlReply::Backup)
+        begun.map_or_else(|Refused { code, message }| ControlReply::Refused { code, message }, ControlReply::Backup)
     }
 
     fn send_backup(&self, session: u128, state: FrozenState) -> Result<BackupPart, Refused> {
@@ -101,7 +101,7 @@ impl ServerState {
             size_bytes: 0,
             checksum: Digest::default(),
         });
-        Ok(BackupPart::Begun { covers, summary })
+        Ok(BackupPart::Begun { meta: covers, summary })
     }
 
     /// Waits for the backup piece with the given number.
@@ -114,7 +114,7 @@ impl ServerState {
         found.map_or_else(
             || ControlReply::Refused {
                 code: RefusalCode::Invalid,
-                why: "this backup is no longer available: start a new one".to_owned(),
+                message: "this backup is no longer available: start a new one".to_owned(),
             },
             ControlReply::Backup,
         )

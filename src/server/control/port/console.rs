@@ -19,10 +19,10 @@ use super::outbox::{Outbox, OutboxItem};
 use super::reply::Waiter;
 use super::state::ServerState;
 use crate::model::event::ClusterEvent;
-use crate::model::native_report::Surroundings;
+use crate::model::native_report::NodeEnvironment;
 use crate::node::ClientOutcome;
 use crate::server::control::protocol::{
-    ALARM_KINDS_SINCE, ControlReply, ENVIRONMENT_SINCE, FollowDetail, FromConsole, FromNode, NodeState,
+    ALARM_KINDS_SINCE, ControlReply, ENVIRONMENT_SINCE, FromConsole, FromNode, NodeState, SubscriptionLevel,
 };
 use crate::server::control::state_parts::{ALARM_KINDS_PART, FIRST_EXTENSION_PART, PARTS, changes};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter};
@@ -261,11 +261,11 @@ async fn write_message(writer: &mut FrameWriter, message: FromNode) -> Result<()
 }
 
 impl Subscription {
-    fn follow(&mut self, state: &ServerState, detail: FollowDetail) {
-        let (FollowDetail::States { every_ms }
-        | FollowDetail::Events { every_ms }
-        | FollowDetail::Everything { every_ms }) = detail;
-        self.interval = Duration::from_millis(every_ms.clamp(STATE_INTERVAL_MS.0, STATE_INTERVAL_MS.1).into());
+    fn follow(&mut self, state: &ServerState, detail: SubscriptionLevel) {
+        let (SubscriptionLevel::States { interval_ms }
+        | SubscriptionLevel::Events { interval_ms }
+        | SubscriptionLevel::Everything { interval_ms }) = detail;
+        self.interval = Duration::from_millis(interval_ms.clamp(STATE_INTERVAL_MS.0, STATE_INTERVAL_MS.1).into());
         self.next = Some(Instant::now());
         self.last = None;
         self.listener = state.spec.events.subscribe(detail, self.listener.take());
@@ -275,7 +275,7 @@ impl Subscription {
     async fn send_state(&mut self, state: &ServerState, writer: &mut FrameWriter) -> Result<(), FrameError> {
         let mut state = state.node_state();
         if self.version < ENVIRONMENT_SINCE {
-            state = Arc::new(NodeState { environment: Surroundings::default(), ..(*state).clone() });
+            state = Arc::new(NodeState { environment: NodeEnvironment::default(), ..(*state).clone() });
         }
         let mut parts = changes(self.last.as_deref(), &state)?;
         let is_whole = self.last.is_none() || parts.len() == usize::from(PARTS);

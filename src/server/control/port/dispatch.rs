@@ -46,7 +46,7 @@ impl ServerState {
         ) {
             return match self.authorize(peer, &request, if_unchanged) {
                 Ok(()) => self.read(peer, request, waiter),
-                Err(Refused { code, why }) => waiter.reply(ControlReply::Refused { code, why }),
+                Err(Refused { code, message }) => waiter.reply(ControlReply::Refused { code, message }),
             };
         }
         let lookup = match self.lock().sessions.get_mut(&peer.session) {
@@ -57,9 +57,9 @@ impl ServerState {
             Lookup::InFlight => return,
             Lookup::Completed(waiter, reply) => return waiter.reply(reply),
             Lookup::TooOld(waiter) => {
-                let why = "this request number is too old and its response was discarded: check the cluster's state before \
+                let message = "this request number is too old and its response was discarded: check the cluster's state before \
                  you try again";
-                return waiter.reply(ControlReply::Client(ClientOutcome::Unknown { reason: why.into() }));
+                return waiter.reply(ControlReply::Client(ClientOutcome::Unknown { reason: message.into() }));
             }
             Lookup::New => {}
         }
@@ -84,8 +84,10 @@ impl ServerState {
                     let result = result.as_ref().map_or_else(|refusal| format!("refused: {refusal}"), Clone::clone);
                     self.audit(entry(peer, what, result));
                 }
-                let reply =
-                    result.map_or_else(|Refused { code, why }| ControlReply::Refused { code, why }, ControlReply::Done);
+                let reply = result.map_or_else(
+                    |Refused { code, message }| ControlReply::Refused { code, message },
+                    ControlReply::Done,
+                );
                 self.complete(peer.session, number, reply);
             }
         }
@@ -100,7 +102,7 @@ impl ServerState {
             },
             ControlRequest::Translate(translation) => waiter.reply(match translation.translate(self.spec.commands) {
                 Ok(reply) => ControlReply::Client(ClientOutcome::Value { index: Index::ZERO, reply }),
-                Err(why) => ControlReply::Refused { code: RefusalCode::Invalid, why },
+                Err(message) => ControlReply::Refused { code: RefusalCode::Invalid, message },
             }),
             ControlRequest::Journal => self.read_journal(waiter),
             ControlRequest::ReadBackup { piece } => {
@@ -115,13 +117,13 @@ impl ServerState {
 
     fn read_journal(self: &Arc<Self>, waiter: Waiter) {
         let Some(part) = self.spec.events.journal() else {
-            let why = "this node has no data directory, so it has no journal".into();
-            return waiter.reply(ControlReply::Refused { code: RefusalCode::Unsupported, why });
+            let message = "this node has no data directory, so it has no journal".into();
+            return waiter.reply(ControlReply::Refused { code: RefusalCode::Unsupported, message });
         };
         // If the journal's queue is full, `part` closes without a value. Tell the console to retry.
         let busy = || {
-            let why = "the journal cannot be read right now: try again".into();
-            ControlReply::Refused { code: RefusalCode::NotReady, why }
+            let message = "the journal cannot be read right now: try again".into();
+            ControlReply::Refused { code: RefusalCode::NotReady, message }
         };
         let reply = async move { part.await.map_or_else(|_| busy(), |part| ControlReply::Journal(Box::new(part))) };
         self.spawn_reply(FRAME_BYTES_MAX, reply, waiter);
@@ -155,7 +157,7 @@ impl ServerState {
             };
             entry.result = result.as_ref().map_or_else(failed, Clone::clone);
             state.audit(entry);
-            let refused = |Refused { code, why }| ControlReply::Refused { code, why };
+            let refused = |Refused { code, message }| ControlReply::Refused { code, message };
             state.complete(session, number, result.map_or_else(refused, ControlReply::Done));
         });
     }
@@ -282,13 +284,13 @@ const fn busy() -> ControlReply {
     ControlReply::Client(ClientOutcome::Busy { uncommitted_bytes: IN_FLIGHT_BYTES_MAX })
 }
 
-fn entry(peer: &Peer, what: String, result: String) -> AuditEntry {
+fn entry(peer: &Peer, action: String, result: String) -> AuditEntry {
     AuditEntry {
         actor: peer.name.clone(),
         address: peer.address.to_string(),
         access: peer.access.to_string(),
         session: peer.session,
-        action: what,
+        action,
         result,
     }
 }

@@ -12,7 +12,7 @@ use crate::model::event::{ClusterEvent, ClusterEventKind};
 use crate::model::journal::{self, JournalPart};
 use crate::raft::NodeId;
 use crate::server::control::journal::Journal;
-use crate::server::control::protocol::FollowDetail;
+use crate::server::control::protocol::SubscriptionLevel;
 use crate::transport::time::ClusterTime;
 use crate::util::sync::lock;
 
@@ -48,13 +48,13 @@ impl Default for EventBus {
 
 impl EventBus {
     /// Broadcasts an event to all subscribers without blocking.
-    pub fn emit(&self, at: ClusterTime, what: ClusterEventKind) {
-        if journal::is_milestone(&what) {
-            self.write_journal(at, what.clone(), false);
+    pub fn emit(&self, at: ClusterTime, kind: ClusterEventKind) {
+        if journal::is_milestone(&kind) {
+            self.write_journal(at, kind.clone(), false);
         }
         let number = self.0.number.fetch_add(1, Ordering::Relaxed) + 1;
         // Sending fails if there are no subscribers, which is fine.
-        let _ = self.0.sender.send(Arc::new(ClusterEvent { number, at_us: at.as_micros(), what }));
+        let _ = self.0.sender.send(Arc::new(ClusterEvent { number, at_us: at.as_micros(), kind }));
     }
 
     /// Sends the node's state to consoles immediately. Call this after the node has published a
@@ -123,11 +123,11 @@ impl EventBus {
 
     /// Subscribes at the given level of detail, or returns `None` if that level includes no events.
     /// Any events queued for the `previous` subscription are kept.
-    pub(super) fn subscribe(&self, detail: FollowDetail, previous: Option<Listener>) -> Option<Listener> {
+    pub(super) fn subscribe(&self, detail: SubscriptionLevel, previous: Option<Listener>) -> Option<Listener> {
         let commands = match detail {
-            FollowDetail::States { .. } => return None,
-            FollowDetail::Events { .. } => None,
-            FollowDetail::Everything { .. } => Some(Arc::clone(&self.0.commands)),
+            SubscriptionLevel::States { .. } => return None,
+            SubscriptionLevel::Events { .. } => None,
+            SubscriptionLevel::Everything { .. } => Some(Arc::clone(&self.0.commands)),
         };
         let receiver = previous.map_or_else(|| self.0.sender.subscribe(), |listener| listener.receiver);
         Some(Listener { receiver, commands })
@@ -143,6 +143,6 @@ pub(super) struct Listener {
 
 impl Listener {
     pub(super) const fn wants(&self, event: &ClusterEvent) -> bool {
-        self.commands.is_some() || !matches!(event.what, ClusterEventKind::Applied { .. })
+        self.commands.is_some() || !matches!(event.kind, ClusterEventKind::Applied { .. })
     }
 }

@@ -77,9 +77,9 @@ impl ServerState {
         format!("the next write of {id} will fail")
     }
 
-    fn emit_fault_event(&self, what: String) {
+    fn emit_fault_event(&self, message: String) {
         let now = ClusterTime::from_micros(self.spec.node.node_state().now_us);
-        self.spec.events.emit(now, ClusterEventKind::Faults { what });
+        self.spec.events.emit(now, ClusterEventKind::Faults { message });
     }
 
     /// Returns the union of the current members and the members at startup.

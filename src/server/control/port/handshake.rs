@@ -96,7 +96,7 @@ fn authenticate(
     claim: &Claim,
     proof: &Proof,
     proof_wanted: bool,
-    from: SocketAddr,
+    address: SocketAddr,
 ) -> Result<(Peer, Welcome), Rejection> {
     let holder = match &state.spec.tokens {
         Some(tokens) => {
@@ -105,16 +105,15 @@ fn authenticate(
         None => None,
     };
     let verified_name = holder.as_ref().map(|holder| holder.name.clone());
-    if hello.access == Access::Chaos && !state.spec.keys.both() {
+    if hello.access == Access::Chaos && !state.spec.keys.is_enabled() {
         return Err(Rejection::ChaosDisabled);
     }
     if proof_wanted && verified_name.is_none() {
         return Err(Rejection::NotAllowed);
     }
     let Some(welcome) = state.welcome(hello.access) else { return Err(Rejection::Starting) };
-    let who = verified_name.clone().unwrap_or_else(|| format!("~{}", hello.name));
+    let name = verified_name.clone().unwrap_or_else(|| format!("~{}", hello.name));
     let guard = state.join_session(hello.session, verified_name.as_deref(), hello.access)?;
-    let peer =
-        Peer { name: who, address: from, session: hello.session, access: hello.access, holder, version, _guard: guard };
+    let peer = Peer { name, address, session: hello.session, access: hello.access, holder, version, _guard: guard };
     Ok((peer, welcome))
 }

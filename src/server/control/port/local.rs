@@ -20,7 +20,7 @@ use crate::node::ClientOutcome;
 use crate::raft::{Role, Term};
 use crate::server::control::client::NodeEvent;
 use crate::server::control::protocol::{
-    ControlReply, ControlRequest, FollowDetail, NodeState, Precondition, Rejection, VERSIONS, Welcome,
+    ControlReply, ControlRequest, NodeState, Precondition, Rejection, SubscriptionLevel, VERSIONS, Welcome,
 };
 use crate::util::sync::lock;
 
@@ -91,7 +91,7 @@ impl LocalConsole {
     }
 
     /// Subscribes to future events at the given level of detail.
-    pub(crate) fn follow(&self, detail: FollowDetail) {
+    pub(crate) fn follow(&self, detail: SubscriptionLevel) {
         let mut listener = lock(&self.events);
         *listener = self.server.spec.events.subscribe(detail, listener.take());
     }

@@ -29,11 +29,11 @@ use tokio::time::Instant;
 
 use super::audit::Audit;
 use super::live_tokens::LiveTokens;
-use super::protocol::{ControlReply, Level, Member, NodeState, Precondition};
+use super::protocol::{ControlReply, Member, NodeState, Precondition, ReadLevel};
 use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
 use crate::model::operation::{ClockRate, LinkRule, Links};
-use crate::model::policy::ChaosKeys;
+use crate::model::policy::ChaosFlags;
 use crate::model::refusal::Refused;
 use crate::node::FrozenState;
 use crate::raft::{Index, MemberChange, NodeId};
@@ -90,7 +90,7 @@ pub trait NodeService: Send + Sync + 'static {
     /// index `decided_on`.
     fn change_members(&self, changes: Vec<MemberChange>, decided_on: Index) -> BoxFuture<'static, ControlReply>;
 
-    fn read(&self, query: Bytes, level: Level, to: ReplyTo);
+    fn read(&self, query: Bytes, level: ReadLevel, to: ReplyTo);
 
     /// Takes a point-in-time copy of the state machine. The copy includes every write acknowledged
     /// before this call.
@@ -137,7 +137,7 @@ pub struct ControlConfig {
     /// The link rules that apply when no fault is active.
     pub base_rules: Rules,
     /// Whether the cluster and this node allow fault injection.
-    pub keys: ChaosKeys,
+    pub keys: ChaosFlags,
     /// The accepted tokens. If `None`, anyone may connect with viewer or operator access.
     pub tokens: Option<LiveTokens>,
     pub tls_acceptor: Option<TlsAcceptor>,

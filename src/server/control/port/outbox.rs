@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::{Notify, mpsc};
 
 use crate::node::ClientOutcome;
-use crate::server::control::protocol::{BackupPart, ControlReply, FollowDetail, FromNode};
+use crate::server::control::protocol::{BackupPart, ControlReply, FromNode, SubscriptionLevel};
 
 /// The maximum number of in-flight requests per connection.
 const IN_FLIGHT_MAX: usize = 1_024;
@@ -19,7 +19,7 @@ const QUEUED_BYTES_MAX: usize = 4 << 20;
 /// An instruction for a connection's write loop.
 pub(super) enum OutboxItem {
     Send(FromNode),
-    Follow(FollowDetail),
+    Follow(SubscriptionLevel),
 }
 
 /// The sending side of a console's message queue, shared by everything that replies to it.
@@ -44,7 +44,7 @@ impl Outbox {
         let _ = self.queue.send(OutboxItem::Send(message));
     }
 
-    pub(super) fn follow(&self, detail: FollowDetail) {
+    pub(super) fn follow(&self, detail: SubscriptionLevel) {
         let _ = self.queue.send(OutboxItem::Follow(detail));
     }
 

@@ -154,12 +154,12 @@ impl<W> Requests<W> {
 
 fn size(reply: &ControlReply) -> usize {
     match reply {
-        ControlReply::Done(text) | ControlReply::Refused { why: text, .. } => text.len(),
+        ControlReply::Done(text) | ControlReply::Refused { message: text, .. } => text.len(),
         ControlReply::Client(outcome) => match outcome {
             ClientOutcome::Applied { reply, .. } | ClientOutcome::Value { reply, .. } => reply.len(),
-            ClientOutcome::NotApplied { reason: why }
-            | ClientOutcome::Unknown { reason: why }
-            | ClientOutcome::ReadFailed { reason: why } => why.wire_text().len(),
+            ClientOutcome::NotApplied { reason }
+            | ClientOutcome::Unknown { reason }
+            | ClientOutcome::ReadFailed { reason } => reason.wire_text().len(),
             ClientOutcome::NotLeader { .. } | ClientOutcome::Busy { .. } | ClientOutcome::SessionExpired => 0,
         },
         // These replies are never cached, so their size does not matter.

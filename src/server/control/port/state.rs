@@ -237,7 +237,7 @@ impl ServerState {
             program: env!("CARGO_PKG_VERSION").to_owned(),
             machine: self.spec.commands.name().to_owned(),
             access,
-            chaos: self.spec.keys.both(),
+            chaos: self.spec.keys.is_enabled(),
             members: self.spec.node.members(),
             insecure: self.spec.insecure,
         })

@@ -12,7 +12,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, MetricEnc
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
 
-use crate::model::{OwnReport, RunState};
+use crate::model::{NativeReport, RunState};
 use crate::node::driver::Report;
 use crate::node::meters::Histogram;
 use crate::raft::{NodeId, Role, TICK_US};
@@ -196,7 +196,7 @@ impl Collector for Scrape {
 }
 
 /// Encodes the metrics for the node's role, term and membership.
-fn role_and_membership(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
+fn role_and_membership(metrics: &mut Metrics<'_>, own: &NativeReport) -> fmt::Result {
     let status = &own.status;
     let members = &status.configuration;
     let is_leader = status.role == Role::Leader;
@@ -225,7 +225,7 @@ fn role_and_membership(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Resul
     metrics.counter("elections", "Elections in which the node was a candidate", own.metrics.elections)
 }
 
-fn log(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
+fn log(metrics: &mut Metrics<'_>, own: &NativeReport) -> fmt::Result {
     let status = &own.status;
     let measured = &own.metrics;
     metrics.gauge("last_log_index", "Index of the last entry in the log", status.last.index.0)?;
@@ -243,7 +243,7 @@ fn log(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
 /// Returns how many more voters could fail before this leader loses its majority. A voter is
 /// treated as already failed if it is unresponsive, or if the leader does not count its
 /// acknowledgements.
-fn tolerated_failures(own: &OwnReport) -> u64 {
+fn tolerated_failures(own: &NativeReport) -> u64 {
     let status = &own.status;
     let responsive =
         || status.peers.iter().filter(|peer| peer.counted && peer.silent_ticks <= 2 * own.election_timeout_ticks);
@@ -253,7 +253,7 @@ fn tolerated_failures(own: &OwnReport) -> u64 {
 }
 
 /// Encodes a leader's metrics about its followers.
-fn followers(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
+fn followers(metrics: &mut Metrics<'_>, own: &NativeReport) -> fmt::Result {
     if own.status.role != Role::Leader {
         return Ok(());
     }
@@ -267,7 +267,7 @@ fn followers(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
     metrics.gauges(("peer_silent", help, Some(&Unit::Seconds)), silent)
 }
 
-fn traffic(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
+fn traffic(metrics: &mut Metrics<'_>, own: &NativeReport) -> fmt::Result {
     let kinds = || own.metrics.messages_by_kind.iter();
     let help = "Messages received from peers";
     metrics.counters(

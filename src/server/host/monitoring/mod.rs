@@ -213,7 +213,7 @@ impl Server {
     /// Fails with a reason if the node needs a restart.
     fn check_liveness(&self) -> Result<(), String> {
         match self.node.run_state() {
-            RunState::Halted { why } => return Err(format!("the node halted: {why}")),
+            RunState::Halted { reason } => return Err(format!("the node halted: {reason}")),
             RunState::Running => {}
             // A starting node counts as live, since it may have a long log to load.
             _ => return Ok(()),

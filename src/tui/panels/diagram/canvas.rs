@@ -79,7 +79,7 @@ impl Canvas<'_> {
     /// Writes a label at the free position nearest to `at` in the same row. A label that does not
     /// fit is omitted.
     fn put(&mut self, buf: &mut Buffer, at: Position, text: &str, style: Style) {
-        let text = self.context.glyphs.spell(text);
+        let text = self.context.glyphs.transliterate(text);
         let columns = width(&text);
         let middle = at.x.saturating_sub(columns / 2);
         let mut nearest = (0..=columns / 2).flat_map(|by| [middle.saturating_add(by), middle.saturating_sub(by)]);
@@ -178,10 +178,10 @@ impl Canvas<'_> {
             .flights()
             .iter()
             .rev()
-            .filter(|flight| state.display.is_animated() || !flight.is_quiet)
+            .filter(|flight| state.display.is_animated() || !flight.is_heartbeat)
             .collect();
         flights.retain(|flight| is_used(self.context.view, [flight.from, flight.message.to]));
-        flights.sort_by_key(|flight| flight.is_quiet);
+        flights.sort_by_key(|flight| flight.is_heartbeat);
         let mut used = BTreeSet::new();
         for flight in flights.into_iter().filter(|flight| used.insert((flight.from, flight.message.to))) {
             let (Some(from), Some(to)) = (self.card(flight.from), self.card(flight.message.to)) else { continue };
@@ -193,14 +193,14 @@ impl Canvas<'_> {
             // A lost message ends halfway, or at the wall.
             let length =
                 wall.filter(|_| flight.is_lost()).map_or_else(|| path.len().saturating_sub(1), |wall| 2 * wall);
-            let part = if state.display.is_animated() { flight.part() } else { 0.5 };
+            let part = if state.display.is_animated() { flight.progress() } else { 0.5 };
             let Some(cell) = path.get((part * length as f64).round() as usize).copied() else { continue };
             if flight.has_vanished() && wall.is_some() {
                 buf[cell].set_symbol(glyphs.bad);
             } else if flight.has_vanished() {
                 self.put(buf, cell, glyphs.bad, theme.style(Slot::Bad));
-            } else if flight.is_quiet {
-                self.put(buf, cell, glyphs.beat, theme.style(Slot::Muted));
+            } else if flight.is_heartbeat {
+                self.put(buf, cell, glyphs.heartbeat, theme.style(Slot::Muted));
             } else {
                 let (word, slot) = label(flight, self.context.view);
                 let text = match from.x.cmp(&to.x) {

@@ -29,22 +29,22 @@ pub(crate) fn draw_card(context: &DrawContext<'_>, node: &NodeView, card: Rect, 
     let edge = Rect { x: card.x + 1, width: card.width - 2, ..card };
     // Reverse video makes the leader stand out in any theme.
     let style = reset_weight(style).add_modifier(if node.is_leader() { Modifier::REVERSED } else { Modifier::empty() });
-    let mark = if context.is_selected(node) { glyphs.mark } else { " " };
+    let mark = if context.is_selected(node) { glyphs.marker } else { " " };
     let title = title(context, node, edge.width - 1);
-    LineWriter::new(buf, edge, 0, state).put(mark, style).put(&title, style).put(" ", style);
+    LineWriter::new(buf, edge, 0, state).write(mark, style).write(&title, style).write(" ", style);
     let votes = context.votes_in(node.id).map(|word| span(word, theme.style(Slot::Info)));
     let snapshot = node.status().map(|status| status.snapshot).filter(|index| index.0 > 0 && !has_table);
     let snapshot = snapshot.map(|index| span(format!("snapshot up to {index}"), theme.style(Slot::Info)));
     let snapshot = snapshot.filter(|label| width(&label.content) + 2 <= edge.width);
     if let Some(Span { content: word, style }) = votes.or_else(|| context.side(node.id)).or(snapshot) {
-        LineWriter::new(buf, edge, card.height - 1, state).put(&format!(" {word} "), reset_weight(style));
+        LineWriter::new(buf, edge, card.height - 1, state).write(&format!(" {word} "), reset_weight(style));
     }
 
     let inner = Rect { x: card.x + 2, y: card.y + 1, width: card.width - 4, height: card.height - 2 };
     let pixel_size = PixelSize::of(state.display.is_ascii());
     let has_large_name = inner.height >= pixel_size.rows() + 2 && node.label.is_none();
     for (row, line) in (0..).zip(big_text::rows(&node.id.to_string(), pixel_size)).filter(|_| has_large_name) {
-        LineWriter::new(buf, inner, row, state).put(&line, frame);
+        LineWriter::new(buf, inner, row, state).write(&line, frame);
     }
     let plain = theme.style(if context.is_fresh(node) { Slot::Text } else { Slot::Muted });
     let term = term_line(node, inner.width, has_table).map(|text| vec![span(text, plain)]);
@@ -107,13 +107,13 @@ pub(crate) fn draw_tile(context: &DrawContext<'_>, node: &NodeView, tile: Rect, 
     let (role, style) = context.role(node, true);
     let mut writer = LineWriter::new(buf, Rect { width: tile.width.saturating_sub(1), ..tile }, 0, context.state);
     if tile.width >= 9 {
-        writer.put(if is_selected { context.glyphs.mark } else { " " }, theme.style(Slot::Key));
+        writer.write(if is_selected { context.glyphs.marker } else { " " }, theme.style(Slot::Key));
     }
     writer.field(&[span(node.id.to_string(), style)], layout::name_width(context.state));
     let symbol = Glyphs::node(context.glyphs, node);
-    writer.skip(u16::from(tile.width >= 9)).put(if tile.width >= 17 { &role } else { symbol }, style);
+    writer.skip(u16::from(tile.width >= 9)).write(if tile.width >= 17 { &role } else { symbol }, style);
     let lag = context.view.lag(node).filter(|lag| *lag > 0).map(|lag| format!(" lag {lag}"));
     if let Some(lag) = lag.filter(|lag| width(lag) <= writer.remaining()) {
-        writer.put(&lag, theme.style(Slot::Muted));
+        writer.write(&lag, theme.style(Slot::Muted));
     }
 }

@@ -41,15 +41,15 @@ pub(crate) fn draw(context: &DrawContext<'_>, cells: &[Rect], content_area: Rect
         if cell.x == content_area.x + HEAT_LABEL {
             LineWriter::new(buf, content_area, cell.y - content_area.y, state)
                 .skip(1)
-                .put(&node.id.to_string(), theme.style(Slot::Heading));
+                .write(&node.id.to_string(), theme.style(Slot::Heading));
         }
-        let mark = if node.id == state.panels.nodes.selected() { context.glyphs.mark } else { " " };
+        let mark = if node.id == state.panels.nodes.selected() { context.glyphs.marker } else { " " };
         let (symbol, style) = node_symbol(context, node);
-        LineWriter::new(buf, *cell, 0, state).put(mark, theme.style(Slot::Key)).put(symbol, style);
+        LineWriter::new(buf, *cell, 0, state).write(mark, theme.style(Slot::Key)).write(symbol, style);
     }
     let mut writer = LineWriter::new(buf, content_area, content_area.height.saturating_sub(1), state);
     if cells.len() < context.view.nodes.len() {
-        writer.put(&format!(" {} more: z  ", context.view.nodes.len() - cells.len()), theme.style(Slot::Warn));
+        writer.write(&format!(" {} more: z  ", context.view.nodes.len() - cells.len()), theme.style(Slot::Warn));
     }
     // List the leader first, then other non-followers, then followers by descending lag.
     let mut named: Vec<_> = context.view.nodes.iter().map(|node| (node, lag(context, node))).collect();
@@ -57,7 +57,7 @@ pub(crate) fn draw(context: &DrawContext<'_>, cells: &[Rect], content_area: Rect
     named.sort_by_key(|(node, lag)| (!node.is_leader(), context.is_fresh(node), lag.map(std::cmp::Reverse)));
     for (node, lag) in named {
         let words = lag.map_or_else(|| context.role(node, true).0, |lag| format!("lag {lag}"));
-        writer.skip(1).put(&format!("{} {words}", node.id), node_symbol(context, node).1).skip(2);
+        writer.skip(1).write(&format!("{} {words}", node.id), node_symbol(context, node).1).skip(2);
     }
 }
 
@@ -66,9 +66,9 @@ pub(crate) fn legend(context: &DrawContext<'_>, writer: &mut LineWriter<'_>) {
     for (_, symbol, words, slot) in LEVELS {
         writer
             .skip(1)
-            .put(symbol, context.theme.style(slot))
+            .write(symbol, context.theme.style(slot))
             .skip(1)
-            .put(words, context.theme.style(Slot::Muted))
+            .write(words, context.theme.style(Slot::Muted))
             .skip(2);
     }
 }

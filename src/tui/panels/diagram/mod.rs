@@ -130,7 +130,7 @@ impl Widget for Diagram<'_> {
             match places {
                 _ if state.view.members.is_joint() => draw_majorities(&context, writer),
                 Placement::Heat(_) => heat::legend(&context, writer),
-                _ => _ = writer.skip(1).put(&caption(&state.view).unwrap_or_default(), theme.style(Slot::Text)),
+                _ => _ = writer.skip(1).write(&caption(&state.view).unwrap_or_default(), theme.style(Slot::Text)),
             }
         }
     }
@@ -145,7 +145,7 @@ fn reset_weight(style: Style) -> Style {
 /// always agree.
 pub(crate) fn caption(view: &ClusterView) -> Option<String> {
     let view = &*insight::as_running(view);
-    insight::up(view).filter(|_| !view.is_polled() && view.knows_voters())?;
+    insight::count_up(view).filter(|_| !view.is_polled() && view.knows_voters())?;
     let majority = format!("{} of {}", view.quorum(), view.members.voters().len());
     let Some(leader) = view.leader() else {
         let mut running = view.nodes.iter().filter(|node| node.is_running());
@@ -166,7 +166,7 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
         format!("{} still acts as leader, but only {id} has a majority and can commit.", old.id)
     } else if !view.members.is_majority(|voter| view.are_connected(id, voter)) {
         format!("{id} cannot reach {majority} nodes, so it accepts writes but cannot commit them.")
-    } else if logs::standouts(view).iter().any(|one| one.is_conflict) {
+    } else if logs::find_anomalies(view).iter().any(|one| one.is_conflict) {
         format!("The entries marked with ! were never committed. {id} will replace them.")
     } else if view.load.is_some() {
         format!("{id} sends each write to the others. It is committed when {majority} have it.")
@@ -185,7 +185,7 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
 pub(crate) fn draw_majorities(context: &DrawContext<'_>, writer: &mut LineWriter<'_>) {
     let view = context.view;
     let is_up = |id: &&NodeId| view.node(**id).is_some_and(|node| insight::presence(view, node) == Presence::Up);
-    writer.skip(1).put("two majorities:", context.theme.style(Slot::Title));
+    writer.skip(1).write("two majorities:", context.theme.style(Slot::Title));
     for (word, voters) in [("before", view.members.outgoing()), ("after", view.members.voters())] {
         let up = voters.iter().filter(is_up).count();
         let needed = voters.len() / 2 + 1;
@@ -193,6 +193,6 @@ pub(crate) fn draw_majorities(context: &DrawContext<'_>, writer: &mut LineWriter
             if up >= needed { (context.glyphs.good, Slot::Ok) } else { (context.glyphs.bad, Slot::Bad) };
         writer
             .skip(2)
-            .put(&format!("{symbol} {word} {up}/{} up, needs {needed}", voters.len()), context.theme.style(slot));
+            .write(&format!("{symbol} {word} {up}/{} up, needs {needed}", voters.len()), context.theme.style(slot));
     }
 }

@@ -16,7 +16,7 @@ use raft_tui::util::sync::lock;
 
 use super::replies::{self, Replies, Settings, Tape};
 use super::table::{Diagnosis, Row, TABLES, rows};
-use crate::support::command::{Ran, finish};
+use crate::support::command::{CommandOutput, finish};
 use crate::support::nodes::PROGRAM;
 use crate::support::require::{Need, require, require_server};
 use crate::support::wait::retry;
@@ -26,7 +26,7 @@ const ROW_VARIABLE: &str = "RAFT_TUI_TEST_ROW";
 
 const TOOLS: [&str; 9] = ["curl", "etcdctl", "haproxy", "jq", "mount", "nft", "openssl", "prlimit", "socat"];
 
-fn script(text: &str) -> Ran {
+fn script(text: &str) -> CommandOutput {
     finish(Command::new("bash").args(["-o", "pipefail", "-euc", &format!(". \"$TABLES/lib.sh\"\n{text}")]))
 }
 
@@ -63,7 +63,7 @@ struct Flags {
 /// Saves the replies of one diagnosis, and returns the result of replaying them.
 fn record(row: &Row, roles: &[String]) -> anyhow::Result<Diagnosis> {
     let Flags { endpoints } = Flags::try_parse_from(must("echo raft-tui $FLAGS").split_whitespace())?;
-    let cluster = endpoints.connect.find(&endpoints.endpoints, &Environment::default())?.cluster;
+    let cluster = endpoints.connect.resolve(&endpoints.endpoints, &Environment::default())?.cluster;
     let (scheme, addresses) = engine_args::parse_endpoints(&cluster.endpoints)?.expect("the row should name an engine");
     let members = must("printf $MEMBERS").parse()?;
     let tape = Tape::new(BTreeMap::new());

@@ -122,7 +122,7 @@ async fn recording_preserves_liveness_reported_by_peers() {
     let row = Row::named("vault/balancer-only/healthy");
     let (session, _guard) = attach(row.engine.attach_spec(Replies::load(&row).unwrap().options())).await.unwrap();
     until_async("the peers to confirm both standbys", || {
-        insight::up(&session.latest()) == Some(3) && session.latest().running() == 1
+        insight::count_up(&session.latest()) == Some(3) && session.latest().running_count() == 1
     })
     .await;
     let view = session.latest();
@@ -130,7 +130,7 @@ async fn recording_preserves_liveness_reported_by_peers() {
     recorder.record(0, Record::View(Box::new((*view).clone())));
     let records = recorder.recording().blocks[0].records().unwrap();
     let Record::View(replayed) = &records[0].record else { panic!("{records:?}") };
-    assert_eq!((replayed.running(), insight::up(replayed)), (1, Some(3)));
+    assert_eq!((replayed.running_count(), insight::count_up(replayed)), (1, Some(3)));
 }
 
 #[test]

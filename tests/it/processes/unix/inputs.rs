@@ -79,7 +79,10 @@ fn input_past_a_limit_is_refused_in_bounded_memory_and_time() {
     }
     let refused = |line: &str, name: &str, limit: InputLimit| {
         let output = shell.run(&format!("ulimit -d 400000 -t 30; TOKIO_WORKER_THREADS=2 {line}"));
-        assert!((1..100).contains(&output.code) && output.has(&[name, &exact_size(limit.bytes)]), "{line}: {output:?}");
+        assert!(
+            (1..100).contains(&output.code) && output.contains_all(&[name, &exact_size(limit.bytes)]),
+            "{line}: {output:?}"
+        );
     };
     let others = [
         ("drill run @", input::SETTINGS),
@@ -151,9 +154,9 @@ fn documented_limits_match_code() {
         ("`time_box` of a drill", exact_duration(drill::TIME_BOX_US_MAX)),
         ("clients of a drill", grouped(drill::CLIENTS_MAX)),
         ("rate of a drill", grouped(drill::RATE_MAX.into()) + "/s"),
-        ("recording of a dashboard or drill", size(raft_tui::recording::KEPT_BYTES)),
-        ("recording with `--record`", size(raft_tui::recording::KEPT_BYTES_FOR_FILE)),
-        ("moments in an HTML export", count(story::MOMENTS_MAX)),
+        ("recording of a dashboard or drill", size(raft_tui::recording::DEFAULT_LIMIT_BYTES)),
+        ("recording with `--record`", size(raft_tui::recording::FILE_LIMIT_BYTES)),
+        ("moments in an HTML export", count(story::MAX_FRAMES)),
         ("events in an HTML export", count(story::EVENTS_MAX)),
         ("messages in an HTML export", count(story::MESSAGES_MAX)),
     ];

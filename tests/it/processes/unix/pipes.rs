@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
 
 use super::with_recording;
-use crate::support::command::Owned;
+use crate::support::command::ChildGuard;
 use crate::support::shell::Shell;
 use crate::support::wait::until;
 
@@ -61,7 +61,7 @@ fn idle_streaming_command_exits_when_reader_closes() {
     for (command, code) in table {
         let spawned =
             shell.command(&format!("exec raft-tui {command}")).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut child = Owned(spawned.expect("the process should start"));
+        let mut child = ChildGuard(spawned.expect("the process should start"));
         assert!(BufReader::new(child.0.stdout.take().expect("the stream should be piped")).lines().next().is_some());
         assert_eq!(
             until(command, || child.0.try_wait().expect("the process status should be available")).code(),

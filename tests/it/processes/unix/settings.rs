@@ -29,7 +29,7 @@ fn settings_paths_resolve_relative_to_file_or_home() {
         for (path, code) in [("etc", 0), ("~/home", 0), ("cwd", 0), ("missing", 78)] {
             shell.write("etc/settings", file.replace('@', path));
             let output = shell.expect("cd cwd; raft-tui config check ../etc/settings", code, &[]);
-            assert_eq!(output.has(&["warning"]), path == "cwd", "{output:?}");
+            assert_eq!(output.contains_all(&["warning"]), path == "cwd", "{output:?}");
         }
     }
     // An existing data directory relative to the working directory is still used, with a warning.
@@ -90,6 +90,6 @@ fn check_thresholds_trigger_warning_and_critical() {
         [("--seen-warning", "WARNING - n1 was last seen"), ("--seen-critical", "CRITICAL - n1 was last seen")]
     {
         let check = || crate::support::command::finish(nodes.command("check").args(["--expect", "1", flag, "0us"]));
-        crate::support::wait::until(state, || check().has(&[state]).then_some(()));
+        crate::support::wait::until(state, || check().contains_all(&[state]).then_some(()));
     }
 }

@@ -15,7 +15,7 @@ use super::checkpoints::Checkpoints;
 use super::run::{FIRST_REPLAY_ID, Moment, Run};
 use super::script::RunScript;
 use crate::engine::native::Spec;
-use crate::model::narrate::sentence;
+use crate::model::narrate::describe_event;
 use crate::model::{
     Answer, Breakpoint, ClusterEvent, ClusterEventKind, ClusterView, Observation, Operation, OperationId, RefusalCode,
     Request, SimulationOperation,
@@ -194,7 +194,7 @@ impl Branches {
     fn notify(&self, text: String) {
         let number = self.current.run.events.back().map_or(0, |last| last.number);
         let event =
-            ClusterEvent { number, at_us: self.current.run.now_us(), what: ClusterEventKind::Clock { what: text } };
+            ClusterEvent { number, at_us: self.current.run.now_us(), kind: ClusterEventKind::Clock { message: text } };
         self.console.send(Observation::Event(Arc::new(event)));
     }
 
@@ -231,7 +231,7 @@ impl Branches {
         };
         Some(match done {
             Ok(done) => Answer::Done(done),
-            Err(reason) => Answer::Refused { code: RefusalCode::OutOfBounds, why: reason },
+            Err(reason) => Answer::Refused { code: RefusalCode::OutOfBounds, message: reason },
         })
     }
 
@@ -288,7 +288,7 @@ impl Branches {
         self.waiting = waiting.iter().copied().filter(|id| *id == current_request).collect();
         for id in waiting.into_iter().filter(|id| *id != current_request) {
             let reason = "the console switched branches before the operation finished".to_owned();
-            self.console.send(Observation::Answered { id, answer: Answer::TimedOut { why: reason } });
+            self.console.send(Observation::Answered { id, answer: Answer::TimedOut { message: reason } });
         }
         self.update_scripts();
         let name = self.current.name.clone();
@@ -361,12 +361,12 @@ impl Branches {
         let mut same = 0;
         for number in first.. {
             match (event(here, number), event(there, number)) {
-                (Some(one), Some(other)) if one.what == other.what && one.at_us == other.at_us => same += 1,
+                (Some(one), Some(other)) if one.kind == other.kind && one.at_us == other.at_us => same += 1,
                 (None, None) => break,
                 (one, other) => {
                     let describe = |branch: &Branch, event: Option<Arc<ClusterEvent>>| {
                         let text = event.map(|event| {
-                            let text = sentence(&event).unwrap_or_else(|| "a node reports an event".to_owned());
+                            let text = describe_event(&event).unwrap_or_else(|| "a node reports an event".to_owned());
                             format!("at {} {text}", clock(event.at_us))
                         });
                         format!(

@@ -35,9 +35,12 @@ fn spawn_error(source: std::io::Error) -> ClusterError {
 
 /// Replays `script` at full speed, and then continues in real time. Also returns the scripts of all
 /// branches, which are kept up to date. Must be called within a tokio runtime.
-pub fn start_exact(spec: Spec, script: RunScript) -> Result<(Session, Guard, Arc<Mutex<BranchScripts>>), ClusterError> {
+pub fn start_replayable(
+    spec: Spec,
+    script: RunScript,
+) -> Result<(Session, Guard, Arc<Mutex<BranchScripts>>), ClusterError> {
     if script.nodes == 0 || script.nodes > NODES_MAX {
-        return Err(ClusterError::Nodes { nodes: script.nodes, max: NODES_MAX });
+        return Err(ClusterError::InvalidNodeCount { nodes: script.nodes, max: NODES_MAX });
     }
     let spec = Spec { seed: script.seed, nodes: script.nodes, pace: script.pace(), ..spec };
     let (operations, requests) = mpsc::channel(OPERATIONS_MAX);

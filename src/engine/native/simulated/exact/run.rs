@@ -100,7 +100,7 @@ impl Run {
     }
 
     pub(super) const fn capabilities(&self) -> Capabilities {
-        Capabilities { simulation: crate::model::Can::Yes, ..self.capabilities }
+        Capabilities { simulation: crate::model::Supported::Yes, ..self.capabilities }
     }
 
     /// Returns the total number of events so far.
@@ -130,7 +130,7 @@ impl Run {
         // `Quit` is not recorded, because a replay should keep running.
         if request.operation != Operation::Quit {
             let line = grammar::print(&request.operation);
-            let timeout = request.within;
+            let timeout = request.timeout;
             self.operations.push(ScriptedOperation { at_ms: self.at_ms, line, timeout });
         }
         if let Operation::Simulation(operation) = request.operation {
@@ -156,8 +156,8 @@ impl Run {
         let planned = std::mem::take(&mut lock(&self.shared.inner).planned);
         for (at_us, fault) in planned {
             let number = self.events.back().map_or(0, |last| last.number);
-            let text = ClusterEventKind::Clock { what: format!("fault injected by the seed: {fault}") };
-            observe(Observation::Event(Arc::new(ClusterEvent { number, at_us, what: text })));
+            let text = ClusterEventKind::Clock { message: format!("fault injected by the seed: {fault}") };
+            observe(Observation::Event(Arc::new(ClusterEvent { number, at_us, kind: text })));
         }
         loop {
             match self.channels.observations.try_recv() {
@@ -166,7 +166,7 @@ impl Run {
                     if let Observation::Event(event) = &observation
                         // Clock and forecast events come from the console, so they are not
                         // compared.
-                        && !matches!(event.what, ClusterEventKind::Clock { .. } | ClusterEventKind::Forecast { .. })
+                        && !matches!(event.kind, ClusterEventKind::Clock { .. } | ClusterEventKind::Forecast { .. })
                     {
                         self.events.push_back(Arc::clone(event));
                         if self.events.len() > EVENTS_MAX {
@@ -196,7 +196,7 @@ impl Run {
             while let Some((entry, id)) = script.next_if(|(entry, _)| entry.at_ms <= self.at_ms) {
                 // The line was validated when the script was loaded.
                 if let Ok(operation) = grammar::parse(&entry.line) {
-                    self.submit(Request { id, operation, within: entry.timeout });
+                    self.submit(Request { id, operation, timeout: entry.timeout });
                 }
             }
             let next_ms = script.peek().map_or(u64::MAX, |(entry, _)| entry.at_ms);
@@ -274,7 +274,7 @@ impl Run {
             inner.dispatch_events();
             match done {
                 Ok(done) => Answer::Done(done),
-                Err(reason) => Answer::Refused { code: RefusalCode::OutOfBounds, why: reason },
+                Err(reason) => Answer::Refused { code: RefusalCode::OutOfBounds, message: reason },
             }
         })
     }
@@ -328,7 +328,7 @@ impl Run {
     pub(super) fn end(self) -> Option<HaltReason> {
         let Self { runtime, channels, guard, .. } = self;
         drop(channels);
-        runtime.block_on(guard.ended())
+        runtime.block_on(guard.join())
     }
 }
 
@@ -340,7 +340,7 @@ mod tests {
     use crate::raft::rng::Rng;
 
     fn spec(seed: u64) -> Spec {
-        Spec { seed, pace: Pace::PEOPLE, ..Spec::new(5) }
+        Spec { seed, pace: Pace::INTERACTIVE, ..Spec::new(5) }
     }
 
     fn submit(run: &mut Run, line: &str) {

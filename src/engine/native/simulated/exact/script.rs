@@ -80,7 +80,7 @@ impl RunScript {
 
     /// Creates a script whose clients and faults are generated from the seed.
     #[must_use]
-    pub fn of_seed(seed: u64, seed_plan: SeedPlan, pace: Pace) -> Self {
+    pub fn from_seed(seed: u64, seed_plan: SeedPlan, pace: Pace) -> Self {
         let nodes = seed_plan.plan(seed).nodes;
         Self { seed_plan: Some(seed_plan), ..Self::new(seed, nodes, pace) }
     }
