@@ -25,7 +25,8 @@ use support::wait::TIMEOUT;
 const PUTS: usize = 600;
 const NAMES: [&str; 3] = ["system calls", "syncs", "wake-ups"];
 
-/// The cluster sizes, each with the baseline counts per put, summed over all nodes.
+/// Each case is a cluster size and the baseline for each count in `NAMES`. The counts are per put,
+/// summed over all nodes.
 const CASES: [(u64, [usize; 3]); 2] = [(1, [12, 1, 4]), (3, [41, 3, 13])];
 
 async fn write(nodes: &Nodes) {

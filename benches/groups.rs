@@ -72,7 +72,8 @@ fn load(processes: &[u32]) -> Result<Vec<f64>> {
     processes.iter().zip(before).map(|(pid, before)| Ok((ticks(pid)? - before) / WINDOW.as_secs_f64())).collect()
 }
 
-/// Serves a real server's replies, with one of its streams repeated.
+/// Starts a mock NATS server that serves replies copied from the real server at `host`. One real
+/// stream is repeated to simulate `streams` streams.
 fn start_mock_server(host: &str, streams: usize) -> Result<String> {
     let get = |path: &str| -> Result<Value> {
         Ok(serde_json::from_slice(

@@ -70,7 +70,8 @@ fn rewinds(_: &mut Criterion) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         ask(&mut session, "stop").await;
-        // Give the simulator idle time to prepare earlier states, as a user would.
+        // Wait before rewinding, as a user would. The simulator uses idle time to prepare earlier
+        // states.
         tokio::time::sleep(Duration::from_secs(if instants > 10 { 40 } else { 1 })).await;
         let end_us = session.view.borrow().now_us;
         let mut rng = Rng::new(1);

@@ -53,7 +53,8 @@ fn fault_ttl(text: &str) -> Result<Duration, String> {
 }
 
 impl AttachArguments {
-    /// Returns the connection settings for a cluster. Fails for `lab:N`, which is not running.
+    /// Returns the connection settings for a cluster. Fails for a `lab:N` endpoint, which asks for
+    /// a new cluster instead of naming a running one.
     fn spec(&self, target: &ClusterTarget) -> anyhow::Result<AttachSpec> {
         if let Some(nodes) = target.lab() {
             return Err(TargetError::Lab(nodes).into());
@@ -116,7 +117,8 @@ impl AttachArguments {
             let (reason, exit) = super::frontend::show(options, attached.0, attached.1).await?;
             let (name, next) = match reason {
                 ExitReason::SwitchContext(index) => {
-                    // Credentials from the command line belong to the first cluster.
+                    // Use only the new context's settings. Credentials from the command line are
+                    // meant for the cluster that the console started with.
                     let name = attachment.contexts[index].clone();
                     let connect = ConnectArgs { context: Some(name.clone()), ..ConnectArgs::default() };
                     (name, connect.resolve(&[], &Environment::default()))

@@ -192,8 +192,9 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// Expands an endpoint that is only a scheme, using the address variable of the engine's client.
-/// Returns `None` for any other endpoints.
+/// Expands a bare scheme such as `etcd://` into the addresses from the engine's environment
+/// variable, such as `ETCDCTL_ENDPOINTS`. Returns `None` unless `endpoints` is a single bare
+/// scheme.
 pub(super) fn from_client_environment(endpoints: &[String]) -> Option<Result<Vec<String>, TargetError>> {
     let [only] = endpoints else { return None };
     let Scheme { engine, tls } = Scheme::parse(only.strip_suffix("://")?)?;

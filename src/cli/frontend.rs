@@ -182,8 +182,8 @@ impl FrontendArguments {
         }
     }
 
-    /// The dashboard's options, or `None` if lines are printed instead. Refuses flags that would be
-    /// ignored.
+    /// Returns the dashboard's options, or `None` if the output is plain text or JSON. Fails if a
+    /// flag would have no effect in the chosen mode.
     fn dashboard(&self) -> anyhow::Result<Option<TuiOptions>> {
         let term = std::env::var("TERM").ok();
         if !self.plain && !self.json && io::stdout().is_terminal() {

@@ -22,8 +22,8 @@ pub const GROUPS: &[(&str, &[&str])] = &[
 const ENGINE_FLAGS: &str =
     "preset tls-cert tls-key user password-file metrics-port http-port election-timeout key-prefix no-discover";
 
-/// Each entry has a marker flag, a heading, and the flags to list under that heading in commands
-/// that have the marker flag.
+/// Groups the flags in `--help` under headings. Each entry is `(marker, heading, flags)`. If a
+/// command has the flag `marker`, its help lists `flags` under `heading`.
 const TOPICS: &[(&str, &str, &str)] = &[
     ("listen", "Cluster", "id id-map cluster listen control advertise-control peers join bootstrap bootstrap-once"),
     ("listen", "Security", "token-file tls-ca tls-cert tls-key insecure-i-know chaos enable-chaos"),
@@ -41,7 +41,8 @@ const TOPICS: &[(&str, &str, &str)] = &[
     ("log-file", "Output", "plain json record metrics log-file log-level trace trace-messages"),
 ];
 
-/// Examples for the subcommands that do not define their own. A test runs the first of each.
+/// Help examples for the subcommands that do not define their own. A test runs each subcommand's
+/// first example.
 const EXAMPLES: &[(&str, &[&str])] = &[
     ("attach", &["10.0.0.1:7101", "etcd://10.0.0.1:2379", "--context prod"]),
     ("node", &["--config node.toml --bootstrap --check", "--config node.toml --bootstrap"]),
@@ -79,7 +80,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("theme check", &["colors.toml"]),
 ];
 
-/// Commands of etcdctl, kubectl and similar tools, and their counterparts here.
+/// Maps commands from etcdctl, kubectl and similar tools to the raft-tui command to suggest.
 const HINTS: &[(&str, &str)] = &[
     ("put set write", "submit SET KEY VALUE"),
     ("get", "read KEY"),
@@ -164,7 +165,7 @@ pub fn overview(command: Command, is_long: bool) -> String {
     command.mut_subcommands(|inner| inner.hide(true)).about(about).help_template(template).render_help().to_string()
 }
 
-/// Turns `help [COMMAND]` and `version` into their flags.
+/// Rewrites `help [COMMAND]` as `[COMMAND] --help`, and `version` as `--version`.
 pub(super) fn with_flags_for_words(mut line: Vec<OsString>) -> Vec<OsString> {
     if let Some(word @ ("help" | "version")) = line.get(1).and_then(|word| word.to_str()) {
         line.push(format!("--{word}").into());

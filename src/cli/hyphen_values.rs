@@ -1,7 +1,8 @@
-//! Lets values begin with `-`, as in `submit INCR hits -5`, while flags may still follow them.
+//! Allows values that begin with `-`, as in `submit INCR hits -5`, even if flags follow them.
 //!
-//! clap can allow such values only by also reading every later flag as a value. So the command
-//! line is rewritten first: a flag is joined to its value with `=`, and operands move behind `--`.
+//! If clap is told to allow such values, it also reads every later flag as a value. The command
+//! line is therefore rewritten before clap sees it. Each flag is joined to its value with `=`, and
+//! positional arguments are moved after `--`.
 
 use std::ffi::OsString;
 
@@ -20,7 +21,8 @@ fn flag<'a>(command: &'a Command, word: &str) -> Option<(&'a Arg, bool)> {
             let mut names = arg.get_long().into_iter().chain(arg.get_all_aliases().unwrap_or_default());
             return names.any(|known| known == long).then_some((arg, has_value));
         }
-        // `-ojson` is a flag, and `-old` is not.
+        // Text attached to a short flag must be a valid value for it. `-ojson` means `-o json`, but
+        // `-old` is not a flag.
         let value = name.strip_prefix('-')?.strip_prefix(arg.get_short()?)?;
         let choices = arg.get_possible_values();
         let fits = value.is_empty() || choices.is_empty() || choices.iter().any(|choice| choice.matches(value, true));
@@ -40,7 +42,8 @@ fn lacks_value(subcommand: &str, operands: &[String]) -> bool {
     command.len() >= 2 && !parses_with("") && (parses_with(" x") || parses_with(" x x"))
 }
 
-/// Rewrites a command line, which starts with the program's name. The error is a usage message.
+/// Rewrites a command line so that clap does not mistake values that start with a hyphen for flags.
+/// `line` starts with the program's name. The error is a usage message.
 pub(super) fn protect_values(mut command: &Command, line: &[OsString]) -> Result<Vec<OsString>, String> {
     let Some(words) = line.iter().map(|word| word.to_str()).collect::<Option<Vec<_>>>() else {
         return Ok(line.to_vec());

@@ -432,7 +432,7 @@ pub fn main(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Exit
 }
 
 fn dispatch(arguments: &Arguments) -> anyhow::Result<Exit> {
-    // A node checks its paths together with those of its settings file.
+    // `raft-tui node` checks its paths later, together with the paths in its settings file.
     if !matches!(arguments.command, Some(Command::Node(_))) {
         arguments.paths.check()?;
     }

@@ -18,7 +18,8 @@ use PathRole::{Appended, Directory, Input, Location, Output, OutputFile};
 /// Strings that appear near the start of a file if raft-tui has written it.
 pub type Signature = &'static [&'static str];
 
-/// How much of an existing file is searched for its signature.
+/// How many bytes of an existing file are searched for a `Signature`, which shows that raft-tui
+/// wrote the file.
 const SIGNATURE_BYTES: u64 = 2_048;
 
 pub(super) const RECORDING: Signature = &["raft-tui recording\n"];
@@ -57,7 +58,8 @@ pub const PATHS: &[(&str, &str, PathRole)] = &[
     ("sim", "trace", Output(TRACE)),
     ("sim", "history", Output(HISTORY)),
     ("load", "history", Output(HISTORY)),
-    // No signature is needed, because `snapshot save` replaces a file only with --force.
+    // An existing file's format need not be recognized, because `snapshot save` overwrites a file
+    // only with `--force`.
     ("snapshot save", "file", Output(&[])),
     ("snapshot inspect", "file", Input),
     ("snapshot restore", "file", Input),
@@ -158,7 +160,8 @@ impl CommandPaths {
             let checked = match role {
                 Input | Location => Ok(()),
                 Directory => durable::check_directory(path),
-                // The log's directory may be missing now if it is created with the data directory.
+                // A log file's directory need not exist yet if creating the data directory will
+                // also create it.
                 Appended if self.will_create(durable::parent(path)) => Ok(()),
                 Appended => check_file(path, &[]).and_then(|()| check_appendable(path)),
                 Output(signature) | OutputFile(signature) => check_file(path, signature),
@@ -200,7 +203,8 @@ pub(super) fn resolved(path: &Path) -> PathBuf {
     path.ancestors().find_map(from).unwrap_or(path)
 }
 
-/// Checks that a file can be written, and that it is missing, empty or has the signature.
+/// Checks that `path` can be written safely. An existing file must be empty or match `signature`,
+/// which shows that it is earlier output of the same kind.
 pub(super) fn check_file(path: &Path, signature: Signature) -> io::Result<()> {
     if output::is_stream(path) || path == Path::new("/dev/stderr") {
         return Ok(());
@@ -214,7 +218,8 @@ pub(super) fn check_file(path: &Path, signature: Signature) -> io::Result<()> {
         let message = format!("the directory {} does not exist; create it first", directory.display());
         return Err(io::Error::new(io::ErrorKind::NotFound, message));
     }
-    // A recording is written beside its destination and then renamed.
+    // The directory must be writable to create a file. A recording always creates one, because it
+    // is written to a temporary file and then renamed.
     if !path.exists() || signature == RECORDING {
         durable::check_directory(directory)?;
     }

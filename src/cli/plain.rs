@@ -34,7 +34,7 @@ use crate::util::text::shell_word;
 const QUEUE_CAPACITY: usize = 4_096;
 /// The part of the output queue that is reserved for responses.
 const RESERVED_FOR_RESPONSES: usize = 16;
-/// The timeout for stopping the cluster, and again for flushing the output, on a normal exit.
+/// On a normal exit, stopping the cluster and flushing the output may each take this long.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for stopping the cluster after a signal, when the program must exit within a second.
 const INTERRUPTED_STOP_TIMEOUT: Duration = Duration::from_millis(550);
@@ -164,7 +164,8 @@ impl Plain {
         if let Some(message) = self.unconfirmed(&operation) {
             return self.refuse(&input_line, &message);
         }
-        // With a stopped clock these operations never finish, and would block the `resume` command.
+        // These operations never finish while the clock is stopped. Commands run one at a time, so
+        // they would also block `resume`.
         let takes_time = matches!(
             operation,
             Operation::Submit { .. } | Operation::Read { .. } | Operation::Load { duration_us: Some(_), .. }

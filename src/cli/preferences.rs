@@ -37,8 +37,8 @@ pub struct Preferences {
     /// Flags and their values, as on the command line.
     flags: Vec<(&'static str, String)>,
     pub keymap: Keymap,
-    /// Settings that cannot work. `config check` refuses them; the dashboard warns, because earlier
-    /// releases accepted them.
+    /// Errors for settings that cannot work. `config check` fails on them. The dashboard only
+    /// warns, because earlier releases accepted these settings.
     pub problems: Vec<ConfigError>,
 }
 

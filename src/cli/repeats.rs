@@ -1,7 +1,7 @@
 //! Collapses repeated events in text output, such as the pre-votes of an isolated node.
 //!
-//! The 1st, 4th, 16th and so on of a series are printed, and so is the final count. A series
-//! consists of events of one kind, node and term, and ends at any other event of that node. JSON
+//! Events with the same kind, node and term form a series, which ends at any other event of that
+//! node. Only events 1, 4, 16 and so on of a series are printed, followed by the final count. JSON
 //! output includes every event.
 
 use std::collections::BTreeMap;
@@ -12,13 +12,14 @@ use crate::model::{ClusterEvent, ClusterEventKind, RunState};
 use crate::raft::{NodeId, Term};
 use crate::util::units::clock;
 
-/// A gap of this much cluster time between two events starts a new series.
+/// An event no longer counts as a repeat if this much cluster time has passed since it last
+/// occurred.
 const SERIES_GAP_US: u64 = 1_000_000;
 
-/// A series is printed again each time its count has grown by this factor.
+/// A repeating event is printed again each time its count has grown by this factor.
 const PRINT_FACTOR: u64 = 4;
 
-/// The maximum number of series that are tracked at once.
+/// The maximum number of different repeating events that are tracked at once.
 const SERIES_MAX: usize = 256;
 
 #[derive(Debug)]
@@ -86,7 +87,8 @@ impl EventCollapser {
         lines
     }
 
-    /// Ends all series, and returns the final counts that have not been printed yet.
+    /// Stops tracking all repeating events, and returns a line for each final count that has not
+    /// been printed yet.
     pub fn finish(&mut self) -> Vec<String> {
         self.end(None)
     }

@@ -36,7 +36,8 @@ const SHRINKING_RUNS: u64 = 600;
 #[cfg(feature = "mutants")]
 const MUTANT_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// The limit for the median number of faults that remain after shrinking.
+/// Shrinking removes the faults that a failing run does not need. The median number of faults left
+/// must not exceed this.
 #[cfg(feature = "mutants")]
 const MEDIAN_FAULTS_MAX: usize = 15;
 

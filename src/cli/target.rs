@@ -137,7 +137,7 @@ pub struct ClusterTarget {
 /// Which token of a file to use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TokenChoice {
-    /// The token with the lowest access level that is at least this level.
+    /// The least privileged token that grants the given access level.
     For(Access),
     /// The token with the highest access level.
     Best,
@@ -156,7 +156,8 @@ impl ConnectArgs {
         }
         if endpoints.is_empty() && name.is_none() {
             endpoints.clone_from(&environment.endpoints);
-            // If both variables are set, the context supplies everything except the addresses.
+            // If the environment names both endpoints and a context, the context supplies every
+            // setting except the endpoints.
             name = environment.context.as_ref();
         }
         let mut target = ClusterTarget { cluster: ClusterContext::default(), context: None };
@@ -222,8 +223,8 @@ impl ClusterTarget {
         set.flat_map(|(flag, value)| [Some(flag.to_owned()), value]).flatten().collect()
     }
 
-    /// Returns the access level for another engine. No raft-tui token limits the access there, so
-    /// changes require an explicit `--access`.
+    /// Returns the access level for an external engine. Such a cluster has no raft-tui token to
+    /// limit access, so changing it requires an explicit `--access`.
     pub(super) fn engine_access(&self, choice: TokenChoice) -> Result<Access, NotAllowed> {
         let granted = self.cluster.access.map_or(Access::Viewer, Access::from);
         match choice {

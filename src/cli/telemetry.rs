@@ -68,7 +68,8 @@ enum Sink {
     File(LogFile),
 }
 
-/// The default log in a data directory is rotated at this size, and this many older files are kept.
+/// The size at which the default log file in a data directory is rotated. `FILES_KEPT` older files
+/// are kept.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 const FILES_KEPT: u32 = 3;
 /// The name of the default log file in a data directory.
@@ -194,7 +195,7 @@ impl Telemetry {
         }
     }
 
-    /// Lines that were lost because the disk was slower than the program.
+    /// Returns the number of log lines that were dropped because the disk could not keep up.
     #[must_use]
     pub fn dropped_lines(&self) -> usize {
         self.errors.dropped_lines()
@@ -361,7 +362,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cleanup_matches_only_generated_names() {
+    fn log_cleanup_matches_only_temporary_log_names() {
         let names = ["raft-tui-42.log", "raft-tui-42-1000.log", "raft-tui-2026-12-01.log", "raft-tui-42-saved.log"];
         assert_eq!(names.map(|name| pid_of_temporary_file(name, 1000)), [Some(42), Some(42), None, None]);
     }

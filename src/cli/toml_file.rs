@@ -15,7 +15,7 @@ pub(super) fn lock(path: &Path) -> io::Result<File> {
     let target = durable::link_target(path);
     durable::create_dir_all(durable::parent(&target))?;
     let directory = File::open(durable::parent(&target))?;
-    // Not every file system has locks.
+    // Ignore the error, because some file systems do not support locks.
     let _ = directory.lock();
     Ok(directory)
 }

@@ -39,8 +39,8 @@ pub enum TraceCommand {
     },
 }
 
-/// Splits a trace path into its base and its start number, which is 1 for `run.n1` and 2 for
-/// `run.n1.2`.
+/// Splits a trace path into its base path and a number that says which start of the node wrote it.
+/// The number is 1 for `run.n1`, and 2 for `run.n1.2`.
 fn split_start_number(path: &Path) -> (PathBuf, u64) {
     let number = path.extension().and_then(OsStr::to_str).and_then(|ending| ending.parse().ok());
     number.map_or_else(|| (path.to_owned(), 1), |number| (path.with_extension(""), number))
@@ -71,7 +71,8 @@ pub(super) fn not_a_trace(message: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message)
 }
 
-/// Calls `visit` with the number, text and completeness of each line, until it returns `Some`.
+/// Calls `visit` for each line until it returns `Some`. The arguments are the line's number, its
+/// text, and whether it ends with a newline.
 pub(super) fn each_line<T>(
     path: &Path,
     mut visit: impl FnMut(u64, &str, bool) -> anyhow::Result<Option<T>>,

@@ -36,8 +36,8 @@ pub struct EngineDescriptor {
     pub presets: &'static [Preset],
     /// Whether TLS falls back to the system's CA bundle if no CA is given.
     pub trusts_system_cas: bool,
-    /// Whether a URL without a port in the endpoints variable means port 80 or 443, instead of
-    /// `default_port`.
+    /// Whether a URL without a port means port 80 or 443 instead of `default_port`. This applies to
+    /// URLs in the environment variable that lists the engine's endpoints.
     pub urls_imply_http_port: bool,
     /// Whether watching uses the token. If false, the token is read only with `--access`.
     pub watching_needs_token: bool,

@@ -51,7 +51,7 @@ const CAPABILITIES: Capabilities = Capabilities {
 
 /// The maximum cluster size. It is small because each etcd member preallocates 128 MiB of log.
 const MEMBERS_MAX: u64 = 9;
-/// A client waits for this many election timeouts.
+/// A client's timeout, as a multiple of the election timeout.
 const CLIENT_TIMEOUTS: u64 = 5;
 
 #[derive(Clone, Debug)]
@@ -317,8 +317,8 @@ impl ProcessStatus for LocalCluster {
 
     fn run_state(&self, view: &NodeView) -> Option<RunState> {
         let process = self.processes.get(&view.id)?;
-        // A member counts as starting until it responds, which etcd does only after joining a
-        // majority.
+        // A member counts as starting until it responds. An etcd member responds only once it has
+        // joined a majority.
         let has_answered = view
             .connection
             .as_ref()

@@ -83,7 +83,7 @@ pub struct EngineOptions {
     pub group: Option<String>,
     /// Where members serve metrics and health, if not on the client port.
     pub metrics_port: Option<u16>,
-    /// Where members serve all HTTP, if not on the client port.
+    /// The port on which members serve HTTP, if it is not the client port.
     pub http_port: Option<u16>,
     /// Overrides the election timeout that the members report.
     pub election_timeout: Option<Duration>,
@@ -94,7 +94,7 @@ pub struct EngineOptions {
     pub access: Option<Access>,
     /// The prefix for every key that the console writes or reads.
     pub key_prefix: String,
-    /// The engine's ID and the node ID of each member that the console has started.
+    /// The members that the console has started, each as its ID in the engine and its `NodeId`.
     pub launched_members: Vec<(String, NodeId)>,
 }
 

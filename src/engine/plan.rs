@@ -76,7 +76,8 @@ pub enum Effect {
 #[derive(Debug)]
 pub struct StepDescription {
     pub text: String,
-    /// The name of the engine's command-line tool, which is the JSON key of `command`.
+    /// The name of the engine's command-line tool. In JSON output, `command` appears under this
+    /// name.
     pub tool: &'static str,
     /// A shell command that has the same effect as the step.
     pub command: String,
@@ -110,7 +111,7 @@ impl std::fmt::Display for BackupContents {
     }
 }
 
-/// The number of voters in total, that are healthy, and that a majority needs.
+/// How many voters there are, how many are healthy, and how many a majority needs.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Majority {
     pub voters: usize,

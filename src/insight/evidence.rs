@@ -20,8 +20,8 @@ const STALE_REPORT_US: u64 = 1_000_000;
 /// The number of poll intervals after which a polled member's report is outdated.
 const STALE_REPORT_POLLS: u64 = 3;
 
-/// A disk is slow if its median sync time reaches the election timeout divided by this value, which
-/// is about one heartbeat interval.
+/// A disk is slow if its median sync time reaches the election timeout divided by this value. That
+/// threshold is about one heartbeat interval.
 const SLOW_SYNC_FRACTION: u64 = 10;
 
 /// The largest number of voters for which all combinations of failures are checked.
@@ -64,7 +64,8 @@ impl Presence {
         }
     }
 
-    /// Whether the node is known to be inactive, from its launcher or from its own last report.
+    /// Whether the node is known to be inactive, according to the launcher or to the node's last
+    /// report.
     pub(super) const fn is_gone(self) -> bool {
         matches!(self, Self::Paused | Self::Sealed | Self::Down | Self::Halted)
     }
@@ -198,8 +199,8 @@ impl<'a> Evidence<'a> {
         }
         match self.silence_us(node.id) {
             Some(for_us) if for_us > self.max_election_timeout_us => Presence::Silent { for_us },
-            // Trust only a streaming leader here, because polled counters reveal a lost member too
-            // late.
+            // The leader has heard from the node recently. Do not rely on this if the leader is
+            // polled, because its counters are slow to reveal a lost member.
             Some(_) if self.leader().is_some_and(|leader| leader.vitals.polling.is_none()) => Presence::Up,
             _ if self.is_reporting(node) || self.is_followed(node.id) => Presence::Up,
             _ if (self.commit_source().is_some() || node.indirect().is_out_of_reach) && self.has_peer_contact(node) => {
@@ -314,8 +315,8 @@ impl<'a> Evidence<'a> {
 
     /// Returns a lower bound on how long a member's election timer has been blocked.
     ///
-    /// The timer loop also waits for the disk, so a blocked timer reveals a hung disk even when no
-    /// entry can be committed.
+    /// The loop that runs the timer also waits for disk writes. A blocked timer therefore reveals a
+    /// hung disk, even when no entry can be committed.
     fn stopped_timers_us(&self, node: &NodeView) -> Option<u64> {
         let vitals = &node.vitals;
         // Only polled members with a database report both syncs and traffic.
@@ -345,7 +346,7 @@ impl<'a> Evidence<'a> {
             && !self.view.members.is_majority(is_up)
     }
 
-    /// Whether it is unknown if a polled member is up or down.
+    /// Whether the console cannot tell if a polled member is up or down.
     pub(super) fn is_state_unknown(&self, node: &NodeView) -> bool {
         node.label.is_some()
             && self.presence(node) == Presence::NoData
@@ -433,8 +434,8 @@ pub(super) fn is_lost_by_peers(node: &NodeView) -> bool {
     node.indirect().peers == Some(PeerContact::Lost)
 }
 
-/// Whether a peer reports contact with a member. If the console normally reaches the member, the
-/// contact must be less than `lost_us` old.
+/// Whether a peer reports contact with `node`. The contact must be less than `lost_us` old, unless
+/// `node` is out of the console's reach or rejects its connection.
 pub(super) fn is_confirmed_by_peers(node: &NodeView, lost_us: u64) -> bool {
     let evidence = node.indirect();
     match evidence.peers {
@@ -458,7 +459,7 @@ pub(super) fn unreachable_problem(node: &NodeView, silent_us: Option<u64>) -> Op
     }
 }
 
-/// Whether a member is up according to its peers, and this console was not expected to reach it.
+/// Whether a member is out of this console's reach, but is up according to its peers.
 #[must_use]
 pub fn is_up_by_peers(view: &ClusterView, node: &NodeView) -> bool {
     node.indirect().is_out_of_reach && Evidence::of(view).presence(node) == Presence::Up

@@ -97,8 +97,8 @@ impl GroupHealth {
                 "no leader is elected".to_owned()
             });
         }
-        // A group without a leader is critical immediately, because one sample cannot show the
-        // duration.
+        // A single sample cannot show how long a group has had no leader, so any group without a
+        // leader is critical.
         let state = match writes {
             _ if leader.is_none() => GroupState::Critical,
             Verdict::Stalled { .. } => GroupState::Critical,

@@ -22,10 +22,11 @@ const INTERRUPTIONS_MAX: usize = 16;
 
 const MARKS_MAX: usize = 64;
 
-/// A commit's time is recorded if no other commit occurred in this preceding interval.
+/// A commit's time is recorded only if nothing was committed for this long before it.
 const COMMIT_GAP_US: u64 = 100_000;
 
-/// Shorter write pauses are not recorded as outages. A new leader's first commit takes this long.
+/// The shortest write pause that is recorded as an outage. Even a healthy new leader can take this
+/// long to commit its first entry.
 const OUTAGE_MIN_US: u64 = 50_000;
 
 /// The cluster time covered by one timeline sample.
@@ -50,7 +51,7 @@ const DUPLICATE_WINDOW_US: u64 = 1_000_000;
 enum Mark {
     Campaigned,
     Elected,
-    /// The first commit after a while without one.
+    /// A commit that follows a pause in commits. See `COMMIT_GAP_US`.
     Committed,
 }
 
@@ -158,7 +159,8 @@ impl HistoryTracker {
         None
     }
 
-    /// Replaces the view saved for the current outage if the new view shows a lasting cause.
+    /// An outage keeps a view that explains it. If the current outage's view shows no lasting cause
+    /// and `view` does, keeps `view` instead.
     fn update_outage_cause(&mut self, view: &ClusterView) {
         let has_cause =
             |view: &ClusterView| explain(view).is_some_and(|explanation| !explanation.reason.is_transient());

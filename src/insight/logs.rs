@@ -38,8 +38,8 @@ impl Cell {
     }
 }
 
-/// Returns `leader` if it is running and `node` follows it. A follower is never displayed ahead of
-/// this leader's report.
+/// Returns `leader` if it is running and `node` follows it. Its report is used as a limit, so that
+/// a follower's log never appears to be ahead of the leader's.
 fn followed_leader<'a>(node: &NodeView, leader: Option<&'a NodeView>) -> Option<&'a NodeView> {
     let follows = |leader: &&NodeView| {
         node.role != Some(Role::Leader) && node.leader == Some(leader.id) && node.term == leader.term
@@ -62,8 +62,8 @@ pub fn cell(node: &NodeView, leader: Option<&NodeView>, index: Index) -> Cell {
     if of_leader.and_then(|leader| leader.last).is_some_and(|last| index > last.index) {
         return Cell::Missing;
     }
-    // Apply the leader's commit index only to its own term, because it may be too low after a
-    // restart.
+    // A leader's commit index may be too low after a restart. Use it as an upper bound only for
+    // entries from the leader's current term.
     let commit = of_leader
         .filter(|leader| leader.term == Some(term))
         .and_then(|leader| leader.commit)
@@ -145,7 +145,8 @@ pub fn find_anomalies(view: &ClusterView) -> Vec<LogAnomaly> {
     all
 }
 
-/// Whether log cells show values instead of terms. Terms are narrower, so they are used under load.
+/// Whether log cells show each entry's value instead of its term. Under load, values scroll by too
+/// fast to read, so the narrower terms are shown.
 #[must_use]
 pub fn shows_values(view: &ClusterView) -> bool {
     let mut ends = view.nodes.iter().filter_map(|node| node.last).map(|last| last.index.0);

@@ -11,8 +11,8 @@ use crate::util::units::{age, duration, percent, size};
 /// The thresholds for maintenance warnings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MaintenanceLimits {
-    /// The minimum remaining validity of a certificate, in days. With `None`, the node's own alarm
-    /// decides, whose threshold scales with the certificate's lifetime.
+    /// The minimum remaining validity of a certificate, in days. If `None`, the node's own expiry
+    /// alarm is used. That alarm's threshold scales with the certificate's lifetime.
     pub certificate_days: Option<i64>,
     /// The maximum p99 latency of a synced disk write.
     pub sync_us: u64,
@@ -40,7 +40,8 @@ pub struct MaintenanceMetrics {
     pub sync_us: Option<u64>,
     pub disk: Option<DiskSpace>,
     pub database: Option<DatabaseSize>,
-    /// How far the node's clock is ahead: the median of its peers' measurements, less their error.
+    /// How far the node's clock is ahead of its peers' clocks. This is the median of the peers'
+    /// measurements, each reduced by its margin of error.
     pub clock_us: Option<i64>,
     /// The software version that the node runs.
     pub version: Option<String>,
@@ -135,7 +136,8 @@ pub(super) fn is_fragmented(database: &DatabaseSize) -> bool {
 #[must_use]
 pub fn describe_database(database: &DatabaseSize) -> String {
     let quota = database.quota_bytes.map_or_else(
-        // Only engines that report the bytes in use have a quota.
+        // An engine that does not report `in_use_bytes` has no quota, so do not say "quota unknown"
+        // for it.
         || if database.in_use_bytes.is_some() { " (quota unknown)".to_owned() } else { String::new() },
         |quota| format!(" of a quota of {} ({}%)", size(quota), percent(database.bytes, quota)),
     );
@@ -177,8 +179,8 @@ pub fn mixed_versions(view: &ClusterView) -> Option<String> {
     differ.then(|| format!("the members run different versions: {}", each.collect::<Vec<_>>().join(", ")))
 }
 
-/// Describes the API calls that fail on otherwise responsive members, followed by the engine's
-/// warnings. Members with the same failure share a line.
+/// Returns a line for each API call that fails on a running member. Members with the same failure
+/// share a line. The engine's warnings come last.
 #[must_use]
 pub fn missing_sources(view: &ClusterView) -> Vec<String> {
     let mut found: Vec<(&SourceStatus, Vec<NodeId>)> = Vec::new();

@@ -19,7 +19,7 @@ pub struct ProblemTracker {
     problems: Vec<(NodeId, NodeProblem)>,
     /// The members whose database needs attention.
     databases: BTreeSet<NodeId>,
-    /// Whether each member votes; empty before the first member list.
+    /// Whether each member is a voter. Empty until a member list has been received.
     members: BTreeMap<NodeId, bool>,
 }
 
@@ -51,7 +51,8 @@ impl ProblemTracker {
         let learners = view.members.learners().iter();
         let now = voters.map(|id| (*id, true)).chain(learners.map(|id| (*id, false))).collect();
         let before = std::mem::replace(&mut self.members, now);
-        // Skip the first member list, and a list that replaces one inferred from addresses.
+        // Report no changes if the two lists share no member. Then this is the first list, or the
+        // old list was only inferred from addresses.
         if before.keys().all(|id| !self.members.contains_key(id)) {
             return Vec::new();
         }
@@ -88,8 +89,8 @@ impl ProblemTracker {
         {
             return self.problems.drain(..).map(|old| note("resolved: ", &old)).collect();
         }
-        // Counters and probes lag, so they still show a fault just after a member has found its
-        // leader.
+        // Counters and probes lag behind. Just after a member has found its leader, they still show
+        // the old problem, so ignore them.
         let has_just_recovered = |id: &NodeId| {
             let node = evidence.view.node(*id).filter(|node| node.leader.is_some());
             node.and_then(|node| node.vitals.in_role_us).is_some_and(|us| us < evidence.max_election_timeout_us)

@@ -129,8 +129,8 @@ pub fn verdict(view: &ClusterView) -> Verdict {
     if view.alarms.iter().any(|alarm| alarm.kind.stops_writes()) || evidence.leader_fails_requests() {
         return Verdict::Stalled { for_us: None };
     }
-    // Treating unknown ages as zero is safe here, because `Idle` and `Ok` need further evidence
-    // below.
+    // Treat an unknown waiting time as zero. This cannot make the cluster look healthy, because
+    // `Idle` and `Ok` need further evidence below.
     let waits_us = evidence.uncommitted_us().unwrap_or(0);
     let has_leader = evidence.commit_source().is_some();
     let leaderless_us = since_us.unwrap_or(0);
@@ -154,7 +154,8 @@ pub fn verdict(view: &ClusterView) -> Verdict {
     }
     let Some(commit_source) = evidence.commit_source() else { return Verdict::Unknown { for_us: None } };
     let vitals = &commit_source.vitals;
-    // Streaming nodes count applied commands only while they lead.
+    // A node that is not polled counts applied commands only while it leads, so ignore a follower's
+    // rate.
     let per_second = vitals.applied_per_second.filter(|_| vitals.polling.is_some() || evidence.leader().is_some());
     let is_written = per_second.is_some_and(|per_second| per_second > 0.0);
     let is_served = || evidence.reporting().any(|node| node.vitals.read_probe == Some(ReadProbe::Ok));
@@ -166,15 +167,15 @@ pub fn verdict(view: &ClusterView) -> Verdict {
     }
 }
 
-/// Returns the view as if the clock were running, so that the dashboard does not show a stopped
-/// clock as an outage.
+/// Returns the view as if the cluster's clock were running. Otherwise the dashboard would show a
+/// stopped clock as an outage.
 #[must_use]
 pub fn as_running(view: &ClusterView) -> Cow<'_, ClusterView> {
     if !view.stopped {
         return Cow::Borrowed(view);
     }
     let mut view = ClusterView { stopped: false, ..view.clone() };
-    // Stopped processes cannot change, so their last reports are still current.
+    // Nodes do not change while the clock is stopped, so their last reports are still current.
     for connection in view.nodes.iter_mut().filter(|node| node.is_running()).filter_map(|node| node.connection.as_mut())
     {
         connection.age_us = connection.age_us.and(Some(0));
@@ -203,7 +204,7 @@ pub fn is_electing(view: &ClusterView) -> bool {
 }
 
 impl Evidence<'_> {
-    /// Whether the leader serves no client requests, although its Raft may work.
+    /// Whether client requests to the leader fail. Raft replication may still work.
     pub(super) fn leader_fails_requests(&self) -> bool {
         let is_leader = |node| self.leader().is_some_and(|leader| leader.id == node);
         self.view
@@ -264,8 +265,8 @@ impl Evidence<'_> {
         (!self.view.members.is_majority(|voter| absent.iter().all(|(node, _)| *node != voter))).then_some(absent)
     }
 
-    /// Whether the leader is connected to a usable majority. Without a leader, any node may
-    /// qualify.
+    /// Whether a majority of the voters count toward the leader's quorum. Without a leader, returns
+    /// whether any active node is connected to a majority.
     pub(super) fn could_commit(&self) -> bool {
         let members = &self.view.members;
         match self.leader() {

@@ -21,8 +21,8 @@ pub struct Alarm {
 }
 
 impl Alarm {
-    /// Returns the display prefix that names the reporting node. Alarms raised by the console have
-    /// no prefix, because their node may be healthy.
+    /// Returns the display prefix that names the reporting node. `Diverged` and `Endpoint` alarms
+    /// have no prefix. The console raises them itself, and the node that they name may be healthy.
     #[must_use]
     pub fn prefix(&self) -> String {
         match self.kind {

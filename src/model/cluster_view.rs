@@ -37,7 +37,7 @@ pub struct ActiveFault {
     /// The user who injected the fault, on a shared cluster.
     #[serde(rename = "by")]
     pub injected_by: Option<String>,
-    /// Whether this session injected the fault, which then ends with the session.
+    /// Whether this session injected the fault. If so, the fault ends when the session does.
     #[serde(rename = "own")]
     pub is_ours: bool,
 }
@@ -72,7 +72,7 @@ pub enum SessionMode {
     /// The session started the cluster and may perform any supported operation.
     #[serde(rename = "Own")]
     Owner,
-    /// The session is read-only until it is armed.
+    /// The session is read-only. The `arm` operation allows changes for a limited time.
     #[default]
     Observe,
     /// The session may change the cluster for a limited time.
@@ -212,9 +212,10 @@ pub struct SessionView {
     pub max_access: operation::Access,
     /// The cluster was created with fault injection allowed; each node can still refuse it.
     pub chaos_allowed: bool,
-    /// At least one node accepts faults from a session that is armed for a drill.
+    /// Whether at least one node accepts injected faults. The session must first be armed with
+    /// `Access::Chaos`.
     pub chaos: bool,
-    /// Events name the keys of commands and hide the values.
+    /// Whether events show only the key of each command and hide its value.
     pub values_masked: bool,
     /// The console's traffic with all nodes, or `None` if it uses no network.
     pub console_bytes_per_second: Option<u64>,
@@ -283,8 +284,8 @@ impl ClusterView {
     /// Converts a cluster time to the local Unix time.
     #[must_use]
     pub fn unix_us_at(&self, at_us: u64) -> Option<u64> {
-        // The clock may have been stopped or changed speed, so extrapolate from the preceding
-        // sample.
+        // The cluster's clock may have stopped or changed speed since `at_us`. Extrapolate from the
+        // last sample before that time.
         let samples = &self.history.samples;
         let after = samples.partition_point(|sample| sample.at_us <= at_us);
         let known = after.checked_sub(1).and_then(|position| samples.get(position)).filter(|_| after < samples.len());

@@ -67,7 +67,8 @@ pub enum SubscriptionLevel {
         #[serde(rename = "every_ms")]
         interval_ms: u32,
     },
-    /// State reports and events, except applied commands, which only one node needs to send.
+    /// State reports and all events except applied commands. Every node applies the same commands,
+    /// so only one node needs to send them.
     Events {
         /// The minimum real time between two state reports.
         #[serde(rename = "every_ms")]
@@ -158,7 +159,7 @@ pub enum BackupPart {
 
 /// The answer of a node to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum NodeReply {
+pub enum ControlReply {
     /// The outcome of a client command or query.
     Client(ClientOutcome),
     /// The request succeeded, with a message for the user.
@@ -176,7 +177,7 @@ pub enum NodeReply {
     Journal(Box<JournalPart>),
 }
 
-impl From<ClientOutcome> for NodeReply {
+impl From<ClientOutcome> for ControlReply {
     fn from(outcome: ClientOutcome) -> Self {
         Self::Client(outcome)
     }

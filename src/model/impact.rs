@@ -46,8 +46,8 @@ impl Impact {
     }
 }
 
-/// Replaces the target `leader` with the current leader's ID, so that the operation affects the
-/// node that the user confirmed.
+/// Replaces `Target::Leader` with the current leader's ID. The operation then affects the node that
+/// the user confirmed, even if the leader changes.
 #[must_use]
 pub fn resolve(view: &ClusterView, mut operation: Operation) -> Operation {
     if let Operation::Crash(target)
@@ -147,8 +147,8 @@ fn after<'a>(view: &'a ClusterView, operation: &Operation) -> Option<Topology<'a
             after.targets = targets;
         }
         Operation::Partition(groups) => {
-            // A single group is split from all other nodes. With several groups, unlisted nodes are
-            // isolated.
+            // If only one group is given, the unlisted nodes form a second group. If several are
+            // given, each unlisted node is isolated.
             let rest = groups.len();
             let side = |id: &NodeId| groups.iter().position(|group| group.contains(id)).unwrap_or(rest);
             let apart = |from: &NodeId, to: &NodeId| side(from) != side(to) || (rest > 1 && side(from) == rest);
@@ -198,8 +198,8 @@ pub(super) fn new_rules(view: &ClusterView, operation: &Operation) -> Vec<(Links
     cut.into_iter().map(|(from, to)| (Links::One { from, to }, CUT)).collect()
 }
 
-/// Whether the operation's effect on an attached cluster ends when the session closes. This applies
-/// to leased faults and to a load without a duration.
+/// Whether the operation's effect on an attached cluster ends when the session closes. This is true
+/// of link, disk and clock faults, and of a load without a duration.
 #[must_use]
 pub const fn ends_with_session(operation: &Operation) -> bool {
     match operation {
@@ -295,7 +295,8 @@ pub fn estimate(view: &ClusterView, operation: &Operation) -> Option<Impact> {
     let left = projected.could_lead();
     let takes_node = view.nodes.iter().any(|node| node.is_running() && projected.stopped.contains(&node.id));
     let takes_link = projected.cut.iter().any(|(from, to)| now.passes(*from, *to));
-    // Repeating a fault that is already active has no further impact.
+    // The operation has an impact only if it stops a running node or cuts a working link. Repeating
+    // an active fault does neither.
     let takes = takes_node || takes_link;
     let leader = view.leader().filter(|_| takes);
     let lost = leader.filter(|leader| {

@@ -60,7 +60,8 @@ impl LogEntry {
 
     /// Truncates and sanitizes the texts of entries that came from a node or a file.
     pub fn sanitize_all(entries: &mut Arc<[Self]>) {
-        // Avoid copying clean entries, because a recording has millions of them.
+        // Copy the entries only if one needs sanitizing, because a recording has millions of
+        // entries.
         let is_clean = |text: &str, cells| {
             is_safe(text) && if text.is_ascii() { text.len() <= cells } else { clip(text, cells) == text }
         };

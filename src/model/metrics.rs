@@ -140,7 +140,8 @@ pub struct ProbeCounts {
 pub struct LinkMeasurements {
     pub peer: NodeId,
     /// The time at which this node began to expect probes from the peer. It is reset when this node
-    /// resumes from a pause, and for as long as a local fault rule cuts the link.
+    /// resumes from a pause. It also keeps being reset while a fault rule on this node cuts the
+    /// link.
     pub due_since_us: u64,
     /// The time at which the peer's newest probe arrived.
     #[serde(rename = "heard_at_us")]

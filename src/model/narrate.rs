@@ -142,11 +142,13 @@ pub fn describe_event(cluster_event: &ClusterEvent) -> Option<String> {
 #[must_use]
 pub const fn is_displayed(event: &Event) -> bool {
     match &event.kind {
-        // After a vote request, the following vote or refusal event is displayed instead.
+        // Hide this event if a vote request caused it. The vote or refusal that follows is
+        // displayed instead.
         EventKind::BecameFollower { leader: None } => !is_vote_request(event.cause),
         // Display these events only on the leader, because followers merely repeat its decision.
         EventKind::Committed { .. } | EventKind::MembersChanged { .. } => !is_follower_cause(event.cause),
-        // Voters report their own refusals, and individual pre-votes are too detailed to display.
+        // Display only granted votes. The voter has its own event for a refusal, and individual
+        // pre-votes would be too much detail.
         EventKind::VoteCounted { granted, pre, .. } => *granted && !*pre,
         // A pre-vote request from an old term has no effect.
         EventKind::VoteRefused { pre: true, why: VoteRefusal::OldTerm, .. }
@@ -191,7 +193,8 @@ pub fn election_retry(cluster_event: &ClusterEvent) -> Option<(NodeId, Term, Ele
     Some((*node, event.term, step))
 }
 
-/// Describes a node that returns without a restart, for which there is no Raft event.
+/// Describes a node that is running again after being unreachable, sealed or paused. No Raft event
+/// reports this, because the node did not restart.
 #[must_use]
 pub fn describe_return(node: NodeId, before: &RunState, now: &RunState) -> Option<String> {
     match (before, now) {
@@ -234,7 +237,8 @@ pub fn describe_leader(view: &ClusterView) -> String {
     }
 }
 
-/// The event texts for `stop` and `resume`, and the prefix of the event text for `pace`.
+/// The event text for `stop`. `CLOCK_RUNS` is the text for `resume`, and `CLOCK_PACE` begins the
+/// text for `pace`.
 pub const CLOCK_STOPPED: &str = "the cluster's clock is stopped";
 pub const CLOCK_RUNS: &str = "the cluster's clock runs";
 pub const CLOCK_PACE: &str = "cluster time runs at";

@@ -81,8 +81,8 @@ pub struct NodeEnvironment {
     /// The measurements of the link to each peer that supports probes.
     pub links: Vec<LinkMeasurements>,
     pub disk: Option<DiskSpace>,
-    /// The days until the node's or its CA's certificate expires. Negative after expiry, and `None`
-    /// without TLS.
+    /// The days until a certificate expires, either the node's own or its CA's. Negative after
+    /// expiry, and `None` without TLS.
     pub certificate_days: Option<i64>,
     /// Whether the node serves lease reads without a quorum check while it is the leader.
     pub lease_reads: bool,

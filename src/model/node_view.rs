@@ -77,7 +77,7 @@ pub struct Vitals {
     /// For how long a polled member has had its present role and leader.
     pub in_role_us: Option<u64>,
     pub backlog: Backlog,
-    /// Real time that the oldest write has been waiting for the disk.
+    /// How long the oldest unsynced write has been waiting for the disk, in real time.
     pub unsynced_us: Option<u64>,
     /// The latency of disk syncs, in real time.
     pub sync: Latency,
@@ -89,7 +89,8 @@ pub struct Vitals {
     pub database: Option<DatabaseSize>,
     /// The result of a linearizable read through this member.
     pub read_probe: Option<ReadProbe>,
-    /// Byte counters for each peer, where the engine has no probes between its members.
+    /// Byte counters for each peer. They are used for engines whose members send each other no
+    /// probes.
     pub traffic: Vec<LinkTraffic>,
     /// How many leaders the process has seen, and the microseconds since it started.
     pub leaders_seen: Option<(u64, u64)>,
@@ -175,7 +176,7 @@ pub struct LinkTraffic {
     /// increased.
     #[serde(rename = "heard_within_us")]
     pub received_within_us: Option<u64>,
-    /// The member has been sending the peer more than keepalives for at least this long.
+    /// The member has been sending data other than keepalives to the peer for at least this long.
     pub sending_us: u64,
 }
 
@@ -252,10 +253,10 @@ pub struct ConnectionInfo {
 /// Indirect information about a polled member that does not respond to this console.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndirectEvidence {
-    /// Whether the member is expected to be unreachable, because the user did not list its address
-    /// and no discovered address has worked.
+    /// Whether the console does not expect to reach this member. That is the case if the user did
+    /// not list its address and no discovered address has worked.
     pub is_out_of_reach: bool,
-    /// The best contact with this member that any peer reports.
+    /// The most favorable `PeerContact` that any peer reports for this member.
     pub peers: Option<PeerContact>,
 }
 

@@ -173,8 +173,8 @@ pub enum MemberOperation {
     },
     /// Change a member's Raft address.
     Move { node: NodeId, address: String },
-    /// Apply a change even if too few voters seem to be running, since the console may not reach
-    /// them all.
+    /// Apply a change even if too few voters seem to be running. Some voters may be running but
+    /// unreachable from the console.
     Forced(Box<Self>),
 }
 
@@ -364,8 +364,8 @@ pub struct Capabilities {
     pub clients: Supported,
     /// Support for leadership transfers and membership changes.
     pub admin: Supported,
-    /// Whether the session owns the cluster exclusively. It then needs no arming, and faults never
-    /// expire.
+    /// Whether the session owns the cluster exclusively. If so, it can change the cluster without
+    /// `arm`, and its faults never expire.
     pub owns_cluster: bool,
 }
 

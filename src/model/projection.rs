@@ -1,4 +1,4 @@
-//! Computes the run states, links and members that an operation would leave.
+//! Predicts the run states, link rules and membership directly after an operation.
 //!
 //! Link rules are combined as in the real network. Consequences such as elections are not modeled.
 
@@ -19,8 +19,8 @@ pub fn project(view: &ClusterView, operation: &Operation) -> Option<ClusterView>
     if let Operation::Restart(target) | Operation::Unpause(target) = operation {
         forget_probes(&mut projected, &impact::target_nodes(view, *target));
     }
-    // Clear pending write ages caused by injected delays, because they end when the fault is
-    // healed.
+    // With an injected disk delay, `unsynced_us` only reflects that fault. Clear it, so that the
+    // disk does not look slow once the fault is healed.
     let delayed = view.faults.iter().filter(|fault| fault.disk_delay_us.is_some()).flat_map(|fault| &fault.nodes);
     for node in projected.nodes.iter_mut().filter(|node| delayed.clone().any(|id| *id == node.id)) {
         node.vitals.unsynced_us = None;
@@ -99,8 +99,8 @@ fn apply(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
     Some(projected)
 }
 
-/// Discards the link measurements of nodes that were stopped, since their silence is not a link
-/// failure.
+/// Discards the measurements of all links to and from `nodes`. These nodes were stopped, so their
+/// silence must not be taken for a link failure.
 fn forget_probes(projected: &mut ClusterView, nodes: &[NodeId]) {
     for node in &mut projected.nodes {
         let is_hit = nodes.contains(&node.id);

@@ -13,8 +13,8 @@ use super::{Block, Recording, format1};
 use crate::util::text::sanitize_str;
 use crate::util::{durable, input, output};
 
-/// The file format version. Increase it when the encoding of a record changes, which the test of
-/// `tests/golden/recording.rtd` detects.
+/// The file format version. Increase it when the encoding of a record changes. The test that reads
+/// `tests/golden/recording.rtd` detects such a change.
 pub const FORMAT: u16 = 2;
 
 const MAGIC: &[u8] = b"raft-tui recording\n";

@@ -58,8 +58,8 @@ pub enum Record {
     },
     /// The user changed the layout of the dashboard.
     Layout(RecordedLayout),
-    /// Peer reports that the next view's encoding omits. [`Block::records`] merges them into that
-    /// view.
+    /// Indirect evidence about the nodes in the next view. A serialized view omits this evidence,
+    /// so [`Block::records`] adds it back.
     Indirect(Vec<(NodeId, IndirectEvidence)>),
 }
 

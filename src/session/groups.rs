@@ -1,4 +1,5 @@
-//! Lists the health of all Raft groups in a cluster that has many. A session follows only one.
+//! Lists the health of every Raft group in a multi-group cluster. A session, by contrast, monitors
+//! a single group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,8 +12,8 @@ use crate::model::ClusterView;
 use crate::transport::net::BoxFuture;
 
 const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
-/// Surveys are spaced by at least this multiple of their duration, to limit the load on the
-/// servers.
+/// The pause after a survey is at least this many times as long as the survey took. This limits the
+/// load on the servers.
 const PAUSE_FACTOR: u32 = 5;
 
 /// Reads the state of all Raft groups in a cluster.

@@ -87,7 +87,8 @@ pub trait ProcessStatus {
     /// Returns whether the node has yet to exit. A node that is shutting down is still alive.
     fn is_alive(&self, node: NodeId) -> bool;
 
-    /// Returns the node's run state if the launcher knows it better than the node's last report.
+    /// Returns a run state that overrides the one in the node's last report, or `None` to keep the
+    /// reported state.
     fn run_state(&self, view: &NodeView) -> Option<RunState>;
 
     /// Returns the most severe reason for which a node has halted unexpectedly.

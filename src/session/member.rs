@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::check::revisions::RevisionSample;
 use crate::model::exchange::{
-    ConnectionState, FaultView, Member, NodeEvent, NodeReply, Precondition, RequestError, SubscriptionLevel,
+    ConnectionState, ControlReply, FaultView, Member, NodeEvent, Precondition, RequestError, SubscriptionLevel,
 };
 use crate::model::request::ControlRequest;
 use crate::model::{
@@ -127,7 +127,7 @@ impl MemberSnapshot {
 }
 
 /// A member's reply to a request, or the error that prevented a reply.
-pub type ReplyResult = Result<NodeReply, RequestError>;
+pub type ReplyResult = Result<ControlReply, RequestError>;
 
 /// A future for the reply to an in-flight request.
 pub trait ReplyFuture: Future<Output = ReplyResult> + Send + Unpin {
@@ -226,13 +226,13 @@ pub fn reply_with(reply: impl Future<Output = ReplyResult> + Send + 'static) -> 
 /// Returns a reply that succeeds immediately.
 #[must_use]
 pub fn done() -> Box<dyn ReplyFuture> {
-    reply_with(ready(Ok(NodeReply::Done(String::new()))))
+    reply_with(ready(Ok(ControlReply::Done(String::new()))))
 }
 
 /// Returns a reply that refuses the request as unsupported.
 #[must_use]
 pub fn unsupported(reason: &str) -> Box<dyn ReplyFuture> {
-    reply_with(ready(Ok(NodeReply::Refused { code: RefusalCode::Unsupported, message: reason.to_owned() })))
+    reply_with(ready(Ok(ControlReply::Refused { code: RefusalCode::Unsupported, message: reason.to_owned() })))
 }
 
 impl dyn NodeHandle {

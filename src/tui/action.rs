@@ -332,7 +332,8 @@ impl Requirement {
             Self::Clock => Operation::Stop,
             Self::Pace => Operation::Pace(Pace::REAL),
             Self::Arm => Operation::Disarm,
-            // `Step` would not do here: real clusters can step too, and a replay cannot.
+            // Use `Branch` to test for a simulation. `Step` is unsuitable, because real clusters
+            // support it too and a replay does not.
             Self::Simulation => Operation::Simulation(SimulationOperation::Branch(None)),
         })
     }

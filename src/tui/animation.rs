@@ -22,7 +22,8 @@ const SCREEN: Rect = Rect { x: 0, y: 0, width: 104, height: 32 };
 /// The rows for notices and keys, which the image leaves out.
 const KEY_ROWS: u16 = 2;
 
-/// The intervals between cluster polls and between frames, in milliseconds.
+/// The interval between polls of the cluster, in milliseconds. `FRAME_MS` is the interval between
+/// frames.
 const TICK_MS: u64 = 10;
 const FRAME_MS: u64 = 100;
 /// How long a finished step stays, so that it can be read.
@@ -50,8 +51,8 @@ pub async fn record(session: Session, scenes: Vec<Scene>, theme: &Theme) -> Resu
         if let Some(reason) = show.error.clone().or_else(|| is_late.then(|| show.wait_reason(&state.view))) {
             return Err(reason);
         }
-        // The image starts when the first step is done, so that a viewer without animation sees a
-        // working cluster.
+        // Record frames only once the first step is done. An image viewer without animation shows
+        // the first frame, which should be a working cluster.
         if now_ms.is_multiple_of(FRAME_MS) && (show.is_ready() || !frames.is_empty()) {
             let mut buffer = Buffer::empty(SCREEN);
             view::draw(&state, theme, SCREEN, &mut buffer);

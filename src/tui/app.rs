@@ -230,8 +230,8 @@ impl App {
         }
     }
 
-    /// Shows another branch beside the present one, unless the user has opened something else
-    /// meanwhile.
+    /// Opens the page that compares `branch` with the current branch. Does nothing if the user has
+    /// opened something else since asking for it.
     fn compare(&mut self, branch: String) {
         if let (Some(comparison), InputMode::Browse) = (self.branches.compare(branch, &self.state), &self.state.mode) {
             self.state.panels.comparison = comparison;
@@ -395,8 +395,9 @@ impl App {
             UiEvent::Observed(Observation::Branch { name, at_us }) => {
                 self.leave_replay();
                 self.branches.switch_to(name.clone(), *at_us, &mut self.state, &mut self.recorder);
-                // The first view of the branch may have been dropped, and a stopped cluster sends
-                // no other.
+                // The branch's first view may have been ignored, because it arrived before this
+                // notification. A stopped cluster sends no further views, so read the current one
+                // again.
                 self.session.view.mark_changed();
             }
             _ => self.record(&event),

@@ -43,8 +43,8 @@ impl Attachment {
         let lab = format!("lab:{}", view.nodes.len());
         let mut words = vec!["raft-tui", "ctl", line];
         if view.session.hosting == Hosting::Attached {
-            // Omit `--yes`, so that a pasted command needs new consent to lose the leader or the
-            // majority.
+            // Omit `--yes`. If the pasted command would cost the cluster its leader or its
+            // majority, the user must confirm it again.
             words.extend(self.arguments.iter().map(String::as_str));
             if let SessionMode::Armed { reason, .. } = &view.session.mode {
                 words.extend(["--arm", reason]);
@@ -52,7 +52,8 @@ impl Attachment {
             let is_fault = operation.is_some_and(impact::ends_with_session);
             words.extend(is_fault.then_some(["--hold", "30s"]).into_iter().flatten());
         } else if let Some(Operation::Restart(target)) = operation {
-            // All nodes of a new cluster are running, so crash the node before restarting it.
+            // The command runs on a new cluster, in which every node is up. Crash the node first,
+            // so that it can be restarted.
             return format!(
                 r"printf 'crash {target}\nrestart {target}\n' | raft-tui ctl --script - --endpoints {lab} --yes"
             );

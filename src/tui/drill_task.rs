@@ -1,8 +1,8 @@
-//! Runs a drill in the background on the dashboard's session, with the runner of
-//! `raft-tui drill run`.
+//! Runs a drill in the background on the dashboard's session. It uses the same runner as `raft-tui
+//! drill run`.
 //!
-//! Only one drill runs at a time. Dropping the task cancels the drill, whose faults then end with
-//! the session.
+//! Only one drill runs at a time. Dropping the task cancels the drill. Its faults then end with the
+//! session.
 
 use std::future::pending;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! When each entry of the log reached each node, as far as events have shown it.
+//! Records when each log entry reached each node, as far as this console has observed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
@@ -156,7 +156,8 @@ impl EntryHistory {
     /// periodic.
     #[must_use]
     pub fn proposed_us(&self, index: Index) -> Option<u64> {
-        // An entry is proposed no later than it is committed, and the commit time is exact.
+        // An entry is proposed before it is committed. The commit time is exact, so use it to
+        // tighten the bound.
         Some(reached_us(&self.proposed, index)?.min(self.committed_us(index).unwrap_or(u64::MAX)))
     }
 

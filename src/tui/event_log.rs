@@ -132,8 +132,8 @@ impl EventLog {
             if let Some(earlier) = recent.into_iter().find(joins) {
                 earlier.count += 1;
                 earlier.last_us = line.at_us;
-                // Commits and applies show the latest event. Other lines keep their first text and
-                // time, which preserves their order.
+                // A merged line for commits or applies shows the latest event. Any other merged
+                // line keeps the text and time of its first event, so that the lines stay in order.
                 if routine.is_normal_work() {
                     *earlier = EventLine { serial: earlier.serial, count: earlier.count, ..line };
                 }
@@ -143,7 +143,8 @@ impl EventLog {
         self.lines.push_back(EventLine { serial: self.next_serial, ..line });
         self.next_serial += 1;
         if self.lines.len() > MAX_EVENTS && !self.keeps_all {
-            // A long load must not push the milestones out.
+            // Prefer to drop a line that is not a milestone. Otherwise a long-running load would
+            // push all milestones out of the log.
             let oldest = self.lines.iter().take(MAX_EVENTS / 2).position(|line| line.milestone.is_none());
             self.lines.remove(oldest.unwrap_or(0));
         }
@@ -185,7 +186,7 @@ impl EventLog {
     /// Returns the line with this serial number.
     #[must_use]
     pub fn line(&self, serial: u64) -> Option<&EventLine> {
-        // Going back in time leaves gaps in the serial numbers.
+        // Use a binary search, because rewinding a simulation leaves gaps in the serial numbers.
         self.lines.get(self.lines.binary_search_by_key(&serial, |line| line.serial).ok()?)
     }
 }

@@ -1,7 +1,8 @@
 //! The animated messages in the cluster diagram.
 //!
-//! Only real messages are drawn, but not all of them. Heartbeats and the entries of a load are
-//! sampled, and retries that cannot arrive are omitted. Nothing is drawn at real-time speed.
+//! Every animation shows a real message, but not every message is animated. Heartbeats and the load
+//! generator's entries are sampled. Retries that cannot arrive are omitted. No messages are drawn
+//! while the cluster runs in real time.
 
 use std::collections::{BTreeMap, VecDeque};
 

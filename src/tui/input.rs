@@ -15,11 +15,13 @@ const ESCAPE_TIMEOUT_MS: u64 = 100;
 /// How long after a reported Esc key the following bytes may still be parsed as a delayed sequence.
 const LATE_SEQUENCE_MS: u64 = 1_000;
 
-/// The maximum pause within an escape sequence, and the maximum duration of a sequence.
+/// The maximum pause within an escape sequence. `SEQUENCE_TIMEOUT_MS` limits the sequence's total
+/// duration.
 const SEQUENCE_IDLE_MS: u64 = 1_000;
 const SEQUENCE_TIMEOUT_MS: u64 = 5_000;
 
-/// The maximum pause within a paste, and the maximum paste size. Excess bytes are dropped.
+/// The maximum pause within a paste. A paste is also limited to `PASTE_MAX` bytes, and the excess
+/// is dropped.
 const PASTE_IDLE_MS: u64 = 5_000;
 const PASTE_MAX: usize = 1 << 20;
 
@@ -31,11 +33,13 @@ const PASTE_END: &[u8] = b"\x1b[201~";
 
 const ESC: u8 = 0x1b;
 
-/// The queries sent to the terminal at startup, because SSH forwards little more than `TERM`.
+/// The queries sent to the terminal at startup. Environment variables are not enough to detect its
+/// features, because SSH forwards little more than `TERM`.
 ///
-/// They ask for the background color, for synchronized output (DEC mode 2026), and for the cursor
-/// position after two ambiguous-width symbols, which are then erased. Every terminal answers the
-/// last query, so that reply marks the end. Without replies, the defaults apply.
+/// The queries ask for the background color and for synchronized output (DEC mode 2026). They also
+/// print two ambiguous-width symbols, ask for the cursor position, and erase the symbols. The last
+/// query asks for the device attributes. Every terminal answers it, so its reply marks the end.
+/// Without replies, the defaults apply.
 pub const STARTUP_QUERIES: &str = "\x1b]11;?\x1b\\\x1b[?2026$p\x1b[H●○\x1b[6n\x1b[H\x1b[K\x1b[c";
 
 /// How long the first frame waits for the terminal's replies, which decide the colors.
@@ -224,8 +228,9 @@ impl InputParser {
     fn feed_outside_sequence(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
         let late = self.escaped_ms.take().is_some_and(|escaped_ms| now_ms <= escaped_ms + LATE_SEQUENCE_MS);
         if late && self.start_sequence(byte, now_ms) {
-            // This is either a key pressed after Esc, or the rest of a slow sequence. Among the
-            // bytes that start a sequence, only `P` is also a bound key.
+            // `byte` is either a key pressed after Esc, or the rest of an escape sequence that
+            // arrived slowly. Only `P` can both start a sequence and trigger a key binding, so
+            // remember it.
             self.ambiguous_key = (byte == b'P').then_some(byte);
             return;
         }
@@ -247,7 +252,7 @@ impl InputParser {
                 };
                 self.begin(ParseState::Character { left, bytes: vec![byte] }, now_ms);
             }
-            // The remaining bytes cannot start a UTF-8 character.
+            // No other byte value can start a UTF-8 character.
             _ => {}
         }
     }
@@ -275,8 +280,8 @@ impl InputParser {
         match byte {
             ESC => self.begin(ParseState::Escape, now_ms),
             0x18 | 0x1a => {}
-            // rxvt ends shifted keys with `$`. In a report, `$` follows two numbers and is not the
-            // end.
+            // rxvt ends the sequence for a shifted key with one number and `$`. A terminal report
+            // has two numbers before its `$`, and continues after it.
             b'$' if bytes[..bytes.len() - 1].iter().all(u8::is_ascii_digit) => {}
             // The function keys of the Linux console: `ESC [ [ A`.
             b'[' if bytes.len() == 1 => self.state = ParseState::Csi(bytes),

@@ -84,8 +84,8 @@ impl Keymap {
         Ok(map)
     }
 
-    /// Returns the first problem that the user's keys for this action cause, given all the actions
-    /// that were `changed`.
+    /// Checks the user's key bindings for `action`, and returns the first problem. `changed` names
+    /// all the actions that the user has rebound.
     #[must_use]
     pub fn problem(&self, action: &str, changed: &[&str]) -> Option<String> {
         let (row, bindings) = self.rows().find(|(row, _)| row.name == action)?;

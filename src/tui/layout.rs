@@ -187,8 +187,9 @@ fn header_rows(state: &State) -> u16 {
     1 + u16::from(state.view.session.hosting == Hosting::Attached)
 }
 
-/// Unless the user has chosen a layout, shows the diagram if the clock is slow enough to watch
-/// messages and the table of nodes still fits.
+/// Decides whether to show the diagram, unless the user has chosen a layout. It is shown for a
+/// small cluster whose clock is slow enough to watch messages. The node table must still fit as
+/// well.
 pub fn apply_automatic(state: &mut State) {
     if state.layout.is_automatic {
         let is_slowed = state.view.pace.is_slow();
@@ -434,8 +435,8 @@ pub fn digits(number: u64) -> u16 {
 
 /// Splits `area` from top to bottom.
 pub fn split_rows<const N: usize>(area: Rect, heights: [Constraint; N]) -> [Rect; N] {
-    // Solving for the height alone lets ratatui reuse its cached result at every width and
-    // position.
+    // ratatui caches layouts by area. Pass only the height, so that one cached layout serves every
+    // width and position.
     let rows: [Rect; N] = Layout::vertical(heights).areas(Rect::new(0, 0, 1, area.height));
     rows.map(|row| Rect { y: area.y + row.y, height: row.height, ..area })
 }

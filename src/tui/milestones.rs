@@ -53,7 +53,8 @@ fn describe_node_event(view: &ClusterView, node: NodeId, event: &Event, dropped:
             };
             format!("{node} discards {what}: {fate}")
         }
-        // A candidate that loses steps down in the same way as a leader.
+        // A candidate that loses also emits this event, so the text must not assume that the node
+        // was the leader.
         EventKind::SteppedDown { why: StepDownReason::HigherTerm } => {
             format!("{node} becomes a follower: it saw the newer term {}", event.term)
         }
@@ -86,7 +87,8 @@ fn without_reference(message: &str) -> &str {
 #[must_use]
 pub fn is_echo(operation: &Operation, answer: &Answer) -> bool {
     let is_shown = match operation {
-        // Disk faults have no visible effect until later.
+        // These disk faults show no effect until later, so the answer is the user's only
+        // confirmation.
         Operation::FailDisk(_) | Operation::FlipByte { .. } => false,
         Operation::Restart(_) | Operation::Unpause(_) | Operation::Heal | Operation::HealLinks(_) => true,
         Operation::Simulation(operation) => {

@@ -53,7 +53,8 @@ pub struct Replay {
     events: EventLog,
     entry_history: EntryHistory,
     past: Arc<ClusterHistory>,
-    /// The layouts of a file, each with the time from which it was shown.
+    /// The dashboard layouts stored in a recording file, each with the time at which it took
+    /// effect.
     layouts: Vec<(u64, RecordedLayout)>,
     /// The times at which the cluster changed, in ascending order. Set only for recordings from a
     /// file.
@@ -128,9 +129,9 @@ impl Replay {
         replay
     }
 
-    /// Goes to the first moment at which all nodes follow a leader, or else to the first with any
-    /// report. Only the first blocks are searched, so that an outage at the start of a recording is
-    /// not skipped.
+    /// Moves to the first moment at which all nodes follow a leader. If there is none, moves to the
+    /// first report. Only the blocks within `STARTUP_MS` are searched, so that an outage at the
+    /// start of a recording is not skipped.
     pub fn skip_startup(&mut self) {
         let until_ms = self.position.first_ms + STARTUP_MS;
         let blocks = self.recording.blocks.iter().take_while(|block| block.first_ms <= until_ms);
@@ -152,8 +153,8 @@ impl Replay {
         self.layouts.iter().rfind(|(at_ms, _)| *at_ms <= self.position.at_ms).map(|(_, layout)| *layout)
     }
 
-    /// Returns the time since the previous change in a file and the time until the next, in
-    /// milliseconds. Its start and end count as changes.
+    /// Returns the milliseconds since the previous cluster change and until the next, for a
+    /// recording from a file. The start and end of the recording count as changes.
     #[must_use]
     pub fn distance_to_changes_ms(&self) -> (u64, u64) {
         let Position { at_ms, first_ms, last_ms, .. } = self.position;
@@ -248,8 +249,8 @@ impl Replay {
         self.position.at_ms = last.map_or(before, |last| last.at_ms);
     }
 
-    /// Returns the record offsets in the current block at which stepping stops. Each offset follows
-    /// the first view after an event.
+    /// Returns the positions in `records` at which a step through the replay stops. For each event,
+    /// it stops just after the next view.
     fn stops(&self) -> Vec<usize> {
         let mut has_event = false;
         let mut stops = Vec::new();
@@ -349,7 +350,8 @@ impl Replay {
 
 fn is_change(old: &ClusterView, record: &Record) -> bool {
     let Record::View(new) = record else { return true };
-    // The user steps through a stopped cluster, so each of its moments is of interest.
+    // If time advances while the clock is stopped, the user is single-stepping. Each step counts as
+    // a change.
     let is_step = new.stopped && new.now_us != old.now_us;
     is_step || !is_unchanged(old, new) || insight::verdict(old).kind() != insight::verdict(new).kind()
 }

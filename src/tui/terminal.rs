@@ -58,12 +58,14 @@ pub struct Screen {
 impl Screen {
     pub fn open() -> io::Result<Self> {
         enter()?;
-        // The theme has already been reduced to the right color depth.
+        // The theme already matches the terminal's color depth, so crossterm must not suppress its
+        // colors.
         force_colors();
         let created = Terminal::new(CrosstermBackend::new(BufWriter::with_capacity(64 * 1024, io::stdout())));
         let terminal = created.inspect_err(|_| restore())?;
         let mut out = io::stdout();
-        // Without UTF-8 the symbols are never drawn, so their width need not be measured.
+        // The queries print Unicode symbols to measure their width. Without UTF-8 such symbols are
+        // never drawn, so replace them with spaces.
         let has_unicode = glyphs::has_unicode(|name| std::env::var(name).ok());
         let queries: String =
             STARTUP_QUERIES.chars().map(|c| if has_unicode || c.is_ascii() { c } else { ' ' }).collect();
@@ -102,7 +104,8 @@ impl Screen {
     /// Draws a frame, writing only the changed cells. `paint` also receives the previous frame, if
     /// known.
     pub fn draw(&mut self, paint: impl FnOnce(Option<&Buffer>, &mut Buffer)) -> io::Result<()> {
-        // `Terminal::draw` would write cursor commands for each frame, even if nothing differs.
+        // Do the steps of `Terminal::draw` by hand. That method writes cursor commands for every
+        // frame, even if nothing has changed.
         self.terminal.autoresize()?;
         let mut frame = self.terminal.get_frame();
         paint(self.shown.as_ref(), frame.buffer_mut());
@@ -195,8 +198,8 @@ impl InputReader {
 impl Drop for InputReader {
     fn drop(&mut self) {
         drop(self.stop.take());
-        // Wait for the thread, so that it cannot consume a key meant for the shell. Its reads never
-        // block.
+        // Wait for the input thread, so that it cannot consume a key meant for the shell. This
+        // cannot hang, because the thread's reads never block.
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
@@ -210,14 +213,15 @@ fn open_terminal() -> io::Result<OwnedFd> {
     if stdin.is_terminal() && supports_poll(&stdin) {
         return stdin.as_fd().try_clone_to_owned();
     }
-    // macOS cannot poll `/dev/tty`, so the device is opened by its own name. That fails after `su`,
-    // where `/dev/tty` works.
+    // macOS cannot poll `/dev/tty`, so open the terminal by its device name. That fails after `su`,
+    // so fall back to `/dev/tty`.
     let by_name = rustix::termios::ttyname(io::stdout(), Vec::new())
         .and_then(|name| rustix::fs::open(name, OFlags::RDONLY | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty()));
     by_name.or_else(|_| File::open("/dev/tty").map(OwnedFd::from))
 }
 
-/// On macOS, `poll` rejects a descriptor that was opened as `/dev/tty`, as in `raft-tui </dev/tty`.
+/// Returns whether `poll` accepts `terminal`. On macOS, it rejects a descriptor that was opened as
+/// `/dev/tty`, as in `raft-tui </dev/tty`.
 fn supports_poll(terminal: &io::Stdin) -> bool {
     let mut polled = [PollFd::new(terminal, PollFlags::IN)];
     poll(&mut polled, Some(&Timespec::default())).is_ok() && !polled[0].revents().contains(PollFlags::NVAL)

@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_perf_did_not_count_is_no_figure() {
+    fn event_that_perf_did_not_count_parses_as_none() {
         let said = "29,,raw_syscalls:sys_enter,1315367,100.00,,\n<not counted>,,context-switches,0,0.00,,\n";
         assert_eq!((counted(said, CALLS), counted(said, SWITCHES)), (Some(29.0), None));
     }

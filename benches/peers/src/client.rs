@@ -181,7 +181,7 @@ async fn nats_leader(layout: &Layout) -> Option<usize> {
     None
 }
 
-/// Nodes are named `n1`, `n2` and so on, in all systems.
+/// Parses the ID from a node's name. All systems name their nodes `n1`, `n2` and so on.
 fn node_id(name: &str) -> Option<usize> {
     name.strip_prefix('n')?.parse().ok()
 }

@@ -226,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_folders_of_benches_that_have_ended_are_removed() {
+    fn cleanup_removes_only_directories_of_exited_benchmarks() {
         let data_dir = tempfile::tempdir().expect("a folder");
         let make = |name: &str| std::fs::create_dir(data_dir.path().join(name)).expect("a folder of our own");
         let running = format!("{FOLDER_PREFIX}{}-a", std::process::id());

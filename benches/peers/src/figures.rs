@@ -60,14 +60,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_median_is_in_the_middle_or_between_the_two_there() {
+    fn median_is_middle_value_or_mean_of_the_two_middle_values() {
         assert_eq!(Spread::of([]), None);
         assert_eq!(Spread::of([9.0, 1.0, 2.0]), Some(Spread { min: 1.0, median: 2.0, max: 9.0 }));
         assert_eq!(Spread::of([4.0, 1.0, 2.0, 9.0]), Some(Spread { min: 1.0, median: 3.0, max: 9.0 }));
     }
 
     #[test]
-    fn ratios_are_of_the_same_round() {
+    fn ratios_pair_values_from_the_same_round() {
         let ours = [(1, 10.0), (2, 30.0), (3, 50.0), (4, 8.0)];
         let theirs = [(3, 25.0), (1, 20.0), (4, 0.0)];
         assert_eq!(ratios(&ours, &theirs), [0.5, 2.0]);
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn one_slow_operation_in_a_hundred_shows_above_the_99th_percentile_only() {
+    fn one_percent_of_slow_operations_raises_p999_but_not_p99() {
         let latencies = Latencies::of((0..1_000).map(|number| if number % 100 == 99 { 50_000 } else { 100 }));
         let latencies = latencies.expect("there are some");
         assert_eq!((latencies.p50_us, latencies.p99_us), (100, 100));

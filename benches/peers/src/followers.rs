@@ -50,7 +50,7 @@ pub(crate) async fn replace(system: &System, cluster: &mut Cluster) -> anyhow::R
     }
     let began = Instant::now();
     cluster.start_node(new, Start::InPlaceOf(old))?;
-    // A new etcd member is a voter from the start.
+    // A new etcd member is a voter from the start, so it needs no promotion.
     let votes = async { if system.kind == Kind::Etcd { Ok(()) } else { change(format!("promote n{new}")).await } };
     tokio::try_join!(votes, first_read(system, cluster, new))?;
     Ok(began.elapsed().as_secs_f64())

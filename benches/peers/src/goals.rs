@@ -166,7 +166,8 @@ impl Ratios<'_> {
         }
     }
 
-    /// Timeouts are random, so all kills together count as one round.
+    /// Adds the ratios of the failover times. Election timeouts are random, so this compares
+    /// medians over all failovers instead of single rounds.
     fn failover(&mut self) {
         let all = &self.report.failovers;
         let times = |system, equal| {

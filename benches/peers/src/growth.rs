@@ -18,7 +18,7 @@ const STEPS: u64 = 10;
 /// The limit on distinct keys, which only the first step may exceed.
 const KEYS_MAX: u64 = 1_000_000;
 
-/// One step of one system.
+/// One system's measurements for one of the `STEPS` parts of the run.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct GrowthStep {
     system: &'static str,

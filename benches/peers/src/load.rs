@@ -67,7 +67,7 @@ impl Seen {
 /// The schedule of operations that all clients share.
 struct Schedule {
     started: Instant,
-    /// When measuring begins and ends.
+    /// The start of the measurement, after the warm-up.
     begins: Instant,
     ends: Instant,
     per_second: Option<f64>,
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_due_and_never_sent_has_waited_until_the_end() {
+    fn unsent_operations_count_as_waiting_until_the_load_ends() {
         let schedule = schedule(Some(100.0));
         // Thirty operations are due, 10 ms apart, and the clients claimed 25.
         schedule.taken.store(25, Ordering::Relaxed);
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn all_operations_of_an_open_loop_are_handed_out_at_their_times() {
+    async fn open_loop_releases_each_operation_at_its_scheduled_time() {
         let schedule = Arc::new(schedule(Some(1_000.0)));
         let other = Arc::clone(&schedule);
         let thread = std::thread::spawn(move || other.hand_out(1_000.0));

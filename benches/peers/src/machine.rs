@@ -101,7 +101,8 @@ impl ProcessorTime {
         Self::parse(&fs::read_to_string("/proc/stat").unwrap_or_default())
     }
 
-    /// The first line of `/proc/stat`: user, nice, system, idle, iowait, irq, softirq, steal.
+    /// Parses the first line of `/proc/stat`. Its fields are user, nice, system, idle, iowait, irq,
+    /// softirq and steal.
     fn parse(stat: &str) -> Self {
         let line = stat.lines().next().unwrap_or_default();
         let ticks: Vec<f64> = line.split_whitespace().skip(1).filter_map(|word| word.parse().ok()).collect();
@@ -115,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_innermost_mount_holds_a_folder() {
+    fn file_system_type_comes_from_longest_matching_mount_point() {
         let mounts = "/dev/vda / ext4 rw 0 0\ntmpfs /tmp tmpfs rw 0 0\n/dev/vdb /tmp/my\\040disk xfs rw 0 0\n";
         let of = |path: &str| file_system(mounts, Path::new(path)).expect("there is one");
         assert_eq!(of("/var/tmp"), "ext4");
@@ -125,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_in_memory_is_refused() {
+    fn data_directory_on_in_memory_file_system_is_refused() {
         let shared_memory = Path::new("/dev/shm");
         let mounts = fs::read_to_string("/proc/self/mounts").expect("this is Linux");
         if file_system(&mounts, shared_memory).is_some_and(|kind| IN_MEMORY.contains(&kind.as_str())) {
@@ -135,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn waiting_for_a_disk_is_not_busy() {
+    fn iowait_does_not_count_as_busy_cpu_time() {
         let time = ProcessorTime::parse("cpu  1 2 3 1000 500 4 5 6 0 0\ncpu0 9 9 9\n");
         assert_eq!(time, ProcessorTime { busy_us: 15.0 * PROC_TICK_US, stolen_us: 6.0 * PROC_TICK_US });
     }

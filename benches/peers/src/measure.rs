@@ -80,7 +80,7 @@ impl Bench<'_> {
                 memory::round(report, round, Duration::from_secs(options.seconds)).await;
             }
         }
-        // Each kill uses a new cluster, and the systems alternate.
+        // Each failover measurement uses a new cluster, and the systems take turns.
         for number in 1..=options.failover.unwrap_or(0) {
             let equal = |system: &System| Some(System { flags: system.kind.equal_timers()?, ..system.clone() });
             for system in self.products().cloned().chain(self.products().filter_map(equal)) {
@@ -132,12 +132,13 @@ impl Bench<'_> {
         systems
     }
 
-    /// Returns the systems that support the cluster size, without the `raft-tui load` duplicate.
+    /// Returns the systems that support the cluster size. Omits `raft-tui load`, which is the same
+    /// server with its own load generator.
     fn servers(&self) -> impl Iterator<Item = &System> {
         self.systems.iter().filter(|system| !system.own_load && self.options.nodes <= system.kind.nodes_max())
     }
 
-    /// The servers without the probe.
+    /// Returns the same systems as `servers`, except for `Kind::Probe`.
     fn products(&self) -> impl Iterator<Item = &System> {
         self.servers().filter(|system| system.kind != Kind::Probe)
     }
@@ -277,7 +278,7 @@ impl Bench<'_> {
             ensure!(output.status.success(), "raft-tui load ended with {}: {}", output.status, said.trim());
             Ok(serde_json::from_slice(&output.stdout)?)
         };
-        // The warm-up writes the keys that are read.
+        // The warm-up also creates the keys that a read measurement needs.
         load("set=1", WARM_UP).await?;
         let (mix, part) = if step.profile == Profile::Reads { ("get=1", "reads") } else { ("set=1", "writes") };
         let before = Used::now(&cluster);

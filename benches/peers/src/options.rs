@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn systems_are_named_with_their_programs() {
+    fn against_option_parses_system_names_and_program_paths() {
         let options = parse(&["--against", "etcd=/a/etcd,nats=/b/nats-server"]).expect("it is right");
         let kinds: Vec<_> = options.against.iter().map(|peer| peer.kind).collect();
         assert_eq!(kinds, [Kind::Etcd, Kind::Nats]);
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_disk_is_given_in_milliseconds() {
+    fn slow_disk_option_requires_positive_milliseconds() {
         assert_eq!(parse(&["--slow-disk", "5ms"]).expect("it is right").slow_disk, Some(Duration::from_millis(5)));
         assert!(parse(&["--slow-disk", "5"]).is_err());
         assert!(parse(&["--slow-disk", "0ms"]).is_err());

@@ -31,7 +31,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_mins(2);
 /// The number of concurrent writers that populate the keys.
 pub(crate) const WRITERS: u64 = 256;
 
-/// Kills the leader of a new cluster.
+/// Starts a cluster, kills its leader, and measures the time until a write succeeds.
 pub(crate) async fn failover(system: &System, options: &Options, number: u64) -> anyhow::Result<Failover> {
     let mut cluster = Cluster::start(system, options.nodes, &options.data_dir, Tracing::None).await?;
     // Vary the time of the kill relative to the heartbeats.
@@ -75,8 +75,8 @@ pub(crate) async fn restart(system: &System, options: &Options, keys: u64, round
                 sleep(TRY_EVERY).await;
             }
         }
-        // A raft-tui node listens before it accepts clients. Use a new client for each attempt to
-        // avoid backoff.
+        // A raft-tui node opens its port before it accepts clients, so keep retrying. Each attempt
+        // uses a new client, so that the client's backoff adds no delay.
         loop {
             if let Ok(Ok(connections)) = timeout(CONNECT_WITHIN, cluster.connections_to_all()).await {
                 return connections;

@@ -56,7 +56,8 @@ impl Profile {
         }
     }
 
-    /// Whether all systems get the same load.
+    /// Whether the systems can be compared under this profile, which requires that they all get the
+    /// same load.
     const fn is_compared(self) -> bool {
         !matches!(self, Self::HalfOfPeak | Self::MostOfPeak | Self::Overload)
     }
@@ -343,7 +344,8 @@ impl Report {
                 };
                 let by_round: Vec<_> =
                     ratios(&|run| run.per_second).iter().map(|ratio| format!("{ratio:.2}")).collect();
-                // Compare a baseline only with runs that used the same load generator.
+                // A baseline is another build of raft-tui. Compare it only with `OURS[0]`, which
+                // uses the same load generator.
                 if by_round.is_empty() || (other.starts_with(BASELINE) && *ours != OURS[0]) {
                     continue;
                 }

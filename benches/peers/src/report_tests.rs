@@ -49,7 +49,7 @@ fn rates_show_their_median_and_spread() {
 }
 
 #[test]
-fn a_given_rate_is_not_compared() {
+fn runs_at_half_of_peak_rate_are_not_compared_across_systems() {
     let mut runs = vec![run("raft-tui", 1, 1, 100.0), run("etcd", 1, 1, 300.0)];
     for run in &mut runs {
         run.profile = Profile::HalfOfPeak;
@@ -58,7 +58,7 @@ fn a_given_rate_is_not_compared() {
 }
 
 #[test]
-fn a_busy_machine_is_named() {
+fn report_warns_when_machine_was_busy_with_other_work() {
     let quiet = run("raft-tui", 1, 1, 100.0);
     let busy = Run { other_cores: 0.7, ..quiet.clone() };
     assert!(!report(vec![quiet]).markdown().contains("busy with other things"));
@@ -66,7 +66,7 @@ fn a_busy_machine_is_named() {
 }
 
 #[test]
-fn the_peak_is_that_of_one_round_and_of_writes() {
+fn peak_counts_only_write_runs_of_the_given_system_and_round() {
     let mut runs = vec![run("etcd", 1, 64, 50.0), run("etcd", 1, 256, 80.0), run("etcd", 1, 1_000, 70.0)];
     runs.extend([run("etcd", 2, 64, 900.0), run("raft-tui", 1, 64, 900.0)]);
     runs.push(Run { profile: Profile::Reads, ..run("etcd", 1, 64, 900.0) });
@@ -76,7 +76,7 @@ fn the_peak_is_that_of_one_round_and_of_writes() {
 }
 
 #[test]
-fn what_failed_and_the_settings_are_in_the_report() {
+fn report_lists_failures_and_settings() {
     let mut report = report(Vec::new());
     report.failures.push("etcd, writes: no answer".to_owned());
     let text = report.markdown();
@@ -85,7 +85,7 @@ fn what_failed_and_the_settings_are_in_the_report() {
 }
 
 #[test]
-fn the_json_has_a_version_and_flat_latencies() {
+fn json_report_has_version_and_unnested_latency_fields() {
     let text = report(vec![run("raft-tui", 1, 64, 100.0)]).json().expect("it is data");
     let json: serde_json::Value = serde_json::from_str(&text).expect("it is JSON");
     assert_eq!(json["version"], 1);
@@ -94,7 +94,7 @@ fn the_json_has_a_version_and_flat_latencies() {
 }
 
 #[test]
-fn the_ratio_to_the_probe_stands_beside_its_goal() {
+fn report_shows_ratio_to_probe_with_its_goal() {
     let report = report(vec![run("raft-tui", 1, 64, 70.0), run("probe", 1, 64, 100.0)]);
     let text = report.markdown();
     assert!(text.contains("| Writes, 64 clients : probe | 256 | **0.70** | 0.70 | 0.8, missed |"), "{text}");
@@ -113,7 +113,7 @@ fn lease_reads_are_compared_with_reads_and_overload_with_the_peak_of_its_round()
 }
 
 #[test]
-fn a_rate_meets_its_goal_from_above_and_a_cost_from_below() {
+fn throughput_goal_is_a_minimum_and_cpu_goal_is_a_maximum() {
     let of = |system, rate, server_cpu_us| Run { server_cpu_us, ..run(system, 1, 256, rate) };
     let text = report(vec![of("raft-tui", 500.0, 10.0), of("etcd", 100.0, 100.0)]).markdown();
     assert!(text.contains("256 clients : etcd | 256 | **5.00** | 5.00 | 6, missed |"), "{text}");
@@ -121,7 +121,7 @@ fn a_rate_meets_its_goal_from_above_and_a_cost_from_below() {
 }
 
 #[test]
-fn failovers_with_equal_timers_are_kept_apart_from_the_others() {
+fn failovers_with_equal_and_default_timers_are_reported_separately() {
     let kills =
         [("raft-tui", false, 400.0), ("etcd", false, 1_000.0), ("raft-tui", true, 220.0), ("etcd", true, 200.0)];
     let kills = kills.map(|(system, equal_timers, ms)| Failover { system: system.into(), equal_timers, number: 1, ms });
@@ -131,7 +131,7 @@ fn failovers_with_equal_timers_are_kept_apart_from_the_others() {
 }
 
 #[test]
-fn only_three_idle_nodes_of_ours_have_a_goal() {
+fn idle_cpu_goal_applies_only_to_three_node_raft_tui() {
     let idle = |system, round, cpu_percent| IdleRun { system, round, seconds: 60, cpu_percent, memory_kib: 2_048 };
     let idle = vec![idle("raft-tui", 1, 1.2), idle("etcd", 1, 0.1), idle("raft-tui", 2, 1.4), idle("etcd", 2, 0.1)];
     let three = Report { idle, ..report(Vec::new()) };

@@ -34,8 +34,8 @@ pub(crate) enum Tracing {
 const SYNC_CALLS: &str = "fsync,fdatasync,sync_file_range,msync,syncfs,sync";
 
 impl Tracing {
-    /// Returns the strace command that wraps a node. `-D` lets the node keep the spawned process
-    /// id, and `--seccomp-bpf` limits the overhead to the traced calls.
+    /// Returns the strace command that wraps a node. With `-D`, the spawned process is the node
+    /// itself, not strace. `--seccomp-bpf` limits the overhead to the traced calls.
     fn prefix(&self, record: &Path) -> Vec<String> {
         let strace = ["strace", "-D", "-f", "--seccomp-bpf", "-qq"].map(str::to_owned);
         let more = match self {
@@ -207,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn processor_time_is_found_behind_any_name() {
+    fn cpu_time_is_parsed_when_process_name_contains_parentheses() {
         let stat = "7 (a) b (c) S 1 7 7 0 -1 4194560 100 0 0 0 250 50 30 20 20 0 5 0";
         assert!((cpu_us(stat, UserAndSystem::Own) - 3e6).abs() < 1.0);
         assert!((cpu_us(stat, UserAndSystem::Children) - 5e5).abs() < 1.0);
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn syncs_are_counted_once_and_only_between_the_two_times() {
+    fn syncs_are_counted_once_and_only_within_the_time_range() {
         let record = "10 99.900000 fdatasync(7) = 0\n\
                       10 100.100000 fdatasync(7 <unfinished ...>\n\
                       11 100.200000 fsync(9) = 0\n\

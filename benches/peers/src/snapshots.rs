@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stall_that_outlasts_a_snapshot_belongs_to_it() {
+    fn write_that_overlaps_a_snapshot_counts_as_during_the_snapshot() {
         let zero = Instant::now();
         let time = |(from, to)| zero + Duration::from_micros(from)..zero + Duration::from_micros(to);
         let (writes, snapshots) = ([(0, 10), (10, 20), (20, 900), (900, 930)].map(time), [(50, 100)].map(time));

@@ -42,8 +42,8 @@ impl Kind {
         !matches!(self, Self::Nats | Self::Probe)
     }
 
-    /// Flags for an election timeout of 150 to 300 ms, with heartbeats and ticks of 10 ms. NATS has
-    /// none.
+    /// Returns the flags that set an election timeout of 150 to 300 ms, with heartbeats and ticks
+    /// of 10 ms. Returns `None` for NATS and the probe, which have no such flags.
     pub(crate) const fn equal_timers(self) -> Option<&'static [&'static str]> {
         match self {
             Self::RaftTui => Some(&["--election-timeout", "150ms", "--heartbeat", "10ms"]),
@@ -52,7 +52,8 @@ impl Kind {
         }
     }
 
-    /// JetStream has at most five replicas of a stream.
+    /// Returns the largest cluster size to benchmark. JetStream allows at most five replicas of a
+    /// stream.
     pub(crate) const fn nodes_max(self) -> u64 {
         match self {
             Self::RaftTui | Self::Etcd | Self::Probe => 7,
@@ -174,7 +175,8 @@ fn etcd(layout: &Layout, id: usize, start: Start) -> Vec<String> {
         ("--initial-advertise-peer-urls", peers),
         ("--initial-cluster", layout.each_but(&gone, |id| format!("n{id}=http://{}", layout.peer_address(id)))),
         ("--initial-cluster-state", state.to_owned()),
-        // By default, etcd refuses writes above 2 GiB. The recommended maximum is 8 GiB.
+        // By default, etcd refuses writes once its database exceeds 2 GiB. The recommended maximum
+        // is 8 GiB.
         ("--quota-backend-bytes", (8_u64 << 30).to_string()),
         ("--logger", "zap".to_owned()),
         ("--log-level", "warn".to_owned()),
@@ -213,14 +215,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_empty_folder_is_bootstrapped() {
+    fn bootstrap_flag_is_passed_only_on_first_start() {
         let layout = Layout { folder: "DIR".into(), ports: vec![Ports { clients: 1, peers: 2 }] };
         let has_flag = |start| arguments(Kind::RaftTui, &layout, 1, start).contains(&"--bootstrap".to_owned());
         assert!(has_flag(Start::First) && !has_flag(Start::Again) && !has_flag(Start::InPlaceOf(2)));
     }
 
     #[test]
-    fn the_report_shows_what_decides_how_safe_and_fast_a_system_is() {
+    fn reported_settings_include_sync_and_quota_options() {
         let nats = settings(Kind::Nats, Path::new("/x/nats-server"), 3);
         assert!(nats.starts_with("nats-server --config DIR/n1.conf\n"), "{nats}");
         assert!(nats.contains("sync_interval: always"), "{nats}");

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_have_their_size_and_differ_between_writes_and_clients() {
+    fn values_have_requested_size_and_differ_across_writes_and_clients() {
         let values = Values::new(256);
         let (mut one, mut other) = (values.fork(1), values.fork(2));
         let all = [one.next(), one.next(), other.next(), other.next()];

@@ -170,8 +170,8 @@ fn variables(cluster: &ClusterContext, context: Option<String>, is_attached: boo
             (names.user, None),
             (names.password, None),
         ];
-        // On an existing cluster, keep inherited variables, because the drill's own connection uses
-        // them too.
+        // For an attached cluster, do not unset inherited variables. The drill itself uses them to
+        // connect.
         all.extend(client_variables.into_iter().filter(|(_, value)| value.is_some() || !is_attached));
     }
     all.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()

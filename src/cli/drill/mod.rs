@@ -53,7 +53,8 @@ Exit codes: 0 held; 1 broke; 6 aborted; 7 inconclusive; 70 violated; 77 refused.
 /// The default size of a new cluster.
 const DEFAULT_NODES: u64 = 5;
 
-/// The default value of `--arm`. Running hooks requires a different reason.
+/// The default value of `--arm`, which is the reason recorded in audit logs. To run hooks, the user
+/// must give a reason of their own.
 const DEFAULT_REASON: &str = "raft-tui drill";
 
 /// The question that a teaching suite asks before each drill.
@@ -236,8 +237,8 @@ pub fn parse(path: &Path, text: &str) -> Result<Drill, ConfigError> {
     file::parse(text).map_err(|error| with_line(path, text, error, catalog::DRILLS))
 }
 
-/// Adds the path and line number to a parse error. The example for an invalid setting is taken from
-/// the built-in files in `known`.
+/// Adds the path and line number to a parse error. For an invalid setting, also adds an example of
+/// a valid line, taken from the built-in files in `known`.
 pub(super) fn with_line(path: &Path, text: &str, error: DrillFileError, known: &[(&str, &str)]) -> ConfigError {
     let example = |name: &str| {
         let is_match = |line: &&str| line.split_once('=').is_some_and(|(known, _)| known.trim() == name);
@@ -441,8 +442,10 @@ async fn run_each(
     Ok((reports, not_run))
 }
 
-/// Builds the report of a drill that could not start. For the first drill, errors other than an
-/// unreachable cluster or denied access indicate wrong settings, and are returned instead.
+/// Builds the report of a drill that could not start.
+///
+/// If the very first drill cannot start, the settings are probably wrong, so `error` is returned
+/// instead. An unreachable cluster or denied access always gets a report.
 fn failed_start_report(
     drill: &Drill,
     arguments: &RunArguments,

@@ -271,7 +271,8 @@ impl CheckDocument {
     }
 }
 
-/// Returns the number of nodes that are up, or `None` if it or the membership is unknown.
+/// Returns the number of nodes that are up. Returns `None` if that number or the list of voters is
+/// unknown.
 fn up_count(view: &ClusterView) -> Option<usize> {
     insight::count_up(view).filter(|_| !view.is_polled() || view.knows_voters())
 }
@@ -394,7 +395,7 @@ impl Findings {
         found.warnings.extend(node_metrics.iter().flat_map(|one| one.warnings(&limits)));
         found.worst = WorstMetrics::of(&node_metrics);
         found.warnings.extend(Some(insight::broken_links(view)).filter(|broken| !broken.is_empty()));
-        // The verdict, the run states and the limits already cover these alarms.
+        // Skip alarms for problems that the checks above have already reported.
         let is_new = |alarm: &&Alarm| {
             view.data_alarm() != Some(alarm)
                 && !alarm.kind.stops_writes()
@@ -457,8 +458,8 @@ impl Findings {
         }
     }
 
-    /// Adds the findings about all Raft groups. A cause shared by several groups replaces the same
-    /// warning about the session's group.
+    /// Adds the findings about all Raft groups. If several groups share a problem, one warning for
+    /// all of them replaces the warning for the group that the session watches.
     fn with_groups(mut self, groups: Option<&GroupList>, arguments: &CheckArguments) -> Self {
         let Some(groups) = groups else { return self };
         self.critical.extend(groups.stalled());
@@ -479,7 +480,8 @@ impl Findings {
         self
     }
 
-    /// Adds a finding at the level of the highest threshold that `value` exceeds.
+    /// Records `finding` as critical if `value` exceeds `critical`, or as a warning if it exceeds
+    /// only `warning`.
     fn check_thresholds<T: Copy + Ord>(&mut self, value: T, [warning, critical]: [Option<T>; 2], finding: String) {
         if critical.is_some_and(|limit| value > limit) {
             self.critical.push(finding);

@@ -80,8 +80,9 @@ pub struct CtlArguments {
 }
 
 impl CtlArguments {
-    /// Returns how long injected faults should last, which is as long as this command runs. Scripts
-    /// get a higher minimum, because operations after a fault also take time.
+    /// Returns how long injected faults should last: for the `--hold` time if given, or else until
+    /// this command ends. In a script, a held fault lasts at least a minute, because the operations
+    /// after it also take time.
     pub fn fault_lifetime(&self) -> FaultDuration {
         let minimum = if self.script.is_some() { Duration::from_mins(1) } else { Duration::from_secs(1) };
         match self.hold_time() {
@@ -90,7 +91,8 @@ impl CtlArguments {
         }
     }
 
-    /// Returns the operation if the target's engine runs it as a plan.
+    /// Parses the operation if the cluster's engine runs it as a multi-step plan. Otherwise returns
+    /// `None`.
     pub(super) fn planned_operation(&self) -> Result<Option<Box<dyn PlannedOperation>>, GrammarError> {
         planner(&self.endpoints).map_or(Ok(None), |planner| planner(PlanRequest::Ctl(self.operation.join(" "))))
     }
@@ -140,7 +142,8 @@ impl Script {
             None => Self::Words(arguments.operation.clone()),
             Some(file) => Self::Lines(read_text(file)?),
         };
-        // The members of another engine have names, which are known only after connecting.
+        // Check the syntax now, except for an external engine. Its script may use member names,
+        // which are known only after connecting.
         if !arguments.endpoints.resolve().is_ok_and(|found| found.is_foreign()) {
             script.parse_any()?;
         }
@@ -172,8 +175,8 @@ impl Script {
         Ok(plan)
     }
 
-    /// Parses the script for a connected cluster. For another engine, this first waits for the
-    /// member names.
+    /// Parses the script for a connected cluster. On an external engine such as etcd, first waits
+    /// until the member names are known.
     async fn parse_for(&self, session: &Session, timeout: Duration) -> Result<Plan, GrammarError> {
         if session.latest().is_polled() {
             session.settled(timeout).await;
@@ -242,7 +245,8 @@ fn check(plan: &Plan, view: &ClusterView, arguments: &CtlArguments) -> anyhow::R
         let Some(impact) = impact::estimate(view, operation).filter(|impact| !impact.is_mild()) else { continue };
         let Impact { target, count, confirmation, .. } = impact;
         let expected = insight::describe_expected_effect(view, operation);
-        // Healing cannot undo a membership change, so --yes is not enough.
+        // Unlike a fault, a membership change cannot be undone with `heal`. It therefore needs
+        // `--confirm` instead of `--yes`.
         let (is_confirmed, add) = if matches!(operation, Operation::Members(_)) {
             (arguments.confirm.as_ref() == Some(&confirmation), format!("--confirm {confirmation}"))
         } else {

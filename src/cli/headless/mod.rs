@@ -202,7 +202,8 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOption
     if let Some(nodes) = target.lab() {
         let (session, guard) =
             native::start(Spec { follow_events: needs.follow_events, ..Spec::new(nodes).real_time().in_memory() })?;
-        // Wait for the first election, unless the command follows events and should show it.
+        // Wait for the first election. A command that prints events skips the wait, so that its
+        // output includes the election.
         if !needs.follow_events {
             let timeout_us = u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX);
             let _ = session.request(Operation::Wait { condition: Condition::Converged, timeout_us }, None).await;
@@ -217,7 +218,8 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOption
         requires_one_cluster: access > Access::Viewer || needs.reads_values,
         ..target.spec(TokenChoice::For(access))?
     };
-    // Resolve names first, because a lookup exceeds the default timeout if a name server is down.
+    // Resolve host names before the default timeout starts. If a name server is down, the lookup
+    // alone would use up that timeout.
     if endpoints.timeout.is_none() {
         spec.resolve_hosts().await;
     }
@@ -255,7 +257,8 @@ impl Headless {
             Self::Man(arguments) => manual::man(arguments, out),
             Self::Recover(arguments) => recover::run(arguments, &mut io::stdin().lock(), out, err),
             Self::Snapshot(arguments) if !arguments.is_save() => snapshot::run(arguments, out),
-            // `client` may have endless input, so it needs a writer that reports errors.
+            // `out` ignores write errors. `client` may have endless input, so it writes to standard
+            // output directly in order to notice when that is closed.
             Self::Client(_) => self.run_with_session(&mut io::stdout(), err),
             Self::UpgradeCheck(arguments) => block_on(plan::upgrade_check(arguments, out)),
             Self::Snapshot(arguments) if let Some(save) = arguments.planned_save() => {
@@ -313,8 +316,8 @@ impl Headless {
             Self::Ctl(arguments) => Some(ctl::Script::read(arguments)?),
             _ => None,
         };
-        // Report an invalid topic before connecting. On other engines the topic may be a member
-        // name, which is not known yet.
+        // Validate the topic of `why` before connecting. Skip this for external engines: their
+        // topic may be a member name, and the names are not known yet.
         if let Self::Why(arguments) = self
             && !arguments.endpoints.resolve().is_ok_and(|target| target.is_foreign())
         {

@@ -14,7 +14,8 @@ use crate::session::handle::is_settled;
 const VIEW_INTERVAL: Duration = Duration::from_millis(200);
 const SURVEY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How many minimum election timeouts to wait for a group to elect a leader.
+/// How long to wait for a Raft group to elect a leader, as a multiple of the minimum election
+/// timeout.
 const ELECTION_TIMEOUTS: u32 = 4;
 
 /// A reader of all groups, if the cluster has many and the user has not chosen one.
@@ -27,7 +28,8 @@ pub(super) async fn view(
     needed: fn(&ClusterView) -> Duration,
 ) -> Arc<ClusterView> {
     let mut view = session.status(timeout).await;
-    // A load balancer may just have switched to another member.
+    // The view of an external engine can be incomplete if a load balancer has just switched to
+    // another member. Wait for it to settle.
     if view.is_polled() && !is_settled(&view) {
         view = session.settled(timeout).await;
     }
@@ -39,7 +41,8 @@ pub(super) async fn view(
     view
 }
 
-/// Waits until the session's group can be diagnosed, and elections in other groups have ended.
+/// Observes the session's Raft group long enough to diagnose it. If the cluster has other groups,
+/// also waits a limited time for their elections to end.
 pub(super) async fn diagnosis(
     session: &Session,
     groups: &mut Groups,

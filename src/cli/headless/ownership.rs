@@ -16,7 +16,8 @@ use rustix::fs::{Dir, Mode, OFlags, open, openat};
 use crate::cli::paths::resolved;
 use crate::util::durable::is_system_entry;
 
-/// The new owner may control the parent directory, so symbolic links are never followed.
+/// The flags for opening a file to change its owner. Symbolic links are never followed, because the
+/// new owner may control the parent directory and could plant one.
 const OPEN_FLAGS: OFlags = OFlags::RDONLY.union(OFlags::NOFOLLOW).union(OFlags::NONBLOCK).union(OFlags::CLOEXEC);
 
 /// A change of owner that is planned before the data directory is created, and applied afterwards.

@@ -114,7 +114,7 @@ fn print_result(id: NodeId, name: Option<&str>, to: &Path, out: &mut dyn Write) 
 
 /// Returns the default destination, which is `data_dir` with the suffix `.recovered`.
 fn default_destination(data_dir: &Path) -> PathBuf {
-    // `.` and `..` have no name to extend.
+    // A suffix cannot be appended to `.` or `..`, so resolve them to the directory's real name.
     let data_dir = if data_dir.file_name().is_some() { data_dir } else { &resolved(data_dir) };
     let mut name = data_dir.components().as_path().as_os_str().to_owned();
     name.push(".recovered");

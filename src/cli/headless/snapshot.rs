@@ -123,7 +123,8 @@ impl SnapshotArguments {
         matches!(self.what, SnapshotCommand::Save(_))
     }
 
-    /// Returns the arguments of `snapshot save` if the backup must run as an engine's plan.
+    /// Returns the arguments of `snapshot save` if it runs as a multi-step plan. It does so if the
+    /// cluster's engine has a planner, or with `--dry-run`.
     pub(super) fn planned_save(&self) -> Option<&SaveArguments> {
         let SnapshotCommand::Save(save) = &self.what else { return None };
         (plan::planner(&save.endpoints).is_some() || save.plan.dry_run).then_some(save)

@@ -13,7 +13,8 @@ use tempfile::TempDir;
 use crate::storage::backup::MAGIC;
 use crate::util::{durable, input, output};
 
-/// A backup path, with a temporary file in its place if the path is a stream.
+/// The path of a backup. If it names a stream, such as a pipe, the data passes through a temporary
+/// file.
 pub(super) struct Spool {
     named: PathBuf,
     directory: Option<TempDir>,

@@ -122,7 +122,8 @@ impl<'de> Deserialize<'de> for PeerList {
 #[derive(Clone, Debug, Default)]
 pub struct NodeFile {
     pub values: NodeArguments,
-    /// Warnings about paths that were found in the working directory.
+    /// Warnings about relative paths that were resolved against the working directory instead of
+    /// this file's directory.
     pub warnings: Vec<String>,
     path: PathBuf,
     text: String,
@@ -138,7 +139,8 @@ impl NodeFile {
             if written.as_os_str().is_empty() {
                 return Err(config.invalid(key, "the path is empty: set a path or remove the line".to_owned()));
             }
-            // A node must keep the data and the credentials that it has been running with.
+            // A relative path is normally resolved against the settings file. If it already names
+            // data or credentials under the working directory, the node must keep using those.
             let is_in_use = if key == "data-dir" { has_node_data(written) } else { written.is_file() };
             let resolved = resolve_path_unless(path, written, |_| is_in_use);
             config.warnings.extend(resolved.warning);

@@ -34,7 +34,8 @@ pub(in crate::cli) fn with_variables(node: Command) -> Command {
     node.mut_args(|arg: Arg| {
         let Some(flag) = arg.get_long().filter(|flag| !arg.is_hide_set() && *flag != "check") else { return arg };
         let name = variable_of(flag);
-        // clap counts a switch as given even if its variable turns it off.
+        // clap treats a boolean flag as given whenever its environment variable is set, even to
+        // `false`. In that case, do not connect the variable to the flag.
         let is_off =
             std::env::var(&name).is_ok_and(|value| ["false", "0", "no", "off"].contains(&&*value.to_lowercase()));
         match arg.get_action().takes_values() {
@@ -63,7 +64,7 @@ pub(super) fn own_id(text: &str, map: &[(String, NodeId)]) -> Result<NodeId, Str
     mapped.or_else(|| Some(NodeId(u64::from(ordinal?) + 1))).map_or_else(|| node_id(text), Ok)
 }
 
-/// Warns about variables with the node's prefix that belong to no flag.
+/// Warns about each `RAFT_TUI_NODE_*` environment variable that matches no flag.
 pub(super) fn warn_of_unknown_variables() {
     let node = <super::NodeArguments as clap::Args>::augment_args(Command::new("node"));
     let known: Vec<_> = node.get_arguments().filter_map(Arg::get_long).map(variable_of).collect();

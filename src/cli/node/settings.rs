@@ -311,8 +311,8 @@ impl Sources<'_> {
         let data_dir = self.get(|args| &args.data_dir).ok_or(ConfigError::Missing("data-dir"))?;
         let (peers, join) = self.peers_and_join(&data_dir)?;
         let id = id.ok_or(ConfigError::Missing("id"))?;
-        // A member that was added later may use the same `--peers` as the founding members.
-        // `bootstrap_once` then makes it join through those peers.
+        // A member that is added to an existing cluster may reuse the founding members' `--peers`,
+        // which does not list it. With `bootstrap_once`, it then joins through those peers.
         let is_later_member = !peers.contains_key(&id) && (id_map.is_some() || host::has_joined(&data_dir));
         Ok(NodeConfig {
             id,

@@ -1,4 +1,4 @@
-//! Tests for the subcommands that run without the binary.
+//! Tests that call the subcommands directly, without spawning the binary.
 
 mod commands;
 mod golden;

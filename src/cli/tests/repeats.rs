@@ -26,7 +26,7 @@ fn lines(repeats: &mut EventCollapser, all: impl Iterator<Item = ClusterEvent>) 
 }
 
 #[test]
-fn repeats_print_at_powers_of_four_and_with_final_count() {
+fn repeated_event_prints_at_powers_of_four_and_with_final_count() {
     let mut repeats = EventCollapser::new(LineFormat::Text);
     let printed = lines(&mut repeats, attempts(3, 3_000, 25));
     let pre_votes: Vec<_> = printed.iter().filter(|line| line.contains("could win term 8")).collect();

@@ -336,7 +336,7 @@ async fn watch_stops_after_given_duration() {
         watch::run(session, &arguments, &mut out, &ShutdownSignal::never()).await.expect("the command should run");
     assert_eq!(exit, Exit::Success);
     let text = String::from_utf8(out).expect("the output should be UTF-8");
-    // The write status varies, because the first entry may not be synced yet.
+    // Ignore the word after "writes". It depends on whether the first entry has been synced yet.
     assert!(text.starts_with("= n1 leads term 1, 1 of 1 nodes up, writes "), "{text}");
     guard.join().await;
 }

@@ -46,7 +46,7 @@ fn log_lines_are_sanitized_and_buffered_until_open() {
     telemetry.close(true);
 
     let text = std::fs::read_to_string(&file).expect("the log should be readable");
-    // Other tests of this process log too.
+    // Keep only this test's lines, because other tests in this process write to the same log.
     let lines: Vec<_> =
         text.lines().filter_map(|line| line.split_once("Z ").filter(|(_, rest)| rest.contains(" nasty: "))).collect();
     let bare: Vec<_> = lines.iter().map(|(_, rest)| *rest).collect();

@@ -62,7 +62,8 @@ fn classify(operation: &Operation) -> Option<(HookKind, NodeId, Option<NodeId>)>
         Operation::Crash(Target::Node(node)) => Some((HookKind::Crash, node, None)),
         Operation::Pause(Target::Node(node)) => Some((HookKind::Pause, node, None)),
         Operation::Isolate(Target::Node(node)) => Some((HookKind::Isolate, node, None)),
-        // A packet filter cannot cut one direction, because TCP needs its acknowledgements.
+        // Hooks support only two-way cuts. Filtering packets in one direction would also stall the
+        // other, because TCP acknowledgements would be lost.
         Operation::Link { links: Links::Between(node, peer), rule: LinkRule::Cut { kind: None } } => {
             Some((HookKind::Cut, node, Some(peer)))
         }

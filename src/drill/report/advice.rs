@@ -279,8 +279,8 @@ fn client_advice(report: &DrillReport) -> Vec<Advice> {
     all
 }
 
-/// Returns the view `now` without the probe losses from before `start`, which an earlier drill may
-/// have caused.
+/// Returns a copy of `now` that shows no loss on links that have lost no probes since `start`.
+/// Older losses may come from an earlier drill.
 pub(crate) fn without_earlier_losses(start: &ClusterView, now: &ClusterView) -> ClusterView {
     let lost = |link: &crate::model::LinkMeasurements| link.counts.sent.saturating_sub(link.counts.arrived);
     let mut now = now.clone();

@@ -1,7 +1,7 @@
 //! Decides when a drill must be aborted.
 //!
-//! One reason is a failure that the drill did not cause, because the drill's fault must never
-//! prolong a real outage.
+//! An injected fault must never prolong a real outage. A drill is therefore also aborted on any
+//! failure that it did not cause.
 
 use super::Interrupt;
 use crate::drill::spec::{Drill, election_timeout_us};
@@ -13,9 +13,10 @@ use crate::model::{ClusterView, Hosting, Links, Operation, RunState, impact};
 use crate::raft::NodeId;
 use crate::util::units::duration;
 
-/// How long a node must be down to count as failed. A console reconnects in less time.
+/// How long a node must be down to count as failed. This leaves the console time to reconnect after
+/// a dropped connection.
 const DOWN_GRACE_US: u64 = 300_000;
-/// How long a node must be silent to count as failed. A busy node responds in less time.
+/// How long a node must be silent to count as failed. A node that is merely busy responds sooner.
 const SILENCE_GRACE_US: u64 = 2_000_000;
 
 /// An election may take this many election timeouts, split votes included.
@@ -134,7 +135,8 @@ struct Bystanders {
 
 impl Bystanders {
     fn expect(&mut self, view: &ClusterView, fault: &Operation, claim: &FaultClaim, is_hooked: bool) {
-        // A packet filter may cut its member off from the console too.
+        // Stop watching the nodes that the fault stops. Do the same for a hook's targets, because
+        // the hook's packet filter may also cut them off from the console.
         self.running.retain(|node| !(claim.stopped().contains(node) || (is_hooked && self.targets.contains(node))));
         self.keeps_majority &= impact::estimate(view, fault).is_none_or(|impact| !impact.loses_quorum);
         if let Operation::Link { links: Links::One { to, .. } | Links::Between(_, to), .. } = fault {

@@ -179,7 +179,7 @@ impl Runner<'_> {
     /// Checks every operation in the steps, and logs the hook commands that will run.
     fn check_steps(&mut self, view: &ClusterView) -> Result<(), Finding> {
         let roles: Vec<NodeId> = match names::roles(view).as_slice() {
-            // There may be no leader yet.
+            // Without a leader there are no roles yet, so assign them in node order.
             [] => view.nodes.iter().map(|node| node.id).collect(),
             roles => roles.to_vec(),
         };

@@ -42,8 +42,8 @@ impl Drop for AlertWatch {
     }
 }
 
-/// Polls the alert command until it succeeds if `until_success` is set, or else until it fails.
-/// Returns `None` on timeout.
+/// Runs the alert command repeatedly until it fails. With `until_success`, runs it until it
+/// succeeds instead. Returns `None` on timeout.
 async fn poll_command(
     alert: ExpectedAlert,
     environment: CommandEnvironment,

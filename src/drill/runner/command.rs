@@ -54,7 +54,8 @@ async fn output(arguments: &[String], environment: &CommandEnvironment) -> io::R
     let err = first_line(child.stderr.take());
     let ended = async {
         let status = child.wait().await;
-        // A process in the background would keep the pipes open.
+        // Kill the command's process group. Any background process that it left behind would keep
+        // the pipes open.
         drop(group);
         status
     };

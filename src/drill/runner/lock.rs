@@ -161,7 +161,8 @@ impl DrillLock {
         Ok(Self { session, heartbeat, taken_by, interrupted })
     }
 
-    /// Returns the name of the drill that is sending heartbeats, if any.
+    /// Returns the name of the drill that holds the lock, if that drill is still sending
+    /// heartbeats.
     pub(super) async fn holder(session: Session) -> Option<String> {
         let reader = LockClient { session, owner_id: String::new() };
         let mut first = None;

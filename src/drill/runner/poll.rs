@@ -19,7 +19,8 @@ use crate::raft::EventKind;
 /// The interval between two samples of the cluster. Nodes report every 50 ms.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// The counters of an external engine may be this much older than the view reports.
+/// An external engine's counters may be this much older than the age that the cluster view gives
+/// for them.
 const COUNTERS_LAG_US: u64 = 300_000;
 
 /// Collects the Raft safety violations that the session detects during a drill.
@@ -123,8 +124,8 @@ impl Runner<'_> {
         self.abort.wait(sleep(POLL_INTERVAL)).await;
     }
 
-    /// Sleeps for one poll interval of real time. The blocking task keeps virtual time from
-    /// advancing.
+    /// Sleeps for one poll interval of real time. The sleep runs in a blocking task, because tokio
+    /// does not advance virtual time while such a task runs.
     pub(super) async fn sleep_in_real_time(&mut self) {
         self.abort.wait(tokio::task::spawn_blocking(|| std::thread::sleep(POLL_INTERVAL))).await;
     }

@@ -63,8 +63,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Adds a note for each probe that failed. A `within` condition holds after one success, so it
-    /// would hide later failures.
+    /// Adds a note to the report for each probe that failed. A `within` condition passes at the
+    /// probe's first success, so failures after that would otherwise go unreported.
     pub(super) fn note_probe_failures(&mut self) {
         for (name, times_us) in self.probes.iter().flat_map(|probes| &probes.failures_us) {
             let count = counted(times_us.len(), "time", "times");

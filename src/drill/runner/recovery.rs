@@ -34,7 +34,7 @@ struct OpenStep {
     /// The readings just before the first fault was injected.
     before: BTreeMap<NodeId, Reading>,
     at_us: u64,
-    /// The duration of the faults, which is set when they are undone.
+    /// How long the faults lasted, or `None` until they are undone.
     lasted_us: Option<u64>,
 }
 
@@ -258,8 +258,8 @@ impl Runner<'_> {
         }
         while let Some(change) = self.undo.member_changes.pop() {
             let Some(undo) = reverse(&change) else {
-                // Keep the earlier changes too, because an irreversible `remove` may rely on an
-                // earlier `add`.
+                // This change cannot be undone, so leave the changes before it in place too. For
+                // example, a `remove` may have relied on the `add` before it.
                 return self
                     .report
                     .notes

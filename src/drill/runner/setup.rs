@@ -1,4 +1,5 @@
-//! Arms the session and switches the cluster to real time for a drill, and reverts both afterwards.
+//! Prepares the session for a drill, and restores it afterwards. The session is armed, which lets
+//! it change the cluster, and the cluster is switched to real time.
 
 use super::DrillSettings;
 use crate::drill::report::verdict::{DrillVerdict, Finding};

@@ -176,8 +176,8 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Resolves a `prepare` or `background` operation, and returns it with its text. Membership
-    /// changes are added to the undo log.
+    /// Resolves the roles in a step's `prepare` or `meanwhile` operation, and returns the operation
+    /// with its text. Membership changes are added to the undo log.
     fn resolve_operation(
         &mut self,
         text: &str,
@@ -196,7 +196,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Starts a task that runs the step's `background` operations in order.
+    /// Starts a background task that runs the step's `meanwhile` operations in order.
     fn start_background(
         &mut self,
         step: &Step,
@@ -269,7 +269,7 @@ impl Runner<'_> {
             self.timeline.record_operation(self.now_us(), text, &now);
         }
         self.invalidate_probes();
-        // A hook may take seconds to reach its member.
+        // A hook command may take seconds to inject its fault, so time the fault from now.
         let at_us = if self.undo.has_lease() { self.now_us() } else { at_us };
         self.log(&format!("{}: {}", step.note, texts.join("; ")));
         if step.expect.iter().any(|condition| condition.metric == Metric::TargetWrites) {
@@ -375,16 +375,16 @@ impl Runner<'_> {
     }
 }
 
-/// Returns the forecasts with a number above `since`, along with their results so far.
+/// Returns the forecasts made after forecast number `since`, with their results so far.
 fn forecasts(view: &ClusterView, since: u64) -> Vec<StepForecast> {
     let new = view.forecast_log.forecasts.iter().filter(|past| past.number > since);
     let convert = |past: &PastForecast| StepForecast {
         fault: grammar::print(&past.forecast.operation),
         expected: insight::describe_forecast(view, &past.forecast),
         result: match &past.result {
-            Some(ForecastResult::Correct { .. }) => ForecastResult::Right,
+            Some(ForecastEvaluation::Correct { .. }) => ForecastResult::Right,
             Some(ForecastEvaluation::Wrong { .. }) => ForecastResult::Wrong,
-            Some(ForecastResult::Inconclusive(_)) | None => ForecastResult::Undecided,
+            Some(ForecastEvaluation::Inconclusive(_)) | None => ForecastResult::Undecided,
         },
         actual: insight::describe_forecast_result(past),
     };

@@ -197,7 +197,8 @@ impl Show {
         scene_sample(view, &self.context).evaluate(&condition).map(|(holds, _)| holds)
     }
 
-    /// Returns the next operation needed to make the cluster healthy, or starts the first step.
+    /// Returns the next operation needed to make the cluster healthy. Once it is healthy, starts
+    /// the scene's first step.
     fn prepare(&mut self, view: &ClusterView) -> Option<Operation> {
         let any_node = |wanted: fn(&RunState) -> bool| view.nodes.iter().any(|node| wanted(&node.run_state));
         let missing = if view.stopped {
@@ -269,8 +270,9 @@ impl Show {
             filled.and_then(|text| names::resolve_roles(&text, &names::roles(view), names::new_node(&members)));
         match filled.map_err(|reason| reason.0).and_then(|line| grammar.parse(&line).map_err(|error| error.message)) {
             Ok(operation) => {
-                // Inject faults before resuming the clock, so that they take effect together. This
-                // works only in-process, because stopped processes cannot accept faults.
+                // If the show has stopped the clock, resume it before the operation. On an
+                // in-process cluster, faults and heals go first, so that they take effect together.
+                // Child processes cannot accept them while stopped.
                 let is_setup =
                     impact::is_fault(&operation) || matches!(operation, Operation::Heal | Operation::HealLinks(_));
                 if self.has_paused && !(is_setup && view.session.hosting == Hosting::InProcess) {
@@ -323,7 +325,7 @@ impl Show {
         }
     }
 
-    /// Whether the audience is being asked.
+    /// Returns whether the scene is asking the audience a question.
     #[must_use]
     pub const fn is_asking(&self) -> bool {
         matches!(self.phase, Phase::Asking)

@@ -75,7 +75,7 @@ pub struct MetricInfo {
 const ROLES: &[&str] = &["leader", "follower", "candidate", "pre-candidate", "learner"];
 const PRESENCES: &[&str] = &["up", "silent", "unheard", "starting", "paused", "down", "halted"];
 
-/// The reasons for which a node can be blocked. The reason for a cut link includes its direction.
+/// The reasons why a node can be blocked. A cut link has one name for each direction.
 const BLOCK_REASONS: &[&str] = &[
     "nothing",
     "down",

@@ -36,7 +36,8 @@ const DEFAULT_BASELINE_US: u64 = 2_000_000;
 const DEFAULT_ALERT_TIMEOUT_US: u64 = 30_000_000;
 /// The default time limit of a drill.
 const DEFAULT_TIME_BOX_US: u64 = 5 * 60 * 1_000_000;
-/// The maximum time limit of a drill, which must end while an attached session is still armed.
+/// The maximum time limit of a drill. An attached session may change the cluster only for a limited
+/// time after it is armed, and the drill must end within that time.
 pub const TIME_BOX_US_MAX: u64 = 14 * 60 * 1_000_000;
 /// The default pause between two runs of a probe.
 const DEFAULT_PROBE_INTERVAL_US: u64 = 500_000;
@@ -44,15 +45,16 @@ const DEFAULT_PROBE_TIMEOUT_US: u64 = 2_000_000;
 const PROBE_US_MIN: u64 = 10_000;
 const DEFAULT_CLIENTS: u64 = 4;
 const DEFAULT_RATE: u32 = 100;
-/// The load is limited so that the client history stays small enough to check.
+/// The maximum number of clients. Together with `RATE_MAX`, it keeps the client history small
+/// enough to check.
 pub const CLIENTS_MAX: u64 = 64;
 pub const RATE_MAX: u32 = 2_000;
 /// The default conditions that must hold before and after a drill.
 const DEFAULT_STEADY_STATE: [&str; 3] = ["leaders == 1", "in_sync == all", "writes_ok == 100%"];
 
-/// The entry of the `never` list that forbids faults that lose the quorum.
+/// In a drill's `never` list, this word forbids faults that cost the cluster its quorum.
 pub const LOSE_QUORUM: &str = "lose-quorum";
-/// The entry of the `never` list that forbids faults that lose the leader.
+/// In a drill's `never` list, this word forbids faults that cost the cluster its leader.
 pub const LOSE_LEADER: &str = "lose-leader";
 
 /// An error in a drill or scene file.

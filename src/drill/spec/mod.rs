@@ -130,8 +130,9 @@ impl Drill {
         self.scale_to(view).into_iter().chain(lacks_pre_vote.then(|| note.to_owned())).collect()
     }
 
-    /// Lengthens `time_box`, `ttl` and `within` if an external engine's election timeout exceeds
-    /// `timed_for`. The factor is a multiple of 0.5. Returns a note for the report.
+    /// Scales up the drill's time limits if an external engine's election timeout exceeds
+    /// `timed_for_us`. The factor is the ratio of the two, rounded up to a multiple of 0.5. It
+    /// applies to `time_box`, `ttl` and `within`. Returns a note for the report.
     fn scale_to(&mut self, view: &ClusterView) -> Option<String> {
         let timeout_us = election_timeout_us(view).filter(|_| view.is_polled())?;
         let halves = Some(timeout_us.saturating_mul(2).div_ceil(self.timed_for_us?)).filter(|halves| *halves > 2)?;
@@ -152,8 +153,8 @@ impl Drill {
         ))
     }
 
-    /// Disables the drill's clients. User-written conditions on client metrics are kept, so that
-    /// the admission check refuses the drill.
+    /// Disables the drill's clients, and removes the default conditions on client metrics. If the
+    /// user wrote such a condition, it is kept, so that the drill is refused before it starts.
     pub(crate) fn drop_clients(&mut self) {
         self.clients = 0;
         if self.steady_state == default_steady_state() {
@@ -175,8 +176,8 @@ impl Drill {
         })
     }
 
-    /// Returns the entry of the `never` list that forbids a fault for every cluster size and
-    /// leader.
+    /// Checks whether the `never` list forbids the fault in `text`, whatever the cluster's size and
+    /// leader. If so, returns the matching entry.
     fn always_forbidden_by(&self, text: &str) -> Option<&str> {
         let mut nodes: Vec<_> = (1..=NODES_MAX).map(NodeId).collect();
         let mut word = None;

@@ -35,7 +35,8 @@ fn respond(store: &mut BTreeMap<Bytes, Vec<Bytes>>, sent: ClientRequest, rng: &m
     }
 }
 
-/// Runs overlapping clients through several keys each. Some operations are still open at the end.
+/// Simulates concurrent clients that each use several keys. Some operations are still pending at
+/// the end.
 fn run(seed: u64) -> (Ledger, Vec<HistoryRecord>) {
     let mut ledger = Ledger::new(CLIENTS, "a drill", 7, seed);
     let mut recorder = Recorder::new();

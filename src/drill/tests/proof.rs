@@ -225,7 +225,7 @@ fn clock_skew_is_verified_by_reported_time() {
         ("skew-clock n1 2", 4_000_000, false),
         ("skew-clock n1 1/2", 2_000_000, true),
         ("skew-clock n1 1/2", 4_000_000, false),
-        // A normal clock is within 15% of this rate, but must not count as skewed.
+        // An unskewed clock is within the 15% tolerance of rate 1.1, but must not count as skewed.
         ("skew-clock n1 1.1", 4_000_000, false),
     ] {
         let proof = proof(fault, |measured| {

@@ -18,8 +18,8 @@ use crate::server::Timing;
 use crate::session::Session;
 use crate::support::session::without_injectors;
 
-/// Builds a drill from TOML fragments. The baseline is long enough to have writes in both halves
-/// even on a busy machine.
+/// Builds a drill from TOML fragments. The baseline period lasts two seconds, so that each half of
+/// it has writes even on a busy machine.
 fn drill(extra: &str, step: &str) -> Drill {
     let text = format!(
         "[drill]\nname = \"test\"\nhypothesis = \"it holds\"\n{extra}\n[baseline]\nfor = \"2s\"\n[[step]]\n{step}\n"
@@ -56,7 +56,8 @@ async fn leader_crash_drill_passes() {
     assert_eq!(report.verdict, DrillVerdict::Held, "{report:#?}");
     let step = &report.steps[0];
     let [forecast] = step.forecasts.as_slice() else { panic!("{step:?}") };
-    // On a busy machine, a different node may win, so accept a wrong forecast too.
+    // On a busy machine, the forecast may name the wrong election winner. Require only that it was
+    // judged.
     assert!(forecast.result != ForecastResult::Undecided && forecast.fault == step.faults[0], "{forecast:?}");
     assert!(forecast.expected.contains("takes over") && forecast.actual.contains("took over"), "{forecast:?}");
     assert!(step.proof.as_ref().is_some_and(|proof| proof.verified), "{step:?}");

@@ -164,7 +164,8 @@ fn aborted_drill_still_verifies_healing() {
     assert_eq!(report.verdict, DrillVerdict::Aborted, "{report:#?}");
     let over = report.timeline.iter().any(|moment| moment.text.starts_with("healed: isolate n"));
     assert!(over && report.notes.is_empty(), "{report:#?}");
-    // Without healing, the cluster never recovers, and `Broke` takes precedence over `Aborted`.
+    // If the fault is not healed, the cluster never recovers. The verdict `Broke` then takes
+    // precedence over `Aborted`.
     let report = aborted(false);
     assert_eq!(report.verdict, DrillVerdict::Broke, "{report:#?}");
     assert!(report.notes.iter().any(|note| note.contains("persisted after it was undone: no probe")), "{report:#?}");

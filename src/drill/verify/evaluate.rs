@@ -133,17 +133,17 @@ pub(crate) enum Fact {
         test: EntryTest,
         nodes: Vec<NodeId>,
     },
-    /// `n2 last_index 2 votes`
+    /// `n2 has 2 votes`
     Votes(NodeId, usize),
     /// `n4 voted for n2`
     VotedFor(NodeId, NodeId),
-    /// `n3 last_index a snapshot`
+    /// `n3 has a snapshot`
     HasSnapshot(NodeId),
     /// `n3 is removed`
     Removed(NodeId),
     /// `n1 reaches n2`, `n1 cannot reach n3`
     Reaches(NodeId, NodeId, bool),
-    /// `the answer last_index Oslo`
+    /// `the answer has Oslo`
     Answer(String),
     Condition(DrillCondition),
 }

@@ -21,7 +21,8 @@ const INITIAL_CAPACITY: usize = 2 << 10;
 /// because the order of events is sufficient.
 #[derive(Serialize, Deserialize)]
 enum StoredEvent {
-    // These compact variants cover client names such as `c7` and delta-encoded decimal values.
+    // Compact variants for the common case: a client name such as `c7`, and a decimal value. The
+    // value is stored as the difference from the previous one.
     Get { client: u64 },
     Set { client: u64, value: i64 },
     Read { value: i64 },
@@ -92,7 +93,7 @@ impl StoredEvent {
 /// All events on one key, in about 8 bytes per operation.
 #[derive(Clone, Debug, Default)]
 pub struct KeyHistory {
-    /// Encoded pairs of a difference of operation numbers and a [`StoredEvent`].
+    /// The encoded events. Each is a delta-encoded operation number followed by a [`StoredEvent`].
     events: Vec<u8>,
     ops: DeltaCodec,
     values: DeltaCodec,

@@ -27,7 +27,7 @@ const WINDOW_US: u64 = 1_000_000;
 
 /// The maximum number of time slots in a load curve.
 const MAX_SLOTS: u64 = 200;
-/// The slot lengths to choose from for a load curve.
+/// A load curve divides the drill into time slots. These are the possible slot lengths.
 const SLOT_LENGTHS_US: [u64; 5] = [100_000, 200_000, 500_000, 1_000_000, 2_000_000];
 /// The slot length for drills that are too long for any of [`SLOT_LENGTHS_US`].
 const SLOT_US_MAX: u64 = 5_000_000;
@@ -102,7 +102,7 @@ struct StepWrites {
 #[derive(Clone, Debug, Default)]
 struct KeyState {
     history: KeyHistory,
-    /// The last number that was acknowledged, or 0.
+    /// The value of the last acknowledged write to this key, or 0 if there is none.
     acknowledged: u64,
     /// The values of writes with an unknown outcome, which may still take effect.
     unknown: BTreeSet<u64>,
@@ -277,7 +277,7 @@ impl Ledger {
         self.target_writes = enabled.then_some(0);
     }
 
-    /// Counts a direct write that a target of the fault acknowledged.
+    /// Counts an acknowledged write that was sent directly to a node targeted by the fault.
     pub fn record_target_write(&mut self) {
         self.target_writes = self.target_writes.map(|writes| writes + 1);
     }

@@ -15,7 +15,8 @@ use crate::raft::{Epoch, NodeId};
 use crate::transport::faults::Rules;
 use crate::util::units::{counted, duration, size};
 
-// A node reports why it halted only as text. Drills of every release look for these phrases in it.
+// A node reports its halt reason only as text, so drills search that text for these phrases. Do not
+// change them, because other releases search for them too.
 const HALT_DISK_FAILED: &str = "injected fault";
 const HALT_DISK_FULL: &str = "the disk is full";
 
@@ -48,13 +49,14 @@ pub enum FaultClaim {
 /// The minimum duration needed to verify a degraded link or a skewed clock.
 const MIN_SAMPLING_US: u64 = 3_000_000;
 
-/// Two readings of the same start time differ by at most this, in microseconds.
+/// How much two readings of a process's start time can differ if it has not restarted.
 const START_JITTER_US: u64 = 1_500_000;
 
 /// A link probe is overdue after this long. Nodes send one probe per second.
 const PROBE_DUE_US: u64 = 1_500_000;
 
-/// Nodes probe a link more often than this per second only while the link has a fault rule.
+/// The maximum number of probes per second on a normal link. Nodes probe faster only while the link
+/// has a fault rule.
 const MAX_NORMAL_PROBE_RATE: u64 = 5;
 
 /// The minimum number of round trips needed to verify a delay.
@@ -63,11 +65,13 @@ const ROUND_TRIPS_MIN: u64 = 10;
 /// The increase in round-trip time that thread scheduling alone can cause.
 const NOISE_US: u64 = 20_000;
 
-/// Under overload, the leader's queue must exceed its scaled baseline by this many requests.
+/// To show an overload, the leader's queue length must exceed `OVERLOAD_FACTOR` times its baseline
+/// by this many requests.
 const OVERLOAD_QUEUE_MARGIN: u64 = 4;
 /// The factor by which an overload must raise the leader's queue length or the commit rate.
 const OVERLOAD_FACTOR: u64 = 2;
-/// Under overload, commits per second must exceed their scaled baseline by more than this.
+/// To show an overload, commits per second must exceed `OVERLOAD_FACTOR` times their baseline by
+/// more than this.
 const OVERLOAD_COMMIT_MARGIN: u64 = 50;
 
 /// The result of verifying a fault.
@@ -252,7 +256,7 @@ impl FaultClaim {
             Operation::Partition(groups) => {
                 let mut groups = groups.clone();
                 if let [one] = groups.as_slice() {
-                    // A single group is partitioned from all other members.
+                    // If the operation names only one group, the remaining members form the second.
                     let rest = members.iter().copied().filter(|node| !one.contains(node)).collect();
                     groups.push(rest);
                 }
@@ -385,7 +389,8 @@ fn verify_cut(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, Str
             Some(count) => {
                 return (false, format!("{count} {units} from {from} reached {to} although the link was cut"));
             }
-            // A hook may also cut the receiver off from the console. Rely on the reverse link then.
+            // A hook may also cut the receiver off from the console, so that it reports no counts.
+            // The link in the opposite direction then serves as the evidence.
             None if links.contains(&(to, from)) && measured.late.get(&to).is_some_and(|reading| reading.is_down) => {
                 continue;
             }
@@ -395,7 +400,8 @@ fn verify_cut(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, Str
             return (false, format!("{count} probes from {from} reached {to} although the link was cut"));
         }
         let carried = arrived(*link, &measured.long_before, &measured.before).unwrap_or(0);
-        // The only traffic between followers is one probe per second.
+        // A link between followers carries no Raft messages, only one probe per second. Those
+        // probes also count as use of the link.
         let is_alive = measured
             .before
             .get(&to)
@@ -633,7 +639,8 @@ fn verify_bandwidth(links: &[(NodeId, NodeId)], per_second: u64, measured: &Meas
     if before < per_second / 5 * 6 || max < per_second / 2 {
         return (false, format!("{message}: the load is too low to reach the limit"));
     }
-    // Traffic also drops on a busy host, so check the probe rate too. Use both directions, because
+    // Low traffic alone could be caused by a busy host. Nodes probe a link more often while it has
+    // a fault, so check the probe rate too. Take the higher rate of the two directions, because
     // probes queue behind other messages.
     let sent =
         [(from, to), (to, from)].into_iter().filter_map(|link| Some(probes_during_fault(link, measured)?.sent)).max();
@@ -695,7 +702,8 @@ fn verify_probe_share(links: &[(NodeId, NodeId)], rule: LinkRule, measured: &Mea
     if by_chance >= requested {
         return (false, format!("{message}; too few samples, so the fault must last longer"));
     }
-    // A held-back probe is reordered only if another follows soon, so accept a lower share.
+    // The reorder rule delays a probe, which changes the order only if another probe follows soon.
+    // Accept fewer reordered probes than the rule requests.
     let min = if matches!(rule, LinkRule::Reorder { .. }) {
         requested / 4.0
     } else {
@@ -705,8 +713,8 @@ fn verify_probe_share(links: &[(NodeId, NodeId)], rule: LinkRule, measured: &Mea
 }
 
 impl FaultClaim {
-    /// Returns whether the end of the fault needs its own measurement. For other faults, the node's
-    /// return already shows that they have ended.
+    /// Returns whether a measurement must confirm that the fault has ended. Link, slow-disk and
+    /// clock faults need one. The others have ended once the node is back.
     #[must_use]
     pub const fn needs_heal_check(&self) -> bool {
         matches!(self, Self::Cut(_) | Self::Degraded(..) | Self::SlowDisk(..) | Self::Clock(..))

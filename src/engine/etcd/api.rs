@@ -39,8 +39,8 @@ impl From<SourceError> for RequestError {
 
 impl From<GrpcStatus> for RequestError {
     fn from(status: GrpcStatus) -> Self {
-        // After any other error the outcome is unknown. Even "database space exceeded" can follow
-        // an applied write.
+        // Only the errors below prove that the request had no effect. Even "database space
+        // exceeded" can be returned for a write that was applied.
         let is_refused = matches!(status.code, INVALID_ARGUMENT | PERMISSION_DENIED | UNAUTHENTICATED)
             || status.message == "raft proposal dropped";
         Self { was_sent: !is_refused, message: safe(&status.message) }
@@ -92,7 +92,8 @@ impl Api {
         let reply =
             self.member.unary(channel, &format!("/etcdserverpb.{method}"), &request.encode_to_vec(), timeout).await?;
         let message = reply.message()?.map_err(|status| match self.member.refusal(&status) {
-            // The advice about logging in does not apply when access to a key is denied.
+            // `refusal` adds advice about logging in. Omit it for `KV/` calls, where a denial
+            // concerns access to the key.
             error if error.failure == ConnectFailure::Denied && !method.starts_with("KV/") => RequestError::from(error),
             _ => status.into(),
         })?;

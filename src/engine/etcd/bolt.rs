@@ -99,7 +99,8 @@ pub(super) fn for_each(file: &File, bucket: &str, mut visit: impl FnMut(&[u8], &
     let mut root = None;
     database.walk(database.page(meta + META_ROOT)?, |key, (header, _)| {
         if database.bytes(key)? == bucket.as_bytes() {
-            // A small bucket has no root page: its only leaf follows its header.
+            // A small bucket has no root page. It consists of one leaf, stored right after the
+            // bucket's header.
             root = Some(database.page(header)?).filter(|root| *root != 0).or(Some(header + HEADER));
         }
         Ok(())

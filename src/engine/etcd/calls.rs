@@ -248,8 +248,8 @@ impl Member {
         let reply = self.cluster.authenticate(channel, &request).await?;
         let token = match reply.message()? {
             Ok(message) => Some(AuthenticateResponse::decode(message).map_err(SourceError::malformed)?.token),
-            // Check the message too, because since etcd 3.6 a learner refuses logins with the same
-            // code.
+            // Authentication is turned off. The status code alone does not show this: since etcd
+            // 3.6, a learner also refuses logins with `FAILED_PRECONDITION`.
             Err(status) if status.code == FAILED_PRECONDITION && status.message.contains("not enabled") => None,
             Err(status) => {
                 let error = self.refusal(&status);
@@ -282,13 +282,13 @@ impl Member {
             let status = reply.message()?.err();
             let wants_login =
                 token.is_ok() && status.as_ref().is_some_and(|it| it.message.contains("user name is empty"));
-            // A JWT also becomes invalid when a role changes.
+            // Besides expiring, a JWT token becomes invalid when an etcd user role changes.
             let is_outdated = status
                 .as_ref()
                 .is_some_and(|it| it.code == UNAUTHENTICATED || it.message.contains("revision of auth store is old"));
             match (status.map(|status| status.code), present.map(str::to_owned)) {
-                // The login may have reached a member of another cluster, which has authentication
-                // turned off.
+                // This member requires a token, but the login returned none. The login may have
+                // reached another cluster that has authentication turned off, so log in again.
                 (_, None) if wants_login && !is_renewed && self.credentials().is_some() => {
                     token = self.token(channel, Some("")).await;
                     is_renewed = true;
@@ -314,7 +314,8 @@ impl Member {
         if let Some(given) = valid.iter().find_map(|it| self.cluster.given(it)) {
             return Some(given.clone());
         }
-        // The loopback address of a remote member would connect to the local machine.
+        // Ignore loopback addresses that a remote member advertises, because they would lead to
+        // this machine.
         valid.retain(|it| !options.no_discover && (!address::is_loopback(it) || address::is_loopback(&self.address)));
         valid.into_iter().min_by_key(|it| address::is_loopback(it)).map(str::to_owned)
     }
@@ -356,8 +357,9 @@ impl Call {
         if std::mem::take(&mut self.is_first) && self.member.credentials().is_some() {
             let _ = timeout(SEPARATE_LOGIN_AFTER, self.member.responded_at.subscribe().wait_for(Option::is_some)).await;
         }
-        // A member blocks until it has applied the log index in a token. A member of another
-        // cluster may never reach that index, so also try a separate login.
+        // An auth token contains a log index, and a member blocks the call until it has applied
+        // that index. A member of another cluster may never do so. Therefore also try a token from
+        // a separate login at this member.
         let with_separate_login = async {
             self.separate.credentials()?;
             sleep(SEPARATE_LOGIN_AFTER).await;
@@ -392,9 +394,11 @@ impl Call {
         Ok(reading)
     }
 
-    /// Calls `Status`. A busy member is called twice, because matching a revision to a log index
-    /// needs two replies in quick succession. A slow first reply is returned immediately, since it
-    /// may reveal another cluster.
+    /// Calls `Status`, and calls it again if the member's applied index has moved. Matching a
+    /// revision to a log index then needs two replies in quick succession.
+    ///
+    /// If the first call was slow, the member may belong to another cluster. That reply is returned
+    /// without a second call.
     async fn status(&mut self) -> Result<SourceReading, SourceError> {
         let before = self.applied;
         let began = Instant::now();
@@ -522,8 +526,8 @@ impl Call {
             self.member.is_shared.fetch_or(former.member != reading.member, Ordering::Relaxed);
         }
         reading.is_shared_address = self.member.is_shared.load(Ordering::Relaxed);
-        // `/health` replies have no member ID, so a failure at a shared address cannot be
-        // attributed.
+        // Discard a failed health check if several members share this address. The `/health` reply
+        // does not say which member failed.
         reading.probe.take_if(|probe| probe.is_err() && reading.is_shared_address);
         Ok(reading)
     }
@@ -547,7 +551,8 @@ impl Call {
             member.id.send_replace(reading.member.clone());
             member.responded_at.send_replace(Some(Instant::now()));
         }
-        // If members share a host, the separate HTTP or metrics port belongs to only one of them.
+        // Members on one host cannot share an HTTP or metrics port, so the reply may come from
+        // another member.
         if member.id.borrow().as_ref().zip(reading.member.as_ref()).is_some_and(|(known, id)| known != id) {
             return Err(
                 SourceError::new(ConnectFailure::Other, "a different member responded on that port").persistent()

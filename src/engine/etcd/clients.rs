@@ -1,7 +1,7 @@
 //! Translates the console's key-value commands into etcd's `Put`, `DeleteRange`, `Txn` and `Range`.
 //!
-//! etcd reports revisions, and not the index of a write's entry. Outcomes therefore have the index
-//! zero, which no entry has.
+//! etcd reports the revision of a write, but not its log index. Results therefore use index 0,
+//! which no real entry has.
 
 use std::time::Duration;
 
@@ -21,8 +21,8 @@ use crate::node::ClientOutcome;
 use crate::raft::{Index, LogPosition};
 use crate::session::member::{READ_ONLY, ReplyFuture, USE_CTL_MEMBER, reply_with, unsupported};
 
-/// The request timeout. A partitioned etcd leader would hold a request for seven seconds, by which
-/// time there is a new leader.
+/// The request timeout. Without it, a partitioned etcd leader would hold a request for seven
+/// seconds, even though a new leader is elected sooner.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The values of `Compare.target`.

@@ -70,7 +70,8 @@ pub(super) fn etcdctl(options: &EngineOptions, address: &str, arguments: &str) -
         }
     }
     for (flag, variable, value) in settings {
-        // `etcdctl` refuses a flag whose variable is also set.
+        // `etcdctl` refuses a flag if the equivalent environment variable is set. In that case,
+        // override the variable instead.
         if std::env::var_os(variable).is_some() {
             variables.push(format!("{variable}={value}"));
         } else {
@@ -83,7 +84,8 @@ pub(super) fn etcdctl(options: &EngineOptions, address: &str, arguments: &str) -
 pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {
     let on_leader = |arguments: &str| etcdctl(options, "{leader_address}", arguments);
     let on_member = |arguments: &str| etcdctl(options, "{address}", arguments);
-    // `--cluster` lists the members without logging in, which fails with passwords.
+    // List the voters' addresses instead of using `etcdctl --cluster`. That flag fetches the member
+    // list without logging in, which fails if the cluster requires a password.
     let on_voters = |arguments: &str| etcdctl(options, "{voter_addresses}", arguments);
     [
         Procedure::new(Repair::MoveLeader, "make {node} the leader", Some(&on_leader("move-leader {id}"))),

@@ -37,14 +37,16 @@ pub(super) struct StatusResponse {
     pub(super) errors: Vec<String>,
     #[prost(int64, tag = "9")]
     pub(super) db_size_in_use: i64,
-    /// Reported since etcd 3.6.
+    /// The size limit of the database. Only etcd 3.6 and later report it.
     #[prost(int64, tag = "12")]
     pub(super) db_size_quota: i64,
 }
 
 impl StatusResponse {
-    /// Returns the revision with bounds on its log index. etcd reads the applied index after the
-    /// revision, so the lower bound must come from an earlier reply.
+    /// Returns the revision, with a lower and an upper bound on its log index.
+    ///
+    /// The lower bound is `applied_before`, the applied index from an earlier reply. This reply's
+    /// applied index may be too high, because etcd reads it after the revision.
     pub(super) fn revision_after(&self, applied_before: u64) -> Option<RevisionSample> {
         RevisionSample::new(applied_before, self.header?.revision.try_into().ok()?, self.raft_index)
     }
@@ -110,7 +112,7 @@ pub(super) struct AuthenticateResponse {
     pub(super) token: String,
 }
 
-/// `RangeRequest`. With only a key, it is also a `DeleteRangeRequest`.
+/// etcd's `RangeRequest`. If only `key` is set, it also serves as a `DeleteRangeRequest`.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct KeyRange {
     #[prost(bytes = "bytes", tag = "1")]

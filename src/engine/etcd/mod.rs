@@ -50,7 +50,7 @@ const VARIABLES: ClientVariables = ClientVariables {
 /// etcd's default for `--election-timeout`, in microseconds.
 const ELECTION_TIMEOUT_US: u64 = 1_000_000;
 
-/// Earlier releases report no applied index.
+/// The oldest supported etcd release. Earlier ones report no applied index.
 const OLDEST_VERSION: &str = "3.4";
 
 fn connect(options: &EngineOptions) -> Dial {

@@ -19,8 +19,8 @@ use crate::transport::net::BoxFuture;
 const TIMEOUT: Duration = Duration::from_secs(2);
 const MEMBER_LIST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// etcd logs a warning for each handshake with a client certificate of another CA, so probes are
-/// rare.
+/// The interval between probes of the peer port. It is long because etcd logs a warning for each
+/// TLS handshake whose client certificate comes from another CA.
 const INTERVAL: Duration = Duration::from_mins(10);
 const UNHEALTHY_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -66,8 +66,8 @@ impl PeerPort {
         listed.map(|member| member.peer_address.clone()).or(default)
     }
 
-    /// Connects to a peer URL. The reply has the certificate with TLS, and the cluster ID without
-    /// TLS.
+    /// Connects to a peer URL. If the URL uses TLS, the reply contains the member's certificate.
+    /// Otherwise, it contains the cluster ID.
     async fn contact(&self, url: &str) -> Result<Reply, SourceError> {
         let peer = authority(url);
         // The loopback address of a remote member would connect to the local machine.
@@ -82,8 +82,8 @@ impl PeerPort {
         channel.without_tls().get("/members", TIMEOUT).await
     }
 
-    /// Guesses the member's actual peer URL after the listed URL has failed. Another member's URL
-    /// must be reachable, to rule out a local network problem.
+    /// Guesses the member's actual peer URL after the `listed` one has failed. To rule out a local
+    /// network problem, returns a guess only if another member's peer URL is reachable.
     async fn find_actual_url(&self, listed: &str) -> Option<String> {
         let members = self.member.cluster.members.borrow().clone();
         let id = self.member.id()?;
@@ -119,8 +119,8 @@ impl PeerPort {
             Some(expired) if certificate.days_left < 0 => reading.problems.push((Cause::PeerCertificate, expired)),
             warning => reading.certificate_warning = warning,
         }
-        // A wrong host or issuer is reported only for an unresponsive member, because
-        // --peer-auto-tls verifies neither.
+        // With `--peer-auto-tls`, etcd checks neither the host nor the issuer of a certificate. A
+        // mismatch can thus be harmless, so report it only if the member is unresponsive.
         if is_silent {
             let flaw = if let Some((_, expired)) = reading.problems.first() {
                 Some(expired.clone())

@@ -1,6 +1,7 @@
-//! The presets for the etcd of Kubernetes distributions.
+//! Connection presets for the etcd clusters that Kubernetes distributions run.
 //!
-//! A preset connects to the local member, and finds the other members in its files if it is down.
+//! A preset connects to the local member. If that member is down, the preset reads the member's
+//! files to find the others.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -15,7 +16,8 @@ use crate::transport::address::{self, Purpose};
 
 const ENDPOINT: &str = "etcd+tls://127.0.0.1:2379";
 
-/// The loopback port on which both distributions serve metrics, even without a majority.
+/// The loopback port on which the etcd of kubeadm and k3s serves metrics. It responds even without
+/// a majority.
 const METRICS_PORT: u16 = 2381;
 
 pub(super) const KUBEADM: Preset = Preset {
@@ -70,8 +72,8 @@ fn from_settings(settings: &str) -> Vec<String> {
     list.unwrap_or_default().split(',').filter_map(|member| Some(member.split_once('=')?.1.to_owned())).collect()
 }
 
-/// Returns each member's host with the default client port. The settings file is only a fallback
-/// for the database, because it lacks members that were added later.
+/// Returns each member's host with the default client port. The members are read from `database`.
+/// The `settings` file is only a fallback, because it lists just the initial members.
 fn client_addresses(database: &Path, settings: &Path) -> Vec<String> {
     let mut peer_urls = from_database(database);
     if peer_urls.is_empty() {

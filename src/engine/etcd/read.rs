@@ -40,7 +40,8 @@ struct Vars {
     cmdline: Vec<String>,
 }
 
-/// The field `applied` is omitted, because it runs ahead of the state machine.
+/// etcd's `raft.status` variable. Its `applied` field is not read, because it runs ahead of what
+/// the state machine has applied.
 #[derive(Deserialize)]
 struct RaftStatus {
     id: String,
@@ -94,7 +95,8 @@ fn flag<'a>(cmdline: &'a [String], name: &str) -> Option<&'a str> {
 /// Parses the reply to `GET /debug/vars`.
 pub fn vars(body: &[u8]) -> Result<SourceReading, SourceError> {
     let Vars { status, cmdline } = serde_json::from_slice(body).map_err(|error| {
-        // serde's own message would quote the value, which may be part of the command line.
+        // Report only the position. serde's message could quote part of the server's command line,
+        // which may contain secrets.
         SourceError::malformed(format!("invalid JSON at line {}, column {}", error.line(), error.column()))
     })?;
     let status = status.ok_or_else(|| SourceError::malformed("it has no `raft.status`").persistent())?;
@@ -111,7 +113,7 @@ pub fn vars(body: &[u8]) -> Result<SourceReading, SourceError> {
         Some(ListedFollower {
             silent_us: None,
             id: hex_id(id).filter(|id| *id != member)?,
-            // A new leader has zero for a member that has not answered yet.
+            // A new leader reports match index 0 until the follower answers, so 0 means unknown.
             match_index: Some(progress.match_index).filter(|index| *index > 0),
             next_index: Some(progress.next),
             mode: match progress.state.trim_start_matches("Progress") {
@@ -123,8 +125,8 @@ pub fn vars(body: &[u8]) -> Result<SourceReading, SourceError> {
         })
     };
     let leads = role == Role::Leader;
-    // Take the highest `match` of all members. Since etcd 3.6, the leader's own value rises only
-    // after its disk sync.
+    // Estimate the leader's last index as the highest match index of any member. Since etcd 3.6,
+    // the leader's own match index lags until it has synced its disk.
     let sent = status.progress.values().map(|progress| progress.match_index).max();
     let position = RaftPosition {
         term: Some(status.term),
@@ -246,7 +248,7 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
     let mut in_use = None;
     let mut has_leader = None;
     for sample in prometheus::samples(page) {
-        // Keepalives arrive from member 0, which `hex_id` drops.
+        // etcd counts keepalives under member ID 0. `hex_id` rejects that ID, so they are skipped.
         let peer = |label| hex_id(sample.label(label)?).zip(sample.as_u64());
         match sample.name {
             "etcd_network_peer_received_bytes_total" if let Some((from, bytes)) = peer("From") => {
@@ -277,7 +279,8 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
             _ => {}
         }
     }
-    // Metrics are sorted by name, so a page without `has_leader` may also lack traffic counters.
+    // Reject a truncated page. Metrics are sorted by name, and `has_leader` comes after the traffic
+    // counters. If it is missing, some of them may be missing too.
     if has_leader.is_none() || !page.ends_with('\n') {
         return Err(SourceError::malformed("it is truncated, or has none of etcd's metrics"));
     }

@@ -15,11 +15,11 @@ const MANY_REQUESTS: f64 = 30.0;
 const LARGE_REPLIES_BYTES: f64 = 1e7;
 const DESCRIPTORS_FRACTION: f64 = 0.8;
 const SLOW_COMMIT_SECONDS: f64 = 0.25;
-/// A round trip is slow above this fraction of the election timeout, or 150 ms with etcd's
-/// defaults.
+/// A round trip counts as slow if it takes more than this fraction of the election timeout. With
+/// etcd's defaults, that is 150 ms.
 const ROUND_TRIP_FRACTION: f64 = 0.15;
 
-/// The sum in seconds and the count of a histogram.
+/// The totals of a latency histogram: the sum of its samples, and their number.
 #[derive(Clone, Copy, Debug, Default)]
 struct Total {
     seconds: f64,
@@ -164,8 +164,9 @@ impl Symptoms {
 mod tests {
     use super::*;
 
-    /// Adds a page for each value, which replaces `$` in `lines`. The peers `a` and `b` are
-    /// connected.
+    /// Feeds `Symptoms` one metrics page per value, and returns the causes found after the last
+    /// page. Each page is `lines` with `$` replaced by the value, plus two connected peers, `a` and
+    /// `b`.
     fn causes(lines: &str, values: &[u32]) -> Vec<Cause> {
         let peers = "etcd_network_active_peers{Remote=\"a\"} 1\netcd_network_active_peers{Remote=\"b\"} 1\n";
         let mut symptoms = Symptoms::default();

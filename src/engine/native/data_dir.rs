@@ -62,8 +62,8 @@ impl ClusterFile {
         sync::lock(&self.toml).made.contains(&node.0)
     }
 
-    /// Records that the nodes have stores. Nothing is written until all initial nodes have one, so
-    /// that a new cluster needs only one write.
+    /// Records in `cluster.toml` that `nodes` have created their stores. Does nothing unless
+    /// `nodes` includes all initial nodes, so that a new cluster updates the file only once.
     fn mark_initialized(&self, nodes: &[NodeId]) -> io::Result<()> {
         let mut toml = sync::lock(&self.toml);
         let is_complete = (1..=toml.nodes).all(|first| nodes.contains(&NodeId(first)));
@@ -190,7 +190,8 @@ impl DataDir {
         move || {
             let storage = FjallStorage::open(&dir, &identity, FjallOptions { former, ..FjallOptions::default() })?;
             let (store, epoch) = storage.store();
-            // Only this process starts the node, so the epoch is enough to detect an older copy.
+            // Only this process starts the node, so `epoch` alone detects a store that was replaced
+            // by an older copy. `boot` can stay 0.
             let record = PeerStore { store, control: String::new(), incarnation: Some(Incarnation { epoch, boot: 0 }) };
             stores.remember(identity.node, &record)?;
             let made: Vec<_> = stores.list().into_iter().map(|(node, _)| node).collect();
@@ -279,8 +280,8 @@ fn remove_stale_temp_dirs(temporary: &Path) -> Option<()> {
         let name = entry.file_name();
         let is_ours =
             entry.metadata().is_ok_and(|meta| meta.is_dir() && meta.uid() == rustix::process::geteuid().as_raw());
-        // A new directory is safe from removal, because it is locked before `cluster.toml` is
-        // written.
+        // This cannot remove a directory that another process is still setting up. That process
+        // takes the lock before it writes `cluster.toml`.
         if is_ours && name.to_string_lossy().starts_with(TEMP_DIR_PREFIX) && path.join("cluster.toml").is_file() {
             remove_if_unlocked(&path);
         }

@@ -92,8 +92,8 @@ pub(super) fn to_node_time(clock: &ClusterClock, probed: Vec<LinkMeasurements>) 
     probed.into_iter().map(one).collect()
 }
 
-/// Adds the link rules of all nodes to the base rules. The sender's rules apply to a link, but
-/// either end can cut it.
+/// Adds the link rules that each node has set to `base_rules`. A node can set any rule on its
+/// outgoing links, but can only cut its incoming links.
 pub(super) fn merge_rules(rules: &BTreeMap<NodeId, Rules>, base_rules: Rules) -> Rules {
     let mut all = base_rules;
     for (node, node_rules) in rules {

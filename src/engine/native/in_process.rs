@@ -376,8 +376,9 @@ impl InProcessCluster {
         }
     }
 
-    /// Returns the p99 sync latency if the disk is too slow for an accelerated `pace`. An election
-    /// timeout must last at least 20 syncs.
+    /// Checks whether the disk is too slow for the cluster to be sped up to `pace`. If so, returns
+    /// the p99 sync latency. The disk is too slow if 20 syncs take longer than the shortened
+    /// election timeout.
     fn slow_sync_us(&self, pace: Pace) -> Option<u64> {
         if pace.cluster <= pace.real {
             return None;

@@ -453,7 +453,8 @@ impl ProcessCluster {
             return "the processes keep running".to_owned();
         }
         for node in &running {
-            // Closing standard input makes a leader skip the handover, because no peer will remain.
+            // `terminate` also closes standard input, which tells a leader not to transfer its
+            // leadership. All nodes are stopping, so none could take over.
             self.supervisor.terminate(*node);
         }
         if !self.wait_for_exits(SHUTDOWN_TIMEOUT).await {

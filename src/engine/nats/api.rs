@@ -1,7 +1,8 @@
 //! Transfers leadership on NATS, and implements key-value commands on the console's own stream.
 //!
-//! A key is a subject whose last message holds its value. JetStream does not confirm reads with a
-//! majority, so a read republishes the value on the condition that it is still the latest.
+//! Each key is a NATS subject, and its value is the subject's last message. JetStream does not
+//! confirm reads with a majority. To rule out a stale value, a read writes the value back, which
+//! succeeds only if it is still the latest.
 
 use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
@@ -20,7 +21,7 @@ use crate::engine::polled::operable::EngineApi;
 use crate::engine::polled::track::is_older;
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 use crate::model::RefusalCode;
-use crate::model::exchange::{NodeReply, RequestError};
+use crate::model::exchange::{ControlReply, RequestError};
 use crate::model::request::ControlRequest;
 use crate::node::ClientOutcome;
 use crate::raft::{Index, LogPosition, NodeId};
@@ -219,9 +220,9 @@ impl Api {
         reply_with(async {
             match moved.await {
                 Err(RequestError { was_sent: false, message: reason }) => {
-                    Ok(NodeReply::Refused { code: RefusalCode::NotReady, message: reason })
+                    Ok(ControlReply::Refused { code: RefusalCode::NotReady, message: reason })
                 }
-                moved => moved.map(NodeReply::Done),
+                moved => moved.map(ControlReply::Done),
             }
         })
     }

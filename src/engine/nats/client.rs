@@ -69,7 +69,8 @@ impl Connection {
         }
         self.requests += 1;
         let inbox = format!("{}.{}", self.inbox, self.requests);
-        // The server ignores a request of the system account that has an empty header block.
+        // Never send an empty header block. In the system account, the server would ignore the
+        // request.
         let head = if headers.is_empty() {
             format!("PUB {subject} {inbox} {}\r\n", body.len())
         } else {
@@ -90,7 +91,8 @@ impl Connection {
                 bounds.ok_or_else(|| io::Error::other("the reply is malformed or too large"))?;
             let mut message = vec![0; end + 2];
             self.wire.read_exact(&mut message).await?;
-            // During a partition, two leaders may both reply to an earlier request.
+            // Skip replies to earlier requests. During a partition, one request can get replies
+            // from two leaders.
             if to == inbox {
                 return Ok(if message.starts_with(b"NATS/1.0 503") {
                     None

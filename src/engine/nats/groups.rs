@@ -66,7 +66,8 @@ pub(super) struct Survey {
     directory: Directory,
     servers: Vec<Server>,
     engine: Arc<EngineInfo>,
-    /// When each lagging replica was first seen at its commit index. `None` before the first read.
+    /// For each lagging replica, the time since which its commit index has not moved. `None` until
+    /// the servers have been read once.
     behind: Option<BTreeMap<Lagging, Instant>>,
 }
 
@@ -157,8 +158,9 @@ impl SurveyGroups for Survey {
             let replicas = reports.values().flat_map(|report| report.groups.values());
             let mut unmatched: BTreeSet<_> = replicas.flat_map(RaftzGroup::peer_ids).collect();
             unmatched.retain(|id| self.servers.iter().all(|server| server.id.as_ref() != Some(id)));
-            // Use the error of an unidentified endpoint for missing members only if there are at
-            // least as many such endpoints as missing members.
+            // Some members match no endpoint, and some endpoints have not reported an ID. If there
+            // are enough such endpoints to account for all those members, use the first one's error
+            // to explain their absence.
             let silent: Vec<_> = servers().filter(|(server, _)| server.id.is_none()).collect();
             let silent = silent.first().copied().filter(|_| silent.len() >= unmatched.len());
             let absence = |member: &ListedMember| {

@@ -33,7 +33,8 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
     ..EngineDescriptor::new("nats", "NATS", 8222, connect)
 };
 
-/// `NATS_URL` names client ports, so it cannot supply the addresses.
+/// The environment variables of the NATS client. `NATS_URL` is left out, because it lists client
+/// ports and the console polls monitoring ports.
 const VARIABLES: ClientVariables = ClientVariables {
     ca: "NATS_CA",
     cert: "NATS_CERT",

@@ -24,7 +24,7 @@ const LIST_BYTES_MAX: usize = 64 << 20;
 /// The default account, used if a server has no accounts configured.
 const GLOBAL_ACCOUNT: &str = "$G";
 
-/// Storage is nearly full from this percentage of its limit.
+/// Storage counts as nearly full once it reaches this percentage of its limit.
 const FULL_PERCENT: u64 = 90;
 
 /// The reply of `/varz`.
@@ -142,7 +142,8 @@ impl Monitor {
             let stats = &varz["jetstream"]["stats"];
             let used = stats[kind].as_u64()?;
             let limit = config[format!("max_{kind}")].as_u64().filter(|limit| *limit > 0)?;
-            // Streams that stay within their own `max_bytes` may fill the limit by design.
+            // Streams reserve space with `max_bytes`, and are expected to fill it. Do not warn
+            // while usage stays within the reserved space.
             let is_reserved = Some(used) <= stats[format!("reserved_{kind}")].as_u64();
             (percent(used, limit) >= FULL_PERCENT && !is_reserved)
                 .then(|| (Cause::StorageLimit, format!("it uses {} of its {setting} of {}", size(used), size(limit))))

@@ -45,7 +45,7 @@ struct Peer {
     last_seen: Option<String>,
 }
 
-/// The reply of `/routez`. Two servers are joined by several routes.
+/// The reply of `/routez`. It can list several routes to the same server.
 #[derive(Debug, Deserialize)]
 pub struct Routez {
     #[serde(default)]
@@ -66,8 +66,8 @@ pub(super) struct Route {
 #[derive(Debug)]
 pub struct Routes {
     peers: BTreeSet<String>,
-    /// Whether every reachable peer has a route. Otherwise peers may be behind gateways or leaf
-    /// nodes.
+    /// Whether `peers` lists every reachable server. If not, others may be reachable through NATS
+    /// gateways or leaf nodes.
     is_complete: bool,
 }
 

@@ -37,8 +37,8 @@ impl Cluster {
         Self { lookup: tokio::sync::Mutex::default(), group: Mutex::new(group), options }
     }
 
-    /// Resolves a group name by asking all servers, because each knows only its own streams. Later
-    /// lookups stay in the account of the first match.
+    /// Finds the Raft group named `wanted`. All servers are asked, because each knows only its own
+    /// streams. Once a group has been found, further lookups match only in the same NATS account.
     async fn resolve(&self, wanted: &str) -> Result<(), String> {
         let list = |address| async move {
             let mut monitor = Monitor::new(&self.options, address);
@@ -64,7 +64,8 @@ impl Cluster {
                 Vec::from_iter(names).join("` or `")
             ));
         }
-        // A server that was cut off may still have a former group of that name.
+        // Choose the group that most servers report. A partitioned server may still have an
+        // outdated group with the same name.
         let usual = found.iter().max_by_key(|group| found.iter().filter(|other| other == group).count());
         *followed = Some(
             (*usual.ok_or_else(|| format!("it has no Raft group `{wanted}`; `raft-tui groups` lists them"))?).clone(),
@@ -93,8 +94,8 @@ impl Cluster {
     }
 }
 
-/// The total bytes received from and sent to each peer. The server's counters restart with each
-/// connection.
+/// The total bytes received from and sent to each peer. They are summed here because the server
+/// resets its own counters whenever a route reconnects.
 #[derive(Default)]
 struct Traffic {
     routes: BTreeMap<u64, (u64, u64)>,
@@ -135,15 +136,16 @@ impl Server {
         Self { cluster: Arc::clone(cluster), monitor, settings: None, previous: None, traffic: Traffic::default() }
     }
 
-    /// The internal name and the state of the followed group, if this server runs it.
+    /// Returns the internal name and state of the Raft group that the session watches. Returns
+    /// `None` if this server does not run the group.
     pub(super) async fn state(&mut self) -> Result<Option<(String, RaftzGroup)>, SourceError> {
         let Some(group) = lock(&self.cluster.group).clone() else { return Ok(None) };
         let raftz = self.monitor.raft(&group.account, Some(&group.raft_name)).await?;
         Ok(raftz.into_values().find_map(|mut groups| groups.remove_entry(&group.raft_name)))
     }
 
-    /// Resolves the group again after this server did not list it. The error says why the group is
-    /// missing.
+    /// Looks up the Raft group named `wanted` again, because this server did not list it. If the
+    /// group is still missing, the error says why.
     async fn look_up(&mut self, wanted: &str) -> Result<(String, RaftzGroup), SourceError> {
         let error = |message: String| SourceError::reported(Cause::ReplicaStopped, message);
         self.monitor.check_enabled().await?;
@@ -173,8 +175,8 @@ impl Server {
                 "several servers respond here: list each server's own address",
             ));
         }
-        // A server resets a damaged replica without restarting, so lower values start a new
-        // history.
+        // A server can reset a damaged replica without restarting. If the term or commit index went
+        // down, treat the reply like the first on a new connection.
         let was_reset = self
             .previous
             .replace((state.term, state.committed))
@@ -192,8 +194,8 @@ impl Server {
         });
         // The metadata group of a supercluster spans clusters with different names.
         let cluster = if settings.has_only_routes { &settings.cluster } else { "nats" };
-        // Ignore the cluster name of a server without routes, which is more likely misconfigured
-        // than part of a second cluster.
+        // A server without routes is more likely misconfigured than part of a second cluster, so
+        // ignore its cluster name.
         let is_named =
             !routez.routes.is_empty() || !settings.has_only_routes || self.cluster.options.addresses.len() == 1;
         let reading = if is_named { reading.with_cluster_name(format!("{cluster}:{wanted}")) } else { reading };

@@ -22,7 +22,8 @@ use crate::transport::address;
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 
-/// The timeout is short because an isolated follower hangs while it forwards the autopilot call.
+/// The timeout for reading autopilot's report. It is short because a follower forwards the call to
+/// the leader, and hangs if it is isolated.
 const AUTOPILOT_TIMEOUT: Duration = Duration::from_millis(800);
 const AUTOPILOT_DENIED_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -55,8 +56,8 @@ impl SharedState {
         self.responded_at.get(id).is_none_or(|at| at.elapsed() > SILENT_AFTER)
     }
 
-    /// Returns whether another unjoined server sees fewer gossip members, and so is the likelier
-    /// cause.
+    /// Returns whether another server that has not joined sees fewer than `gossip_size` members in
+    /// gossip. That server is then more likely to be holding up the cluster.
     fn waits_for_another(&self, gossip_size: u64) -> bool {
         self.unjoined.iter().any(|(id, size)| *size < gossip_size && !self.is_silent(id))
     }
@@ -92,8 +93,8 @@ impl Agent {
         }
     }
 
-    /// Reads autopilot's report if a server is unresponsive. On a follower, only an unresponsive
-    /// leader triggers the call.
+    /// Reads autopilot's report to learn about unresponsive servers. The leader is asked if any
+    /// server is unresponsive. A follower is asked only if the leader is unresponsive.
     async fn read_autopilot(&mut self, reading: &SourceReading) -> Option<BTreeMap<String, PeerContact>> {
         let mut autopilot = std::mem::take(&mut self.autopilot);
         let position = reading.position.as_ref()?;
@@ -120,7 +121,8 @@ impl Agent {
         };
         lock(&self.cluster.known).names.extend(servers.iter().filter_map(named));
         let mut contacts = autopilot.update(servers);
-        // A new leader needs a moment for its first report.
+        // After an election, autopilot takes a moment to report on the members. Mark those without
+        // a report as pending.
         for member in reading.members.iter().flatten().filter(|_| self.autopilot_denied_at.is_none()) {
             contacts.entry(member.id.clone()).or_insert(PeerContact::Pending);
         }
@@ -138,7 +140,7 @@ impl Agent {
         let peers: Vec<String> = self.channel.get("/v1/status/peers?stale", TIMEOUT).await.ok()?.json().ok()?;
         let mut members = lock(&self.cluster.known).members.clone();
         if members.is_empty() {
-            // Until a server reports the ids, the Raft addresses replace them.
+            // Use the Raft addresses as member IDs until a server reports the real ones.
             let by_address = |peer: String| ListedMember {
                 id: peer.clone(),
                 name: peer.clone(),

@@ -13,8 +13,8 @@ use crate::engine::polled::json::go_duration;
 use crate::engine::polled::progress::ReportedProgress;
 use crate::model::PeerContact;
 
-/// The maximum age of a new value. Autopilot polls every 2 s, and the console polls autopilot every
-/// second.
+/// How old a value from autopilot can be when the console first sees it. Autopilot polls the
+/// servers every 2 s, and the console polls autopilot every second.
 const REPORT_AGE: Duration = Duration::from_secs(3);
 const LOST_AFTER: Duration = Duration::from_secs(7);
 

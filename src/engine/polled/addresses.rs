@@ -39,16 +39,16 @@ impl MemberAddresses {
         Self { given: options.addresses.clone(), guessed_port: port.map(str::to_owned), ..Self::default() }
     }
 
-    /// Records which member responded at an address, and marks the reading if the address is
-    /// shared.
+    /// Records which member responded at `address`. Sets `is_shared_address` in `result` if the
+    /// address leads to several members.
     pub(super) fn observe(&mut self, address: &str, result: &mut Result<SourceReading, SourceError>) {
         match result {
             Ok(SourceReading { member: Some(id), members, is_shared_address, .. }) => {
                 let listed = |id: &str| members.iter().flatten().find(|member| member.id == id);
                 let former = self.identified.insert(address.to_owned(), id.clone());
                 let has_switched = former.is_some_and(|former| former != *id && listed(&former).is_some());
-                // An address is no longer shared once it matches the member's host. Pods can swap
-                // addresses.
+                // Kubernetes pods can swap addresses, which makes an address look shared. Stop
+                // treating it as shared once its host matches the responding member's Raft address.
                 let is_own =
                     listed(id).is_some_and(|member| address::host(&member.peer_address) == address::host(address));
                 if *is_shared_address || has_switched {
@@ -61,8 +61,8 @@ impl MemberAddresses {
             Err(SourceError { member: Some(id), .. }) => {
                 self.identified.insert(address.to_owned(), id.clone());
             }
-            // Mark the address as taken, so that a server without an ID is not paired with an
-            // arbitrary member.
+            // A server responded here, but without an ID. Mark the address as taken, so that
+            // `locate` does not assign it to an arbitrary member.
             Err(SourceError { failure: ConnectFailure::Reported(_), .. }) => {
                 self.identified.entry(address.to_owned()).or_default();
             }
@@ -91,8 +91,10 @@ impl MemberAddresses {
             .then_some(Location { address: guess, is_guess: true })
     }
 
-    /// Returns the address of each member. Unlocated members are paired in name order with the
-    /// endpoints that never responded, such as dead tunnels, if their numbers are equal.
+    /// Returns the address of each member.
+    ///
+    /// Some members may have no known address, and some endpoints, such as dead tunnels, may never
+    /// have responded. If there are equally many of each, they are paired in order of member name.
     pub(super) fn locate(&self, members: &[ListedMember]) -> Vec<Option<Location>> {
         let mut locations: Vec<_> = members.iter().map(|member| self.locate_one(member, members)).collect();
         let is_spare = |given: &&String| {

@@ -28,7 +28,7 @@ pub struct CertificateStatus {
     pub is_renewal_due: bool,
     /// Whether the certificate is valid for the host that was dialed.
     pub lists_host: bool,
-    /// A hash of the name and the key id of its issuer.
+    /// A hash of the issuer's name and key ID.
     #[serde(default)]
     pub issuer: u64,
 }

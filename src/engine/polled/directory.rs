@@ -25,8 +25,8 @@ const HASH_BITS: u32 = 48;
 #[derive(Debug, Default)]
 pub struct Directory {
     members: BTreeMap<String, (NodeId, MemberLabel)>,
-    /// The highest id that was in any member list. Lower ids that are not in the present list were
-    /// removed.
+    /// The highest `NodeId` seen in any member list. A member with a lower ID that is not in the
+    /// current list has been removed.
     last_listed: Option<NodeId>,
     pub(super) addresses: MemberAddresses,
     /// The newest commit index that a leader has reported.
@@ -97,8 +97,8 @@ impl Directory {
         self.members.get(native_id).is_some_and(|(_, label)| label.name != label.native_id)
     }
 
-    /// Sets a member's name. If `is_shared` is true, the start of the ID is appended to make it
-    /// unique.
+    /// Sets a member's name. `is_shared` means that another member has the same name. The first
+    /// four characters of the ID are then appended to tell them apart.
     pub fn set_name(&mut self, native_id: &str, name: &str, is_shared: bool) {
         let verbatim = Some((native_id.to_owned(), name.to_owned()));
         let suffix: String = native_id.chars().take(4).collect();

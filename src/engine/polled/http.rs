@@ -27,7 +27,7 @@ use crate::util::units::size;
 /// The default size limit for a reply. A metrics page has a few hundred kilobytes.
 const REPLY_BYTES_MAX: usize = 8 << 20;
 
-/// A gRPC message follows a flag for compression and four bytes of length.
+/// The size of the prefix of a gRPC message: a one-byte compression flag and a four-byte length.
 const PREFIX_BYTES: usize = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! JSON over HTTP, as NATS, Vault, Nomad and Consul serve it.
 //!
-//! Replies are parsed into the few fields that are needed, and errors never quote them: an agent's
-//! reply includes its configuration.
+//! A reply can include the server's configuration. Only the needed fields are therefore parsed, and
+//! error messages never quote a reply.
 
 use std::time::Duration;
 

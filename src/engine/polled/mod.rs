@@ -67,7 +67,7 @@ pub trait Source: Send {
 #[derive(Clone, Debug)]
 struct Alert {
     changed_at: Instant,
-    /// The numbers of the members that may have a problem.
+    /// The members that may have a problem, identified by `Member::number`.
     suspects: BTreeSet<u64>,
 }
 
@@ -175,7 +175,8 @@ impl Member {
                 let interval_us = (interval.as_micros() as u64).max(1);
                 self.cluster.instant((self.cluster.us(began) / interval_us + 1) * interval_us)
             }
-            // At this rate, four samples span a little more than two election timeouts.
+            // Poll every 0.8 election timeouts, so that four samples span a little more than two
+            // timeouts.
             SourceRole::Counters | SourceRole::Members if is_recent => {
                 began + interval.min(POLL_INTERVAL_MIN.max(election_timeout * 4 / 5))
             }

@@ -51,7 +51,8 @@ impl<Api: EngineApi> NodeHandle for Operable<Api> {
 
     fn send(&self, request: ControlRequest, _: Option<Precondition>) -> Box<dyn ReplyFuture> {
         match request {
-            // External engines have no equivalent of `arm`, so only the session enforces it.
+            // External engines have no equivalent of `arm`, which enables changes to a cluster. The
+            // session alone enforces it.
             ControlRequest::Arm { .. } | ControlRequest::Disarm => done(),
             request => self.api.send(request),
         }

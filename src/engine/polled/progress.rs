@@ -9,8 +9,8 @@ use tokio::time::Instant;
 use super::reading::SourceReading;
 use crate::model::{Cause, PeerContact};
 
-/// How long a follower may stay behind at one index. This exceeds the delay of the leader's
-/// reports.
+/// A lagging follower counts as stuck if its index does not change for this long. The leader
+/// reports follower indices with a delay, so this must be longer than that delay.
 const STUCK_AFTER: Duration = Duration::from_secs(9);
 
 #[derive(Clone)]
@@ -45,8 +45,8 @@ impl ReportedProgress {
     pub(in crate::engine) fn apply(&self, reading: &mut SourceReading) {
         for (id, follower) in &self.0 {
             let Some(contact @ PeerContact::Within(_)) = reading.peers.get_mut(id) else { continue };
-            // A new leader starts with the index 0 and a fresh contact time for every follower,
-            // dead or alive.
+            // Index 0 does not show that a follower is stuck. A new leader reports index 0 and a
+            // recent contact for every follower, even a dead one.
             if follower.is_stuck && follower.index > 0 {
                 reading.peer_problems.push((
                     id.clone(),

@@ -9,7 +9,7 @@ pub(in crate::engine) struct Sample<'a> {
 }
 
 impl<'a> Sample<'a> {
-    /// The value of a label that contains no comma or quote.
+    /// Returns the value of the label `name`. Values with a comma or a quote are not supported.
     pub(in crate::engine) fn label(&self, name: &str) -> Option<&'a str> {
         let value = self.labels.split(',').find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix("=\""));
         value?.strip_suffix('"')

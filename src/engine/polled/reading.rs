@@ -26,8 +26,9 @@ pub struct SourceReading {
     pub problems: Vec<(Cause, String)>,
     /// Problems of other members, as member ID, cause and evidence.
     pub peer_problems: Vec<(String, Cause, String)>,
-    /// If set, `problems` applies only if the other sources reach the member with this ID. A load
-    /// balancer may route sources differently.
+    /// The ID of the member that `problems` refers to, if it needs checking. A load balancer may
+    /// route each source to a different member, so `problems` is ignored unless the other sources
+    /// reach this one.
     pub only_for: Option<String>,
     /// The cause to report if the member's other sources time out.
     pub timeout_cause: Option<(Cause, String)>,
@@ -123,7 +124,7 @@ pub struct ListedMember {
     pub id: String,
     /// The member's name, or an empty string if it is unknown.
     pub name: String,
-    /// The API address that only this member advertises.
+    /// The member's API address, or `None` if it is unknown or another member advertises it too.
     pub address: Option<String>,
     /// The member's Raft address, as `HOST:PORT` or a URL.
     pub peer_address: String,

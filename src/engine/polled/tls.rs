@@ -72,8 +72,9 @@ impl ClientTls {
             };
             let signer = provider.key_provider.load_private_key(tls::read_key(key)?).map_err(unfit)?;
             let certified = CertifiedKey::new(tls::read_certificates(cert)?, signer);
-            // Other errors only mean that rustls cannot parse the certificate, as with X.509
-            // version 1. Servers may accept it.
+            // Fail only if the key does not match the certificate. Any other error means that
+            // rustls cannot parse the certificate, as with X.509 version 1. The server may still
+            // accept it.
             match certified.keys_match() {
                 Err(error @ rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => Err(unfit(error)),
                 Ok(()) | Err(_) => Ok(Arc::new(certified)),

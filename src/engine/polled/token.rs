@@ -1,5 +1,5 @@
-//! A bearer token that another program may replace in its file, as an agent does before the token
-//! expires.
+//! A bearer token that can be reloaded from its file. Another program may write a new token there
+//! before the old one expires.
 
 use std::path::PathBuf;
 use std::sync::Mutex;
@@ -15,7 +15,7 @@ pub(in crate::engine) struct BearerToken {
 
 impl BearerToken {
     pub(in crate::engine) fn new(options: &EngineOptions) -> Self {
-        // A pipe can be read only once.
+        // Keep the path for reloading only if it is a regular file. A pipe can be read only once.
         Self {
             current: Mutex::new(options.token.clone()),
             file: options.token_file.clone().filter(|file| file.is_file()),

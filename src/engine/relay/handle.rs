@@ -4,7 +4,7 @@ use std::future::ready;
 use std::sync::Arc;
 
 use super::Relay;
-use crate::model::exchange::{Fault, NodeEvent, NodeReply, Precondition};
+use crate::model::exchange::{ControlReply, Fault, NodeEvent, Precondition};
 use crate::model::request::ControlRequest;
 use crate::model::{LinkRule, LinkState};
 use crate::raft::Term;
@@ -29,7 +29,9 @@ impl Relay {
         }
         match self.change(|leases| leases.activate(self.session, "console", fault, 0)) {
             Ok(_) => done(),
-            Err(error) => reply_with(ready(Ok(NodeReply::Refused { code: error.code(), message: error.to_string() }))),
+            Err(error) => {
+                reply_with(ready(Ok(ControlReply::Refused { code: error.code(), message: error.to_string() })))
+            }
         }
     }
 

@@ -31,7 +31,8 @@ use crate::util::sync::lock;
 const CHUNKS_MAX: usize = 256;
 const CHUNK_BYTES: usize = 16 << 10;
 
-/// A cut connection is closed after this time, because members keep dialing new ones.
+/// How long a connection on a cut link stays open. Members keep dialing new connections, which
+/// would otherwise pile up.
 const HOLD_TIMEOUT: Duration = Duration::from_secs(10);
 
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -80,8 +81,8 @@ impl Relay {
 
     /// Relays one connection. Any failure closes both sides, after which the member reconnects.
     async fn connect(self: Arc<Self>, mut dialer: TcpStream, to: NodeId, address: SocketAddr) -> Option<()> {
-        // Connect before the costly process lookup, because a dead member is dialed many times a
-        // second.
+        // Connect first, so that a dead target skips the costly lookup of the dialing process.
+        // Peers dial a dead member many times a second.
         let mut target = TcpStream::connect(address).await.ok()?;
         let ports = (dialer.peer_addr().ok()?.port(), dialer.local_addr().ok()?.port());
         let members: BTreeMap<_, _> =

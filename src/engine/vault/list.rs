@@ -43,8 +43,8 @@ pub(super) struct Cluster {
     pub(super) options: EngineOptions,
     token: BearerToken,
     pub(super) list: Mutex<List>,
-    /// Completes after the first attempt to read the member list, which all pollers need to
-    /// identify their member.
+    /// Set after the first attempt to read the member list. Each poller needs that list to identify
+    /// its member.
     pub(super) first_attempt: OnceCell<()>,
     /// For each cluster ID, the member that last reported itself as active, and when.
     pub(super) active: Mutex<BTreeMap<Option<String>, (String, Instant)>>,
@@ -75,7 +75,8 @@ async fn is_same_host(one: &str, other: &str) -> bool {
     if address::host(one) == address::host(other) {
         return true;
     }
-    // Names that exist only inside the cluster may take long to fail.
+    // Limit the DNS lookups. A host name that exists only inside the cluster can take a long time
+    // to fail to resolve.
     let Ok((Ok(own), Ok(theirs))) = timeout(LOOKUP_TIMEOUT, join(resolve(one), resolve(other))).await else {
         return false;
     };
@@ -137,8 +138,8 @@ impl List {
         }
     }
 
-    /// The problem of an active member that passes its health check, but serves no requests with a
-    /// token.
+    /// Returns a problem if authenticated requests to the active member keep failing, even though
+    /// its health check passes.
     pub(super) fn active_problem(&self) -> Option<(Cause, String)> {
         (self.failures > 1).then(|| {
             (Cause::RequestsFail, "its health check responds, but requests with a token time out or fail".to_owned())
@@ -166,8 +167,8 @@ impl List {
         self.ages_us = listed.iter().filter_map(|(member, age_us)| Some((member.id.clone(), (*age_us)?))).collect();
         let former = std::mem::replace(&mut self.members, listed.into_iter().map(|(member, _)| member).collect());
         self.progress.update(read::standby_indices(autopilot));
-        // A member that reports to autopilot is unsealed, and so must be one of the servers in
-        // `ha_status`.
+        // Look for a member whose address has changed. A member that recently reported to autopilot
+        // is unsealed, so it must appear in `ha_status` under some address.
         let is_unmatched = |it: &&mut ListedMember| {
             it.address.is_none() && self.ages_us.get(&it.id).is_some_and(|us| *us < 2 * HEARTBEAT_US)
         };
@@ -185,7 +186,7 @@ impl List {
                 .filter(|address| !seen.insert(address.clone())),
         );
         for member in &mut self.members {
-            // Only unsealed members advertise their API address.
+            // A sealed member does not advertise its API address, so keep the last known one.
             let before = || former.iter().find(|old| old.id == member.id)?.address.clone();
             member.address = member.address.take().or_else(before).filter(|address| !self.shared.contains(address));
         }

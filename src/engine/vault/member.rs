@@ -20,7 +20,7 @@ use crate::raft::Role;
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 
-/// How long a member that reported itself as active is assumed to be the leader of the standbys.
+/// After a member reports itself as active, the standbys are assumed to follow it for this long.
 const CONFIRMED_FOR: Duration = Duration::from_secs(3);
 
 /// How many connections are made to find an unsealed member behind a load balancer.
@@ -51,7 +51,8 @@ impl Member {
         if !state.health.sealed && self.rate_limited_at.is_none() {
             let leader = self.channel.get("/v1/sys/leader", TIMEOUT).await?;
             self.rate_limited_at = (leader.status == StatusCode::TOO_MANY_REQUESTS).then(Instant::now);
-            // An HTTP load balancer may have passed the two calls to different members.
+            // A load balancer may have routed the health and leader calls to different members. If
+            // the replies disagree on whether the member is active, discard the applied index.
             state.leader = leader.json().unwrap_or_default();
             if state.leader["is_self"] != state.is_active()
                 && let Some(fields) = state.leader.as_object_mut()
@@ -62,8 +63,8 @@ impl Member {
         Ok((state, reply))
     }
 
-    /// Reads the member's state. If the only endpoint is sealed, reconnects in case it is a load
-    /// balancer with unsealed members.
+    /// Reads the member's state. A lone endpoint may be a load balancer, so if it reaches a sealed
+    /// member, reconnects to look for an unsealed one.
     async fn read_state(&mut self) -> Result<(MemberStatus, Reply), SourceError> {
         let (mut state, mut reply) = self.read_state_once().await?;
         let list = lock(&self.cluster.list).clone();
@@ -98,7 +99,8 @@ impl Member {
             unsealed().filter(|(_, other)| other.health.cluster_id == state.health.cluster_id).count()
         };
         if let Some((position, state)) = unsealed().max_by_key(|(_, state)| (support(state), state.is_active())) {
-            // A load balancer may pass a call to a member that has just been sealed.
+            // Retry, because a load balancer may route the call to a member that has just been
+            // sealed.
             for _ in 0..RECONNECTS {
                 cluster.read_list(&mut members[position].channel, state).await;
                 if lock(&cluster.list)
@@ -135,7 +137,8 @@ impl Member {
         let message =
             error.map_or_else(|| "only an active member can list the members".to_owned(), |error| error.message);
         let mut reading = state.reading(&self.address, named, self.confirmed_active(state));
-        // With one endpoint, a standby's heartbeat is all that is known about the active member.
+        // If the only endpoint is a standby, its last heartbeat is the only evidence that the
+        // active member is alive.
         if let Some(position) = reading.position.as_mut().filter(|_| !has_several)
             && let Some((active, age_us)) = position.leader.clone().zip(position.leader_silent_us)
         {
@@ -171,8 +174,8 @@ impl Member {
             (Some(id), ..) => state.reading(id, named, confirmed),
             (None, ..) if state.health.sealed => return Err(SourceError::reported(Cause::Sealed, "it is sealed")),
             (None, Some(id), _) if state.is_active() => state.reading(&id, None, None),
-            // This standby cannot be identified. Report the active member instead, whose list it
-            // has forwarded.
+            // This standby cannot be identified. The member list that it returned came from the
+            // active member, so report that member instead.
             (None, _, Some(id)) => SourceReading {
                 position: Some(RaftPosition {
                     leader: Some(id.clone()),
@@ -236,7 +239,8 @@ impl Member {
             }
             self.read_unlisted(&state, list.error).await
         } else {
-            // Members send this header with `enable_response_header_raft_node_id`.
+            // A member sends this header only if `enable_response_header_raft_node_id` is set in
+            // its configuration.
             let header = reply.headers.get("x-vault-raft-node-id").and_then(|id| id.to_str().ok()).map(str::to_owned);
             self.read_listed(&state, header.or(list.member_at(&self.address).await), list).await?
         };

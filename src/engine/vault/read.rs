@@ -30,7 +30,8 @@ pub(super) struct VaultHealth {
 /// The state that a member reports about itself.
 pub(super) struct MemberStatus {
     pub(super) health: VaultHealth,
-    /// The reply of `/v1/sys/leader`. It is null for a sealed member, and under a rate limit.
+    /// The reply of `/v1/sys/leader`, or null if the member is sealed or is rate-limiting the
+    /// console.
     pub(super) leader: Value,
 }
 
@@ -72,8 +73,9 @@ impl MemberStatus {
         Ok(())
     }
 
-    /// Fails if the server reports no Raft index. Servers with `ha_storage "raft"` also report
-    /// none, so call this only if the member list is unavailable.
+    /// Fails if the server reports no Raft index, which suggests that it does not use Raft. Call
+    /// this only if the member list is unavailable: a server with `ha_storage "raft"` uses Raft,
+    /// but reports no index either.
     pub(super) fn check_index(&self) -> Result<(), SourceError> {
         if self.leader["ha_enabled"] == true && self.leader["raft_committed_index"].is_null() {
             let message = "it does not use integrated storage (Raft). If it has `ha_storage \"raft\"`, pass a token \
@@ -102,8 +104,8 @@ impl MemberStatus {
     /// `confirmed` is the member that recently reported itself as active.
     pub(super) fn reading(&self, id: &str, named: Option<String>, confirmed: Option<String>) -> SourceReading {
         let health = &self.health;
-        // A standby that is cut off keeps naming the last active member, so the name alone is not
-        // evidence.
+        // A partitioned standby keeps reporting its last known leader. Trust `named` only if the
+        // standby's connection to the leader is healthy.
         let leader = match health.ha_connection_healthy {
             _ if self.is_active() => Some(id.to_owned()),
             _ if health.sealed => None,
@@ -112,7 +114,8 @@ impl MemberStatus {
             None => confirmed,
         };
         let reports_leader = leader.is_some() || health.ha_connection_healthy == Some(false);
-        // `raft_committed_index` is the last index in the log, which may not be committed.
+        // Use the applied index as the commit index too. Despite its name, Vault's
+        // `raft_committed_index` is the last index in the log.
         let applied = self.leader["raft_applied_index"].as_u64();
         SourceReading {
             version: health.version.clone().filter(|version| !version.is_empty()),
@@ -134,15 +137,15 @@ impl MemberStatus {
     }
 }
 
-/// The members in autopilot's state, each with the time since the active member last had contact
-/// with it. `/v1/sys/ha-status` has the API addresses of those that are unsealed.
+/// Lists the members in the `autopilot` reply, each with the time since the active member last
+/// heard from it. API addresses come from `ha_status`, which lists only unsealed members.
 pub(super) fn members(autopilot: &Value, ha_status: &Value) -> Vec<(ListedMember, Option<u64>)> {
     let nodes = || ha_status["data"]["nodes"].as_array().into_iter().flatten();
     let member = |(name, server): (&String, &Value)| {
         let peer_address = server["address"].as_str().unwrap_or_default().to_owned();
         let node = nodes().find(|node| authority(&node["cluster_address"]).as_ref() == Some(&peer_address));
         let address = node.and_then(|node| authority(&node["api_address"]));
-        // `node_type` says `voter` for a non-voter too.
+        // Use `status`, because Vault sets `node_type` to `voter` even for a non-voter.
         let is_learner = !matches!(server["status"].as_str(), Some("leader" | "voter"));
         (
             ListedMember {
@@ -166,8 +169,8 @@ pub(super) fn standby_indices(autopilot: &Value) -> BTreeMap<String, u64> {
     standbys.filter_map(|(id, server)| Some((id.clone(), server["last_index"].as_u64()?))).collect()
 }
 
-/// The cluster and API addresses of the running servers whose cluster address belongs to none of
-/// `members`.
+/// Finds the servers in `ha_status` that are missing from `members`, comparing by cluster address.
+/// Returns the cluster address and API address of each.
 pub(super) fn unlisted(ha_status: &Value, members: &[ListedMember]) -> Vec<(String, Option<String>)> {
     let nodes = ha_status["data"]["nodes"].as_array().into_iter().flatten();
     let addresses =

@@ -12,7 +12,8 @@ impl Evidence<'_> {
         if let Some(ConnectFailure::Reported(cause)) = node.failure() {
             return vec![cause];
         }
-        // The last surviving member also reports that it is disconnected, but it is not at fault.
+        // A member whose peers are all gone reports `Disconnected` too. Ignore that alarm, because
+        // the problem is with the peers.
         let is_survivor = || self.view.nodes.len() > 1 && self.reporting().all(|other| other.id == node.id);
         let alarms = self.view.alarms.iter().filter(|alarm| {
             alarm.about == node.id && !(alarm.kind == AlarmKind::Reported(Cause::Disconnected) && is_survivor())
@@ -22,7 +23,7 @@ impl Evidence<'_> {
             .collect()
     }
 
-    /// Returns the reported problems of all members that match `test`.
+    /// Returns every problem that a member reports and whose cause passes `test`.
     pub(super) fn reported_problems(&self, test: impl Fn(Cause) -> bool) -> Vec<(NodeId, NodeProblem)> {
         let all = self.view.nodes.iter().flat_map(|node| self.causes(node).into_iter().map(|cause| (node.id, cause)));
         all.filter(|(_, cause)| test(*cause)).map(|(node, cause)| (node, NodeProblem::Reported(cause))).collect()
@@ -30,7 +31,8 @@ impl Evidence<'_> {
 
     /// Returns the reported problem that prevents a member from communicating with its peers.
     pub(super) fn disabling_cause(&self, node: NodeId) -> Option<NodeProblem> {
-        // A member that is merely near its storage limit may be disconnected for another reason.
+        // `StorageLimit` may only mean that the member is near its limit. That would not explain
+        // why it is disconnected.
         let explains = |cause: &Cause| cause.can_disable() && *cause != Cause::StorageLimit;
         self.causes(self.view.node(node)?).into_iter().find(explains).map(NodeProblem::Reported)
     }
@@ -54,7 +56,8 @@ impl Evidence<'_> {
     }
 
     pub(super) fn step_for_cause(&self, cause: Cause, node: NodeId) -> NextStep {
-        // The usual advice for `NotReady` assumes missing peers, so skip it for a connected member.
+        // The engine's advice for `NotReady` assumes that the member cannot reach its peers. It
+        // does not apply to a member that is up.
         let is_up = self.view.node(node).is_some_and(|member| self.presence(member) == Presence::Up);
         let step = self.procedure(Repair::Fix(cause), node).filter(|_| !(is_up && cause == Cause::NotReady));
         step.unwrap_or_else(|| {

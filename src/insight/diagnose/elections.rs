@@ -17,15 +17,16 @@ const RECENT_WINDOW_US: u64 = 120_000_000;
 /// The window in which repeated elections or restarts are worth a warning.
 const WARNING_WINDOW_US: u64 = 60_000_000;
 
-/// The thresholds for a flapping warning, as (unplanned elections, window). The shorter window lets
-/// the warning clear sooner after a brief burst.
+/// The thresholds for warning that the leader changes too often. Each is a number of unplanned
+/// elections and a window in microseconds. The shorter window lets the warning clear sooner after a
+/// brief burst.
 const FLAPPING: [(usize, u64); 2] = [(5, WARNING_WINDOW_US), (4, 20_000_000)];
 
 /// The number of restarts of one node within [`WARNING_WINDOW_US`] that triggers a warning.
 const REPEATED_RESTARTS: usize = 3;
 
-/// Leader changes are frequent if a process has seen at least this many, on average less than
-/// [`FREQUENT_INTERVAL_US`] apart.
+/// The number of leader changes that a process must have seen before they count as frequent. They
+/// must also be less than [`FREQUENT_INTERVAL_US`] apart on average.
 const FREQUENT_CHANGES: u64 = 3;
 
 const FREQUENT_INTERVAL_US: u64 = 600_000_000;
@@ -63,8 +64,8 @@ impl Evidence<'_> {
             .collect()
     }
 
-    /// Returns the age of each leader change in the window. The first known election is not a
-    /// change.
+    /// Returns the age of each leader change in the last `window_us`. The first known election does
+    /// not count as a change.
     fn changes_within(&self, window_us: u64) -> Vec<u64> {
         self.elections().values().skip(1).map(|election| election.ago_us).filter(|us| *us < window_us).collect()
     }
@@ -125,7 +126,8 @@ impl Evidence<'_> {
         if let Some(last) = view.history.interruptions.last() {
             return interrupted(last.outage(view.now_us), &last.view);
         }
-        // The session records no outage until it has seen a leader.
+        // The session records no outage until it has seen a leader, so the current stall may be
+        // missing from `interruptions`.
         if let (Verdict::Stalled { for_us }, false) = (verdict(view), view.stopped) {
             let for_us = for_us.unwrap_or(view.now_us);
             return interrupted(
@@ -167,7 +169,7 @@ impl Evidence<'_> {
         for (node, event, ago_us) in self.journal().filter(|(_, event, _)| (old.term..=new.term).contains(&event.term))
         {
             let is_old_leader = node == old.leader && ago_us <= old.ago_us;
-            // Estimate how long before the event the writes must have stopped.
+            // Writes may have stopped some time before this event. Estimate how much earlier.
             let earlier_us = match event.kind {
                 EventKind::SteppedDown { why: StepDownReason::HandedOver }
                     if is_old_leader && (event.term, new.term) == (old.term.next(), old.term.next()) =>

@@ -16,8 +16,8 @@ struct ReplicaCount {
 }
 
 impl Evidence<'_> {
-    /// Explains the commit status of an entry. Returns `None` if that needs a missing leader
-    /// report.
+    /// Explains the commit status of the entry at `index`. Returns `None` if the answer depends on
+    /// the leader's report and there is none.
     pub(super) fn explain_not_committed(&self, index: Index) -> Option<Reason> {
         if let Some(reason) = self.explain_replaced(index) {
             return Some(reason);
@@ -52,7 +52,8 @@ impl Evidence<'_> {
         })
     }
 
-    /// Whether a node still claims to be leader although another one leads a newer term.
+    /// Returns `Reason::Deposed` if `node` still claims to be leader although `leader` has a newer
+    /// term.
     pub(super) fn explain_deposed(&self, node: &NodeView, leader: &NodeView) -> Option<Reason> {
         let term = node.term?;
         let newer = leader.term?;
@@ -226,5 +227,5 @@ pub(super) fn apply_lag(node: &NodeView) -> Option<NodeProblem> {
     (entries > APPLY_LAG_MAX).then_some(NodeProblem::Applying { entries })
 }
 
-/// The largest normal number of committed entries waiting to be applied.
+/// A node is reported as lagging if more committed entries than this are waiting to be applied.
 const APPLY_LAG_MAX: u64 = 256;

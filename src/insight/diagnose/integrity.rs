@@ -15,8 +15,8 @@ impl Evidence<'_> {
         self.has_alarm(node, &AlarmKind::Diverged { is_outlier: true })
     }
 
-    /// Whether a member serves another cluster. A member in contact with our leader is exempt,
-    /// because then the console merely has a wrong address.
+    /// Whether a member now belongs to another cluster. Returns false if it is still in contact
+    /// with this cluster's leader. In that case the console just has the wrong address for it.
     pub(super) fn is_in_other_cluster(&self, node: NodeId) -> bool {
         self.has_alarm(node, &AlarmKind::OtherCluster { is_member: true })
             && self.silence_us(node).is_none_or(|us| us > self.max_election_timeout_us / 2)
@@ -52,8 +52,8 @@ impl Evidence<'_> {
         self.view.data_alarm()?;
         let absent: Vec<_> =
             self.view.nodes.iter().filter(|node| !self.is_reporting(node)).map(|node| node.id).collect();
-        // A CORRUPT alarm may name an intact member, because the leader that raises it may be the
-        // damaged one.
+        // Use the divergence check, not the CORRUPT alarm, to find the damaged members. The leader
+        // raises that alarm, and a damaged leader may blame an intact member.
         let diverged: Vec<_> = members().filter(|node| self.has_diverged(*node)).collect();
         let text = if diverged.is_empty() && !absent.is_empty() {
             format!(
@@ -79,14 +79,15 @@ impl Evidence<'_> {
     }
 }
 
-/// Whether some endpoints of a polled cluster are not among its members, and may form another
-/// cluster.
+/// Whether a polled cluster has an endpoint that belongs to none of its members. Such an endpoint
+/// may be part of another cluster.
 #[must_use]
 pub fn endpoints_disagree(view: &ClusterView) -> bool {
     view.is_polled() && view.alarms.iter().any(|alarm| alarm.kind == AlarmKind::OtherCluster { is_member: false })
 }
 
-/// A message for each member whose clients may have used a second cluster.
+/// Returns a warning for each member whose clients may have reached a different cluster. Either
+/// another cluster responds at the member's address, or the member has formed a second cluster.
 #[must_use]
 pub fn second_clusters(view: &ClusterView) -> Vec<String> {
     let evidence = Evidence::of(view);

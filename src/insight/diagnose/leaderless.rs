@@ -16,7 +16,8 @@ const MANY_ELECTIONS: u32 = 3;
 /// The number of recent terms searched for leaders that stepped down.
 const RECENT_TERMS: u64 = 8;
 
-/// Leader failures are consecutive if the leaders were elected within this many election timeouts.
+/// A leader counts toward `Reason::LeadersStepDown` only if it was elected less than this many
+/// election timeouts ago.
 const CONSECUTIVE_WINDOW_TIMEOUTS: u64 = 20;
 
 /// An obstacle to ignore when checking whether a node could win an election.

@@ -9,18 +9,18 @@ use crate::insight::text::reason::describe_problems;
 use crate::model::{AlarmKind, ClusterView, LinkMeasurements, NodeView, ProbeLoss, RunState};
 use crate::raft::{NodeId, Role};
 
-/// A link is closed if no probe arrives for this long in cluster time, which means four lost
-/// probes.
+/// A link counts as closed if no probe arrives for this long, in cluster time. Probes are sent
+/// every second, so four in a row have then been lost.
 const SILENT_US: u64 = 4_500_000;
 
 /// A live node's probe reaches its peers within this time, because probes are sent every second.
 const PROBED_WITHIN_US: u64 = 1_500_000;
 
-/// A live node's traffic appears in byte counters within this time. They may be read only every 5
-/// s.
+/// A live node's traffic appears in its peers' byte counters within this time. The counters may be
+/// read only every five seconds.
 const COUNTED_WITHIN_US: u64 = 11_000_000;
 
-/// The number of probes that shows that a sender has been running for a while.
+/// A node that has sent this many probes is no longer treated as having just started.
 const PROBES_MIN: u8 = 5;
 
 /// The measured state of a link in one direction.
@@ -106,7 +106,8 @@ impl Evidence<'_> {
         !self.presence(node).is_gone() && (self.is_reporting(node) || self.view.nodes.iter().any(has_contact))
     }
 
-    /// Whether a peer has had recent contact with the node, after the console lost its connection.
+    /// Whether a peer has had recent contact with `node`. Contact from before the console lost its
+    /// connection to `node` does not normally count.
     pub(crate) fn has_peer_contact(&self, node: &NodeView) -> bool {
         let lost_us = match node.run_state {
             RunState::Unreachable { since_us, .. } => self.view.real_us.saturating_sub(since_us),
@@ -127,9 +128,10 @@ impl Evidence<'_> {
         })
     }
 
-    /// Whether the receiver's byte counter is unchanged although the sender must be sending.
+    /// Whether `receiver` gets no bytes from `sender`, although `sender` should be sending.
     ///
-    /// Followers send each other no messages, and a member whose disk hangs sends none at all.
+    /// Silence alone does not show a blocked link. Followers send each other no messages, and a
+    /// member whose disk hangs sends none at all.
     fn is_blocked(&self, sender: &NodeView, receiver: &NodeView) -> bool {
         let Some(inbound) =
             receiver.traffic_with(sender.id).filter(|inbound| inbound.silent_us > self.max_election_timeout_us)
@@ -141,8 +143,8 @@ impl Evidence<'_> {
         }
         let outbound = sender.traffic_with(receiver.id);
         let is_sending = outbound.is_some_and(|outbound| outbound.sending_us > self.max_election_timeout_us);
-        // A role implies traffic only if the node had that role long enough before the counters
-        // were read.
+        // The checks below expect traffic from a node because of its role. That is valid only if
+        // the node had held the role for an election timeout when the counters were read.
         let read_ago_us = receiver.vitals.polling.as_ref().and_then(|polling| polling.counters_age_us).unwrap_or(0);
         let has_held = |node: &NodeView| {
             node.vitals.in_role_us.is_some_and(|us| us.saturating_sub(read_ago_us) > self.max_election_timeout_us)
@@ -157,8 +159,8 @@ impl Evidence<'_> {
         let may_hang = outbound.is_none() && self.fails_reads(sender);
         let leads =
             sender.role == Some(Role::Leader) && has_held_role && !may_hang && self.slow_disk_us(receiver).is_none();
-        // Ignore a follower that still names a former leader, because its silence indicates a hung
-        // disk.
+        // Expect replies from a follower only if `receiver` is still the leader. A silent follower
+        // that still names a former leader points to a hung disk, not a blocked link.
         let follows = sender.leader == Some(receiver.id) && receiver.role == Some(Role::Leader);
         let answers = follows && has_held_role && outbound.is_some_and(|measured| measured.silent_us == 0);
         is_sending || campaigns || leads || answers
@@ -174,8 +176,8 @@ impl Evidence<'_> {
         Some(NodeProblem::Link { from, to, rule: self.view.rules_on(from, to).next()? })
     }
 
-    /// Detects that messages to or from a node are often late. Each slow link is attributed to the
-    /// endpoint with more slow links.
+    /// Returns `Hold::Late` if messages to or from `node` are often late. A slow link is blamed on
+    /// whichever of its two nodes has more slow links.
     pub(super) fn lateness(&self, node: NodeId) -> Option<NodeProblem> {
         let alarms = || self.view.alarms.iter().filter(|alarm| alarm.kind == AlarmKind::LateMessages);
         let count = |node: NodeId| alarms().filter(|alarm| alarm.node == node || alarm.about == node).count();
@@ -212,8 +214,8 @@ impl Evidence<'_> {
                 None => Reachability::Unknown,
             };
         }
-        // Without the receiver's report, use the loss statistics that the receiver sent to the
-        // sender.
+        // The receiver's own measurements are unavailable. It also sends its loss statistics back
+        // to the sender, so use the sender's copy.
         match self.link_measurements(sender, to) {
             Some((LinkMeasurements { last_received_us: Some(heard_at_us), lost_to: lost, .. }, now_us))
                 if lost.lost < lost.total && now_us.saturating_sub(*heard_at_us) < SILENT_US =>
@@ -237,8 +239,9 @@ impl Evidence<'_> {
         // A sender that has just started has sent too few probes to show that the link is broken.
         let has_sent = match self.link_measurements(sender, to) {
             Some((outbound, now_us)) => now_us.saturating_sub(outbound.due_since_us) >= SILENT_US,
-            // The sender has restarted and sent no probe yet. A remote sender qualifies only
-            // shortly after its start, because it also lacks probes when it cannot connect.
+            // The sender has no measurements, so assume that it has restarted and sent no probe
+            // yet. For a remote sender, assume this only just after it starts. Later, it may simply
+            // be unable to connect.
             None if self.is_reporting(sender) && (sender.connection.is_none() || sender.reported_us < SILENT_US) => {
                 false
             }
@@ -253,7 +256,8 @@ impl Evidence<'_> {
             && self.view.rules_on(from, to).next().is_none()
     }
 
-    /// Returns the broken links of one node or of all nodes, each attributed to its receiver.
+    /// Returns the broken links to or from `node`, or all broken links if `node` is `None`. Each
+    /// link is paired with its receiver's ID.
     pub(super) fn broken_links(&self, node: Option<NodeId>) -> Vec<(NodeId, NodeProblem)> {
         let ids = || self.view.nodes.iter().map(|node| node.id);
         let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));

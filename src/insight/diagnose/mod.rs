@@ -28,7 +28,8 @@ use crate::model::{
 };
 use crate::raft::{Index, NodeId, Role};
 
-/// Whether `broken` is a link problem with an endpoint that is already listed in `problems`.
+/// Whether `broken` is a broken or blocked link whose sender or receiver is already listed in
+/// `problems`.
 fn has_listed_endpoint(problems: &[(NodeId, NodeProblem)], broken: &NodeProblem) -> bool {
     matches!(broken, NodeProblem::Broken { from, to } | NodeProblem::Blocked { from, to } if problems.iter().any(|(node, _)| node == from || node == to))
 }
@@ -271,7 +272,8 @@ impl Evidence<'_> {
         }
         let blocking = view.alarms.iter().filter(|alarm| alarm.kind.stops_writes());
         if let Some(alarm) = blocking.min_by_key(|alarm| alarm.kind != AlarmKind::Corrupt) {
-            // The member that raised the alarm may have been defragmented since.
+            // For `NoSpace`, name the member with the fullest database. The member that raised the
+            // alarm may have been defragmented since then.
             let databases = self.reporting().filter_map(|node| Some((node.id, node.vitals.database?)));
             let fullest = databases.max_by_key(|(_, database)| (is_nearly_full(database), database.bytes));
             let (node, database) = fullest.filter(|_| alarm.kind == AlarmKind::NoSpace).unzip();
@@ -386,7 +388,8 @@ impl Evidence<'_> {
         }
     }
 
-    /// Returns the first applicable remedy. Halted nodes come last, because they may halt again.
+    /// Returns the remedy for the first of `problems` that has one. Halted nodes are considered
+    /// last, because they may halt again after a restart.
     fn first_remedy(&self, problems: &[(NodeId, NodeProblem)]) -> Option<Operation> {
         let (halted, others): (Vec<_>, Vec<_>) =
             problems.iter().partition(|(_, problem)| *problem == NodeProblem::Halted);

@@ -14,7 +14,7 @@ use crate::util::units::{age, duration};
 /// The maximum number of evidence lines. Further lines are replaced by a count.
 const EVIDENCE_MAX: usize = 8;
 
-/// Advice for the operator. Both texts are sanitized.
+/// Advice for the operator. `text` and `command` are sanitized for display.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NextStep {
     pub text: String,
@@ -142,8 +142,9 @@ impl Evidence<'_> {
                     Some(NextStep::new(format!("{causes}; if there are none, raise the election timeout")))
                 })
             }
-            // An unidentified endpoint may be the missing member, unless that member's address is
-            // known.
+            // An endpoint that matches no member may belong to the missing member, so advise on it
+            // first. Skip this if a member is `Unreachable`, because that member's address is
+            // already known.
             Reason::Healthy { problems, .. } => self
                 .endpoint_step()
                 .filter(|_| !problems.iter().any(|(_, problem)| matches!(problem, NodeProblem::Unreachable { .. })))
@@ -197,8 +198,8 @@ impl Evidence<'_> {
         } else {
             format!("start {nodes}")
         };
-        // A recovery discards the others' data, so it is not suggested for members that are merely
-        // sealed or paused.
+        // A recovery keeps one survivor's data and discards the data of all other members. Do not
+        // suggest it if a majority is still alive. Sealed and paused members count as alive.
         let is_alive = |voter| {
             problems
                 .iter()
@@ -257,7 +258,8 @@ impl Evidence<'_> {
                 self.reporting().filter(|node| !node.is_learner && node.vitals.database.as_ref().is_some_and(test));
             voters.min_by_key(|node| node.is_leader())
         };
-        // Defragmenting a voter that the majority needs would stop writes.
+        // A voter is unavailable while it is defragmented. If another member is down, that could
+        // stop writes, so suggest it only while all members report.
         let fragmented = with(is_fragmented).filter(|_| self.view.nodes.iter().all(|node| self.is_reporting(node)));
         match fragmented {
             Some(node) => self.procedure(Repair::Defragment, node.id),
@@ -331,8 +333,8 @@ impl Evidence<'_> {
         }))
     }
 
-    /// Returns advice for a slow disk. A leader should transfer leadership, since it delays all
-    /// writes.
+    /// Returns advice for a slow disk. A slow disk on the leader delays all writes, so in that case
+    /// the advice includes a leadership transfer.
     fn slow_disk_step(&self, node: NodeId) -> NextStep {
         let advice = format!("find out why the disk of {node} is slow, or use a faster disk");
         let moved = self.leader().filter(|leader| leader.id == node).and_then(|leader| {
@@ -347,7 +349,8 @@ impl Evidence<'_> {
         )
     }
 
-    /// The nodes that this console cannot reach and that `reason` does not name, with the error.
+    /// Returns each node that this console cannot reach, with its connection error. Skips the nodes
+    /// that `reason` already names.
     fn unlisted_unreachable<'b>(&'b self, reason: &'b Reason) -> impl Iterator<Item = (&'b NodeView, &'b str)> {
         let others =
             self.view.nodes.iter().filter(|member| reason.problems().iter().all(|(node, _)| *node != member.id));

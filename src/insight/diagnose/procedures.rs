@@ -7,8 +7,8 @@ use crate::model::Repair;
 use crate::raft::NodeId;
 use crate::util::text::{is_safe, safe, shell_word};
 
-/// Replaces placeholders in a single pass, because a value may itself contain a placeholder.
-/// Returns `None` if a required value is missing.
+/// Replaces the placeholders in `template`. It makes a single pass, so that a value that looks like
+/// a placeholder is not replaced again. Returns `None` if a required value is missing.
 fn fill(template: &str, values: &[(&str, Option<String>)]) -> Option<String> {
     let mut filled = String::new();
     for piece in template.split_inclusive('}') {
@@ -56,7 +56,8 @@ impl Evidence<'_> {
 
     fn fill_procedure(&self, repair: Repair, mut values: Vec<(&str, Option<String>)>) -> Option<NextStep> {
         let procedure = self.view.engine.procedure(repair)?;
-        // A follower forwards the request if this console cannot reach the leader.
+        // If this console cannot reach the leader, `commit_source` is a follower. Its address works
+        // too, because a follower forwards requests to the leader.
         values.push(("{leader_address}", self.commit_source().map(|leader| address(leader).to_owned())));
         let text = fill(&procedure.steps, &values)?;
         let arguments: Vec<_> =
@@ -74,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn quoted_name_survives_shell() {
+    fn quoted_name_passes_through_shell_unchanged() {
         for name in ["v3;id", "a b,c/d>e", "$(id)", "it's", "{id}", r"a\b"] {
             let output = std::process::Command::new("sh").arg("-c").args(command(name)).output().unwrap();
             assert_eq!(String::from_utf8_lossy(&output.stdout), name);

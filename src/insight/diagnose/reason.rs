@@ -402,7 +402,8 @@ pub enum Reason {
         leader: NodeId,
         /// Whether `for_us` is only a lower bound, because the election preceded the session.
         at_least: bool,
-        /// The number of leader changes counted by a process, and its uptime in microseconds.
+        /// The highest number of leader changes that any member's process has counted, and that
+        /// process's uptime in microseconds.
         counted: Option<(u64, u64)>,
         /// The cluster time since the leader was elected.
         for_us: u64,

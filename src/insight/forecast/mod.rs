@@ -95,7 +95,8 @@ pub fn forecast(view: &ClusterView, operation: &Operation) -> Option<Forecast> {
     })
 }
 
-/// Returns the operation that undoes a fault, or that restores writes if they remain stopped.
+/// If `operation` is a fault, returns the operation that undoes it. Otherwise, if writes will stay
+/// stopped, returns the operation that restores them.
 fn remedy(view: &ClusterView, operation: &Operation, writes: ExpectedWrites) -> Option<Operation> {
     if impact::is_fault(operation) {
         return Some(impact::undo(operation));
@@ -176,8 +177,8 @@ fn worst_case(projected: &ClusterView, now: &Evidence<'_>, timers: &Timers) -> C
     let mut worst = projected.clone();
     for link in &mut worst.links {
         let is_degraded = match link.rule {
-            // A corrupt message may close the connection, and a bandwidth limit may delay
-            // heartbeats.
+            // In the worst case these all act as a cut. A corrupt message may close the connection,
+            // and a bandwidth limit may delay heartbeats.
             LinkRule::Cut { .. } | LinkRule::Corrupt { .. } | LinkRule::Bandwidth { .. } => true,
             LinkRule::Loss { per_million } => per_million >= LOSS_MAX,
             LinkRule::Delay { delay_us, jitter_us } => 2 * (delay_us + jitter_us) > timers.shortest_us,
@@ -227,7 +228,8 @@ fn stop_disks(projected: &mut ClusterView, from_us: u64) {
         projected.faults.iter().filter(|fault| slow(fault)).flat_map(|member| member.nodes.clone()).collect();
     projected.faults.retain(|fault| fault.disk_delay_us.is_none());
     for node in &mut projected.nodes {
-        // A write that waits for much longer than usual may never end.
+        // A write that has waited much longer than usual may never complete, so treat that disk as
+        // stalled too.
         let usual_us = node.vitals.sync.p99_us.unwrap_or(0);
         let is_stuck = node.vitals.unsynced_us.take().is_some_and(|us| us > from_us.max(2 * usual_us));
         if (is_stuck || stalled.contains(&node.id)) && node.run_state == RunState::Running {
@@ -247,7 +249,8 @@ struct Scenario {
 }
 
 impl Scenario {
-    /// Evaluates a projected cluster. `sent` holds the log positions that nodes may still reach.
+    /// Evaluates `projected`, the cluster as an operation would leave it. `sent` holds the position
+    /// at which each node's log would end if the entries sent to it arrive.
     fn of(leader: Option<&NodeView>, mut projected: ClusterView, sent: &[(NodeId, LogPosition)]) -> Self {
         let mut can_win = Vec::new();
         for position in 0..projected.nodes.len() {
@@ -329,7 +332,8 @@ impl Timers {
         let Some(leader) = leader else {
             // A restarted node needs time to start, and then waits for an election timeout.
             let start_us = if matches!(operation, Operation::Restart(_)) { 2 * self.shortest_us } else { 0 };
-            // Nodes that all wait for a leader may split the votes once.
+            // Without a leader, several nodes may campaign at once. Double the wait to allow for
+            // one split vote.
             let waits_us = 2 * (self.leaderless_us + self.longest_us);
             return ExpectedWrites::Wait { min_us: 0, max_us: start_us + waits_us + elect_us };
         };

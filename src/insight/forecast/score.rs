@@ -37,11 +37,11 @@ pub fn evaluate_forecast(forecast: &Forecast, observed: ObservedOutcome) -> Fore
     let claims: Vec<_> = checks.into_iter().filter(|(holds, _)| !holds).map(|(_, claim)| claim).collect();
     match forecast.writes {
         _ if !claims.is_empty() => ForecastEvaluation::Wrong { observed, claims },
-        ExpectedWrites::Unsure => ForecastResult::Inconclusive(InconclusiveReason::Unsure),
+        ExpectedWrites::Unsure => ForecastEvaluation::Inconclusive(InconclusiveReason::Unsure),
         ExpectedWrites::Wait { min_us, max_us } => {
-            ForecastResult::Correct { observed, in_time: Some((min_us..=max_us).contains(&observed.waited_us)) }
+            ForecastEvaluation::Correct { observed, in_time: Some((min_us..=max_us).contains(&observed.waited_us)) }
         }
-        ExpectedWrites::Continue | ExpectedWrites::Stop => ForecastResult::Correct { observed, in_time: None },
+        ExpectedWrites::Continue | ExpectedWrites::Stop => ForecastEvaluation::Correct { observed, in_time: None },
     }
 }
 
@@ -87,7 +87,7 @@ impl ForecastTracker {
         let forecast = forecast(view, operation)?;
         let projected = project(view, &forecast.operation)?;
         if self.pending.is_some() {
-            self.close(ForecastResult::Inconclusive(InconclusiveReason::Disturbed));
+            self.close(ForecastEvaluation::Inconclusive(InconclusiveReason::Disturbed));
         }
         self.forecast_count += 1;
         let log = Arc::make_mut(&mut self.forecast_log);
@@ -143,13 +143,13 @@ impl ForecastTracker {
         let log = Arc::make_mut(&mut self.forecast_log);
         let score = &mut log.score;
         match &judgement {
-            ForecastResult::Correct { in_time, .. } => {
+            ForecastEvaluation::Correct { in_time, .. } => {
                 score.correct += 1;
                 score.pauses += u64::from(in_time.is_some());
                 score.pauses_in_range += u64::from(*in_time == Some(true));
             }
             ForecastEvaluation::Wrong { .. } => score.wrong += 1,
-            ForecastResult::Inconclusive(_) => score.inconclusive += 1,
+            ForecastEvaluation::Inconclusive(_) => score.inconclusive += 1,
         }
         let last = log.forecasts.last_mut()?;
         last.result = Some(judgement);
@@ -164,7 +164,8 @@ impl PendingForecast {
         let passed_us = view.now_us.saturating_sub(self.began_us);
         let leader = evidence.leader().filter(|leader| evidence.is_followed_by_majority(leader));
         let leader = leader.and_then(|leader| Some((leader.id, leader.term?)));
-        // Ignore earlier commits if writes are blocked now.
+        // The leader may have committed entries before writes became blocked. Those commits do not
+        // show that it can still commit.
         let waits = matches!(verdict(view), Verdict::Stalled { .. } | Verdict::Slow { .. })
             && view.now_us.saturating_sub(self.last_commit_us) > evidence.max_election_timeout_us;
         let commits = leader.is_some() && !waits && view.nodes.iter().any(|node| has_committed(node, leader));
@@ -182,15 +183,15 @@ impl PendingForecast {
             return None;
         }
         if matches!(verdict(view), Verdict::Unknown { .. }) {
-            return Some(ForecastResult::Inconclusive(InconclusiveReason::NotObserved));
+            return Some(ForecastEvaluation::Inconclusive(InconclusiveReason::NotObserved));
         }
         // Without any writes, a predicted stall cannot be verified.
         let is_idle = matches!(verdict(view), Verdict::Idle) && leader.is_some() && leader == self.forecast.leader;
         if self.forecast.writes == ExpectedWrites::Stop && is_idle {
-            return Some(ForecastResult::Inconclusive(InconclusiveReason::NotObserved));
+            return Some(ForecastEvaluation::Inconclusive(InconclusiveReason::NotObserved));
         }
         if !matches_projection(view, &self.projected) {
-            return Some(ForecastResult::Inconclusive(InconclusiveReason::Disturbed));
+            return Some(ForecastEvaluation::Inconclusive(InconclusiveReason::Disturbed));
         }
         let waited_us = self.committed.map_or(passed_us, |(_, at_us)| at_us - self.began_us);
         let waited_us = if leader.is_some() && leader == self.forecast.leader { 0 } else { waited_us };

@@ -9,8 +9,8 @@ use crate::insight;
 use crate::model::narrate::safe;
 use crate::model::{ClusterView, Hosting, NodeView, RunState};
 
-/// Returns the name of a run state in release 0.1.0, which reported a connecting node as
-/// unreachable.
+/// Returns the name that release 0.1.0 used for a run state. That release reported a connecting
+/// node as unreachable.
 pub(super) const fn run_state(run_state: &RunState) -> &'static str {
     if matches!(run_state, RunState::Connecting) { "unreachable" } else { run_state.name() }
 }

@@ -328,7 +328,8 @@ fn polled_cases() -> Vec<Case> {
     ]
 }
 
-/// A polled cluster that reports its backlog and its database, and whose roles are a minute old.
+/// Returns a polled cluster whose members report an empty backlog and a database size. Each member
+/// has had its role for a minute.
 fn idle_polled(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
     let view = polled(|view| {
         for vitals in view.nodes.iter_mut().map(|node| &mut node.vitals) {

@@ -114,7 +114,7 @@ fn forecast_is_right_only_if_outcome_matches() {
     }
     let forecast = forecast_for(&view, "crash leader").expect("the operation should have a forecast");
     let late = evaluate_forecast(&forecast, seen(Some((4, 8)), true, 4_000_000));
-    assert!(matches!(late, ForecastResult::Correct { in_time: Some(false), .. }), "{late:?}");
+    assert!(matches!(late, ForecastEvaluation::Correct { in_time: Some(false), .. }), "{late:?}");
 }
 
 /// Returns a cluster in which n3 has crashed, and n4 has won term 8 and committed its first entry.
@@ -146,7 +146,7 @@ fn tracker_counts_right_wrong_and_inconclusive_forecasts() {
     assert_eq!(tracker.record_view(&mut before.clone()), None, "the forecast should still be pending");
     tracker.record_event(&committed(before.now_us + 310_000));
     let past = tracker.record_view(&mut after_failover()).expect("the forecast should be decided");
-    let Some(ForecastResult::Correct { observed, in_time: Some(true) }) = past.result else { panic!("{past:?}") };
+    let Some(ForecastEvaluation::Correct { observed, in_time: Some(true) }) = past.result else { panic!("{past:?}") };
     assert_eq!((observed.leader, observed.waited_us), (Some((NodeId(4), Term(8))), 310_000));
 
     // The forecast is wrong if no new leader is ever elected.
@@ -163,7 +163,7 @@ fn tracker_counts_right_wrong_and_inconclusive_forecasts() {
     tracker.start(3, &before, &crash);
     tracker.record_event(&committed(before.now_us + 310_000));
     let past = tracker.record_view(&mut crashed(after_failover(), &[1])).expect("the forecast should be decided");
-    assert_eq!(past.result, Some(ForecastResult::Inconclusive(InconclusiveReason::Disturbed)));
+    assert_eq!(past.result, Some(ForecastEvaluation::Inconclusive(InconclusiveReason::Disturbed)));
 
     tracker.start(4, &before, &crash);
     tracker.cancel(4);
@@ -194,7 +194,8 @@ fn restart_forecast_ignores_probes_missed_while_down() {
     assert_eq!((forecast.writes.name(), names(&forecast.can_lead)), ("wait", "n1 n4 n5".to_owned()));
 }
 
-/// The leader keeps its role when all disks stall, so earlier commits must not count as progress.
+/// When all disks stall, the leader keeps its role. Its commits from before the stall must not be
+/// taken as a sign that writes continue.
 #[test]
 fn disk_stall_forecast_is_right_although_leader_stays() {
     let before = healthy(3);
@@ -227,5 +228,5 @@ fn disk_stall_forecast_is_right_although_leader_stays() {
         assert_ne!(healed.writes, ExpectedWrites::Stop, "{remedy}");
     }
     let past = tracker.record_view(&mut stalled).expect("the forecast should be decided");
-    assert!(matches!(past.result, Some(ForecastResult::Correct { .. })), "{past:?}");
+    assert!(matches!(past.result, Some(ForecastEvaluation::Correct { .. })), "{past:?}");
 }

@@ -126,7 +126,8 @@ fn maintenance_warnings_include_measured_values() {
         crate::model::AlarmKind::CertificateExpiry,
         String::new(),
     ));
-    // The certificate of n3 is short-lived, so n3 raises no alarm.
+    // n3 has fewer days left than n2 but raises no alarm, as happens with a short-lived
+    // certificate. It must not get a warning.
     view.nodes[2].environment.certificate_days = Some(6);
     view.nodes[0].environment.disk = Some(DiskSpace { free_bytes: 300 << 20, total_bytes: 1 << 40 });
     for (node, version) in ["0.1.0", "0.2.0", "0.2.0"].into_iter().enumerate() {

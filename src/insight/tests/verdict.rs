@@ -84,7 +84,7 @@ fn node_presence_depends_on_leader_contact() {
 }
 
 #[test]
-fn joint_configuration_diagnosis_names_set_without_majority() {
+fn joint_config_diagnosis_names_the_voter_set_that_lacks_a_majority() {
     let mut view = healthy(5);
     let both_leave = [MemberChange::Remove(NodeId(4)), MemberChange::Remove(NodeId(5))];
     view.members = view.members.changed(&both_leave).expect("the membership change should be valid");
@@ -400,7 +400,8 @@ fn header_shows_cause_duration_and_remedy_in_80_columns() {
     let mut text = String::new();
     for (case, view) in situations {
         let picture = Screen::new(80, 24, view).text();
-        // The cause is in the notice line, unless the header has a second line for it.
+        // The cause is shown on the header's second line. If the header has only one line, the
+        // cause is on the notice line (row 22) instead.
         let all: Vec<_> = picture.lines().map(str::trim_end).collect();
         let lines = [all[0], all[if all[1].contains("Nodes") { 22 } else { 1 }]];
         assert!(!lines[1].split('│').next().unwrap_or_default().contains('…'), "{case}: {}", lines[1]);

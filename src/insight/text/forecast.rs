@@ -104,7 +104,7 @@ pub fn describe_forecast_result(past: &PastForecast) -> String {
     let forecast = &past.forecast;
     match &past.result {
         None => format!("expected: {}", brief_forecast(forecast)),
-        Some(ForecastResult::Correct { observed, in_time }) => {
+        Some(ForecastEvaluation::Correct { observed, in_time }) => {
             let late = match (in_time, forecast.writes) {
                 (Some(false), ExpectedWrites::Wait { min_us, max_us }) => {
                     format!(", expected {}", interval(min_us, max_us))
@@ -125,7 +125,7 @@ pub fn describe_forecast_result(past: &PastForecast) -> String {
                 brief_forecast(forecast)
             )
         }
-        Some(ForecastResult::Inconclusive(reason)) => {
+        Some(ForecastEvaluation::Inconclusive(reason)) => {
             let reason = match reason {
                 InconclusiveReason::Disturbed => "another event interfered",
                 InconclusiveReason::NotObserved => "too few nodes reported",

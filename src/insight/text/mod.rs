@@ -39,8 +39,8 @@ pub fn summary(view: &ClusterView) -> String {
     format!("{leads}, {count}, {}", describe_writes(view))
 }
 
-/// Returns a suffix that states the limits of `safety ok` on a polled cluster. The suffix is empty
-/// for native nodes, where all rules are checked.
+/// Returns a suffix for `safety ok` that says what was checked on a polled cluster. The suffix is
+/// empty for native nodes, where all rules are checked.
 #[must_use]
 pub fn safety_scope(view: &ClusterView) -> String {
     let is_partial = view.is_polled() && view.safety.verdict() == SafetyVerdict::Ok;

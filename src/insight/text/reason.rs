@@ -101,8 +101,7 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
     }
 }
 
-/// Returns the endpoints of the blocked links, if three or more nodes are all mutually
-/// disconnected.
+/// Returns the nodes in `group` if there are at least three and every link between them is blocked.
 fn fully_disconnected_nodes(group: &[&(NodeId, NodeProblem)]) -> Option<Vec<NodeId>> {
     let mut nodes: Vec<_> = group.iter().map(|(to, _)| *to).collect();
     nodes.sort_unstable();
@@ -111,7 +110,8 @@ fn fully_disconnected_nodes(group: &[&(NodeId, NodeProblem)]) -> Option<Vec<Node
     (nodes.len() > 2 && group.len() == nodes.len() * (nodes.len() - 1) && group.iter().all(is_inside)).then_some(nodes)
 }
 
-/// Describes an externally observed problem. `us` is its longest duration among the nodes.
+/// Describes a problem that is seen from outside a node, such as a failed connection. `us` is the
+/// longest time that any of the named nodes has had it.
 fn describe_symptom(problem: &NodeProblem, names: &str, is_singular: bool, us: u64) -> String {
     let verb = |one: &'static str, many: &'static str| if is_singular { one } else { many };
     let does = verb("does", "do");

@@ -246,7 +246,8 @@ impl Grammar {
 
     /// Suggests the full syntax for a command or query that was typed without `submit` or `read`.
     fn without_verb(self, word: &str) -> Option<String> {
-        // A prefix needs three letters, so that `del` matches but a mistyped operation does not.
+        // `word` may abbreviate a command, as `del` does. Require three letters, so that a mistyped
+        // operation does not match by accident.
         let begins = |example: &&&str| {
             let first = example.split(' ').next().unwrap_or_default().to_ascii_lowercase();
             first == word || (word.len() >= 3 && first.starts_with(word))
@@ -403,7 +404,8 @@ impl<'a> Parser<'a> {
     }
 
     fn read(&mut self) -> Result<Operation, GrammarError> {
-        // `read local` alone reads the key `local`.
+        // A single remaining word is the query, not a read level. For example, `read local` reads
+        // the key `local`.
         let is_query = values::split_first_word(self.rest.trim_start()).1.trim().is_empty();
         let named = [ReadLevel::Local, ReadLevel::Lease].into_iter().find(|level| !is_query && self.take(level.name()));
         let level = named.unwrap_or_default();
@@ -443,7 +445,8 @@ impl<'a> Parser<'a> {
     fn restart_target(&mut self) -> Result<Target, GrammarError> {
         let expected = "a node or all";
         match self.target(expected)? {
-            // A leader is running, so there is nothing to restart.
+            // `restart` starts stopped nodes. The leader is always running, so it is not a valid
+            // target.
             Target::Leader => Err(self.unexpected("leader", expected)),
             target @ (Target::Node(_) | Target::All) => Ok(target),
         }

@@ -43,7 +43,7 @@ fn forced_removal_without_majority_loses_quorum() {
     let impact = impact::estimate(&view, &forced).expect("losing the majority should have an impact");
     assert!(impact.loses_quorum && impact.count.contains("only 1 of the 2 voters"), "{impact:?}");
     assert_eq!(impact.confirmation, view.name.trim());
-    // Neither a refused change nor one that keeps a majority has an impact.
+    // The first change would be refused, and the second keeps a majority. Neither has an impact.
     for line in ["member remove n2", "member force remove n1"] {
         assert_eq!(impact::estimate(&view, &grammar::parse(line).expect("the operation should parse")), None, "{line}");
     }

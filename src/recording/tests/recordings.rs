@@ -21,7 +21,8 @@ use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 use crate::tui::state::State;
 
-/// Returns the cluster at `tenth` tenths of a second. Follower N crashes after N seconds.
+/// Returns the view at time `tenth` * 100 ms. Each follower crashes at the second that equals its
+/// ID.
 fn at(tenth: u64) -> ClusterView {
     let mut view = views::healthy(5);
     view.now_us = tenth * 100_000;
@@ -38,7 +39,8 @@ fn crash(node: u64) -> ClusterEvent {
     ClusterEvent { number: node, at_us: node * 1_000_000, kind }
 }
 
-/// Records `tenths` views, with an event just before each of the first five full seconds.
+/// Records a view every 100 ms, `tenths` in total. Also records an event 50 ms before each of the
+/// seconds 1 to 5.
 fn recorder(max_bytes: usize, tenths: u64) -> SessionRecorder {
     let mut recorder = SessionRecorder::new(max_bytes);
     for tenth in 0..tenths {
@@ -237,7 +239,8 @@ fn each_simulation_branch_keeps_its_events() {
     branch(&mut state, "other");
     assert!((1..all).contains(&state.events.lines.len()));
     assert!(state.events.lines.iter().all(|line| line.at_us <= middle_us));
-    // Lines are found by their serial numbers, which now have a gap.
+    // Switching branches removed lines, so a new line leaves a gap in the serial numbers. Lookup by
+    // serial number must still work.
     let line = state.events.lines[0].clone();
     state.events.push(EventLine { routine: None, ..line });
     assert!(state.events.lines.iter().all(|line| state.events.line(line.serial) == Some(line)));
@@ -245,8 +248,8 @@ fn each_simulation_branch_keeps_its_events() {
     assert_eq!((state.events.lines.len(), recorder.recording().span_ms().1), (all, last));
 }
 
-/// Renders a recording in which the cluster idles for `seconds`, loses n1 without an event, and
-/// then idles for the same time.
+/// Renders a recording as timed frames. The cluster idles for `seconds`, loses n1, and idles for
+/// `seconds` again. The recording has only views and no events.
 fn cast(seconds: u64) -> Vec<(u64, String)> {
     let mut recorder = SessionRecorder::new(1 << 30);
     for second in 0..=2 * seconds {

@@ -29,9 +29,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::LogEntry;
 use crate::model::cluster_view::LinkState;
 use crate::model::event::ClusterEvent;
-pub use crate::model::exchange::{
-    BackupPart, Fault, FaultView, Member, NodeReply as ControlReply, Precondition, SubscriptionLevel,
-};
+pub use crate::model::exchange::{BackupPart, ControlReply, Fault, FaultView, Member, Precondition, SubscriptionLevel};
 use crate::model::native_report::{NativeReport, NodeEnvironment, RunState};
 use crate::model::operation::Access;
 pub use crate::model::operation::ReadLevel;

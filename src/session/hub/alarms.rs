@@ -27,7 +27,8 @@ fn is_same_kind(one: &Alarm, other: &Alarm) -> bool {
     (one.node, one.about, discriminant(&one.kind)) == (other.node, other.about, discriminant(&other.kind))
 }
 
-/// Shows an unreachable node as halted if it gave its peers a reason before it exited.
+/// Marks an unreachable node as halted if an alarm says why it exited. A halting node sends that
+/// reason to its peers.
 pub(super) fn mark_halted(nodes: &mut [NodeView], alarms: &[Alarm]) {
     for alarm in alarms {
         let (AlarmKind::Halted { reason } | AlarmKind::Violation { evidence: reason }) = &alarm.kind else {
@@ -51,7 +52,8 @@ impl AlarmLog {
         now_us: u64,
     ) -> (Vec<Alarm>, Vec<(NodeId, String)>) {
         let mut messages = Vec::new();
-        // Match unchanged alarms first, so that an alarm with new text cannot claim their entries.
+        // Match unchanged alarms first. Otherwise an alarm of the same kind with a new text could
+        // take over an unchanged alarm's entry in `known`.
         let mut found = found;
         let is_unchanged = |known: &Alarm, alarm: &Alarm| is_same_kind(known, alarm) && known.text == alarm.text;
         found.sort_by_key(|alarm| !self.known.iter().any(|(known, _)| is_unchanged(known, alarm)));
@@ -69,8 +71,8 @@ impl AlarmLog {
             messages.push((alarm.node, format!("alarm {} raised: {}", self.last_number, alarm.text)));
             self.known.push((Alarm { number: self.last_number, since_us: now_us, ..alarm }, real_us));
         }
-        // Clear divergence alarms immediately, because new evidence may point to a different
-        // member.
+        // A `Diverged` alarm gets no grace period once it is no longer reported, because new
+        // evidence may point to a different member.
         let grace_us =
             |alarm: &Alarm| if matches!(alarm.kind, AlarmKind::Diverged { .. }) { 0 } else { CLEAR_AFTER_US };
         for (cleared, _) in self.known.extract_if(.., |(alarm, seen)| real_us.saturating_sub(*seen) > grace_us(alarm)) {

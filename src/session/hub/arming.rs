@@ -58,8 +58,8 @@ impl Hub {
         self.spawn_then(sent, move |hub, replies: Replies| {
             let refused = refusals(&replies);
             if refused.len() == replies.len() {
-                // Report a definite failure. The session stays read-only even if an unresponsive
-                // node accepted the request.
+                // An unresponsive node may have accepted the request, but the session stays
+                // read-only either way. So report a failure, not an unknown outcome.
                 let refused = combine_errors(&refused);
                 let code = if refused.may_take_effect() { RefusalCode::Unreachable } else { refused.code };
                 return hub.answer(id, Refused { code, ..refused }.into());
@@ -154,7 +154,8 @@ impl Hub {
         }
     }
 
-    /// Returns the highest access level that the session requested and any node grants.
+    /// Returns the highest access level that any node grants, limited to the level that the session
+    /// requested.
     pub(super) fn max_access(&self) -> Access {
         let granted = |node: &Node| node.snapshot.identity.as_ref().map(|identity| identity.access);
         let most = self.nodes.all().iter().filter_map(granted).max();

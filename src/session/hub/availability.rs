@@ -45,7 +45,8 @@ pub(super) fn cannot_lead(view: &ClusterView) -> Option<String> {
         .then(|| format!("no node reaches a majority, which is {quorum} of {all}: heal first"))
 }
 
-/// Returns the reason why a node is unavailable, unless it may respond soon.
+/// Returns the reason why a node is unavailable. Returns `None` if the node is up or may respond
+/// soon.
 #[must_use]
 pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
     match &view.node(node)?.run_state {
@@ -58,7 +59,8 @@ pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
     }
 }
 
-/// Returns a message if a rejected token or data directory may explain why no leader is found.
+/// Returns a possible reason why no leader is found: a node refuses this client, or a node's peers
+/// refuse its data directory.
 pub(super) fn refusal(view: &ClusterView) -> Option<String> {
     let denied = view.nodes.iter().find_map(|node| match (&node.run_state, node.connection.as_ref()?.failure?) {
         (RunState::Unreachable { reason, .. }, ConnectFailure::Denied) => {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::clients::Clients;
-use crate::model::exchange::{BackupPart, NodeReply};
+use crate::model::exchange::{BackupPart, ControlReply};
 use crate::model::request::ControlRequest;
 use crate::model::{RefusalCode, Refused};
 use crate::node::ClientOutcome;
@@ -71,7 +71,8 @@ impl From<Refused> for BackupError {
 }
 
 impl Backups {
-    /// Creates a backup handle. If `masks_values` is set, all backups are refused.
+    /// Creates a backup handle. If `masks_values` is set, all backups are refused, because a backup
+    /// would reveal the masked values.
     pub(super) const fn new(clients: Clients, masks_values: bool) -> Self {
         Self(Some(Source { clients, masks_values }))
     }
@@ -160,9 +161,9 @@ async fn begin(clients: &Clients, spec: &BackupSpec<'_>) -> Result<(NodeId, Arc<
 /// Extracts the backup part from a node's reply.
 fn part(node: NodeId, answered: ReplyResult) -> Result<BackupPart, Refused> {
     match answered {
-        Ok(NodeReply::Backup(part)) => Ok(part),
-        Ok(NodeReply::Refused { code, message: reason }) => Err(Refused::new(code, format!("{node}: {reason}"))),
-        Ok(NodeReply::Client(ClientOutcome::Busy { .. })) => {
+        Ok(ControlReply::Backup(part)) => Ok(part),
+        Ok(ControlReply::Refused { code, message: reason }) => Err(Refused::new(code, format!("{node}: {reason}"))),
+        Ok(ControlReply::Client(ClientOutcome::Busy { .. })) => {
             Err(Refused::new(RefusalCode::NotReady, format!("{node} is busy: try again")))
         }
         Ok(_) => Err(unexpected(node)),

@@ -24,7 +24,7 @@ use crate::check::history::EncodedCall;
 use crate::check::live::Invocation;
 use crate::machine::Translation;
 use crate::machine::sessions::SessionRequest;
-use crate::model::exchange::{NodeReply, RequestError};
+use crate::model::exchange::{ControlReply, RequestError};
 use crate::model::request::ControlRequest;
 use crate::model::{Answer, ClientsView, ClusterView, Operation, ReadLevel, RefusalCode, narrate, policy};
 use crate::node::meters::{Rate, Samples};
@@ -142,7 +142,7 @@ impl Clients {
         }
     }
 
-    /// Makes the nodes encode typed commands and decode replies from now on.
+    /// From now on, leaves it to the nodes to encode the user's commands and to decode the replies.
     pub(super) fn enable_translation(&self) {
         self.shared.translates.store(true, Ordering::Relaxed);
     }
@@ -317,8 +317,8 @@ impl Clients {
     }
 
     /// Assigns a sequence number to a command, opening a client session if necessary. Returns
-    /// `None` if the cluster does not support sessions. On failure, returns the answer for the
-    /// unsent command.
+    /// `None` if the cluster does not support sessions. On failure, the command is not sent, and
+    /// the error holds the answer for the client.
     async fn assign_sequence(&self, timer: RequestTimer) -> Result<Option<Sequence>, Answer> {
         let sessions = &self.shared.sessions;
         loop {
@@ -387,7 +387,7 @@ impl Clients {
             last = node;
             if let Some((node, handle)) = node.and_then(|node| Some((node, self.node(node)?))) {
                 let answered = self.send_once(node, &*handle, request, via.is_none(), leads, deadline).await;
-                if let Ok(NodeReply::Refused { code, message: reason }) = &answered
+                if let Ok(ControlReply::Refused { code, message: reason }) = &answered
                     && state.final_refusal == Some(*code)
                 {
                     return Answer::Refused { code: *code, message: reason.clone() };
@@ -424,8 +424,8 @@ impl Clients {
 
     /// Sends a request to one node, without retrying.
     ///
-    /// If `may_redirect` is set and a leader other than `before` is elected, this stops waiting,
-    /// provided that the request is unsent or safe to repeat.
+    /// If `may_redirect` is set, stops waiting when a node other than `node` and `before` becomes
+    /// leader. It does so only if the request is still unsent or is safe to repeat.
     async fn send_once(
         &self,
         node: NodeId,
@@ -466,7 +466,8 @@ impl Clients {
         }
     }
 
-    /// Returns the reason why waiting for the node `via`, or for any leader, is known to be futile.
+    /// Returns a reason if the node `via` is known to be unavailable. Without `via`, returns a
+    /// reason if no leader can be elected.
     fn unavailable_reason(&self, via: Option<NodeId>) -> Option<String> {
         let view = self.shared.view.borrow();
         match via {
@@ -608,13 +609,13 @@ impl RequestState {
     /// Converts a node's reply, or a transport error, into the outcome of one attempt.
     fn outcome(&self, answered: ReplyResult) -> ClientOutcome {
         match answered {
-            Ok(NodeReply::Client(outcome)) => outcome,
-            Ok(NodeReply::Refused { message: reason, .. }) => ClientOutcome::NotApplied { reason: reason.into() },
+            Ok(ControlReply::Client(outcome)) => outcome,
+            Ok(ControlReply::Refused { message: reason, .. }) => ClientOutcome::NotApplied { reason: reason.into() },
             // `Done` is not a valid reply to a client request, so the outcome is unknown.
-            Ok(NodeReply::Done(text)) => {
+            Ok(ControlReply::Done(text)) => {
                 ClientOutcome::Unknown { reason: format!("the node responded without a result: {text}").into() }
             }
-            Ok(NodeReply::Backup(_) | NodeReply::Journal(_)) => {
+            Ok(ControlReply::Backup(_) | ControlReply::Journal(_)) => {
                 ClientOutcome::Unknown { reason: "the node sent an unexpected response".into() }
             }
             Err(error) if error.was_sent && !self.is_read => ClientOutcome::Unknown { reason: error.message.into() },

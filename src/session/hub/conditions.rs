@@ -59,8 +59,8 @@ pub(super) fn impossible(condition: Condition, view: &ClusterView) -> Option<Ref
         Condition::Leader | Condition::Converged => availability::cannot_lead(view)
             .map(|reason| Refused::new(RefusalCode::NoLeader, format!("the condition cannot be met: {reason}"))),
         Condition::Applied { node, index } => is_member(node).or_else(|| {
-            // A remote node may be restarted externally, so fail early only in a cluster that the
-            // console started.
+            // Someone else may restart a remote node, so waiting for it can still succeed. Fail
+            // early only in a cluster that the console started.
             let is_local = view.session.mode == SessionMode::Owner;
             let has = view.node(node).and_then(|node| node.applied);
             let stands = view.stopped && has < Some(index);
@@ -72,8 +72,8 @@ pub(super) fn impossible(condition: Condition, view: &ClusterView) -> Option<Ref
     }
 }
 
-/// Returns an error if no node has the awaited entry and no leader can be elected to write it. This
-/// requires fresh reports from all running nodes.
+/// Returns an error if no node has the entry that `wait` is waiting for, and no leader can be
+/// elected to write it. Returns `None` until all running nodes have sent fresh reports.
 fn entry_unreachable(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bool) -> Option<Refused> {
     let Condition::Applied { index, .. } = wait.condition else { return None };
     let reports = fresh_reports(wait, view, fresh).ok()?;
@@ -85,7 +85,7 @@ fn entry_unreachable(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, In
     ))
 }
 
-/// Returns the reports of all running nodes, or an error if any report predates the wait.
+/// Returns the reports of all running nodes. Fails if a node has not reported since `wait` started.
 fn fresh_reports<'a>(
     wait: &Wait,
     view: &'a ClusterView,

@@ -17,8 +17,8 @@ const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// command by this much.
 const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// How long to wait for the other endpoints if the first lists fewer members than there are
-/// endpoints. Such a node may have been restored as a separate cluster.
+/// How long to wait for the other endpoints if the first node to respond lists fewer members than
+/// there are endpoints. That node may have been restored as a separate cluster.
 const UNLISTED_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Hub {
@@ -79,8 +79,9 @@ impl Hub {
             let (agreeing, listed) =
                 all.iter().map(|node| other_clusters::support(node, all)).max().unwrap_or_default();
             let limit = if listed < all.len() { UNLISTED_TIMEOUT } else { STRAGGLER_TIMEOUT };
-            // Wait for servers that may not be members. They should raise an alarm, but later steps
-            // wait only for members.
+            // With more endpoints than members, some polled servers may not be members. They must
+            // respond before an alarm can be raised for them. Wait for them here, because later
+            // steps wait only for members.
             let awaits_outsider = listed < all.len() && all.iter().any(|node| node.polled().is_some());
             if (agreeing > all.len() / 2 && !awaits_outsider) || self.clock.now() >= began + limit {
                 break;
@@ -91,8 +92,8 @@ impl Hub {
         self.nodes.poll(self.clock.now());
     }
 
-    /// Fails if the endpoints belong to different clusters. Otherwise, a command would go to
-    /// whichever cluster responded first.
+    /// Fails if the endpoints belong to different clusters. Without this check, a command would go
+    /// to whichever cluster responded first.
     pub(crate) async fn check_one_cluster(&mut self) -> Result<(), ClusterError> {
         let given = self.launcher.addresses();
         let until = self.clock.now() + STRAGGLER_TIMEOUT;

@@ -4,8 +4,8 @@ use super::nodes::Node;
 use crate::model::exchange::ConnectionState;
 use crate::model::{Alarm, AlarmKind, Cause, ConnectFailure, EngineInfo, NodeView, Repair, RunState};
 
-/// Annotates an unreachable member with its peers' reports about it, and with whether the console
-/// should be able to reach it at all.
+/// Fills in the `IndirectEvidence` of an unreachable member. It records the peers' contact with the
+/// member, and whether the console expects to reach the member at all.
 pub(super) fn add_indirect_evidence(member: &mut NodeView, open: &[Node], listed: &[String]) {
     let (RunState::Unreachable { reason, .. }, Some(reach), Some(_)) =
         (&mut member.run_state, &mut member.connection, &member.label)
@@ -33,7 +33,8 @@ pub(super) fn alarms(open: &[Node], listed: &[String], leader: Option<&Node>, en
         let endpoints = open.iter().filter(|node| listed.contains(&node.address));
         return endpoints.filter_map(|endpoint| outside(endpoint, leader, open, engine)).collect();
     }
-    // Problems are reported by address only if no member list is available.
+    // With a member list, problems are reported per member. The alarms below name an address
+    // instead, and are needed only without that list.
     if open.iter().any(|node| node.configuration().is_some() && node.id().is_some()) {
         return Vec::new();
     }
@@ -81,8 +82,8 @@ fn outside(endpoint: &Node, leader: &Node, open: &[Node], engine: &EngineInfo) -
         }
         ConnectionState::Lost { .. } | ConnectionState::Connecting => return None,
     };
-    // Raise no alarm if the engine has no repair procedure, because the state is then normal for
-    // that engine.
+    // If the engine has no repair procedure for `cause`, the situation is normal for that engine.
+    // Raise no alarm.
     engine.procedure(Repair::Fix(cause))?;
     Some(Alarm::of_kind(leader.id()?, AlarmKind::Endpoint { address: address.clone(), cause }, text))
 }

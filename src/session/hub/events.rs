@@ -130,9 +130,9 @@ impl Hub {
     /// Emits an event with the forecast for an operation, or with whether the forecast was right.
     pub(super) fn emit_forecast(&mut self, past: &PastForecast) {
         let was_correct = match past.result {
-            Some(ForecastResult::Correct { .. }) => Some(true),
+            Some(ForecastEvaluation::Correct { .. }) => Some(true),
             Some(ForecastEvaluation::Wrong { .. }) => Some(false),
-            Some(ForecastResult::Inconclusive(_)) | None => None,
+            Some(ForecastEvaluation::Inconclusive(_)) | None => None,
         };
         self.emit(ClusterEventKind::Forecast { message: insight::describe_past_forecast(past), was_correct });
     }

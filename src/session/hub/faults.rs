@@ -27,8 +27,8 @@ pub(super) const RENEWED_LEASE: Duration = Duration::from_mins(1);
 /// The delay before a fault is resent to a node that did not accept it.
 const RETRY_DELAY: Duration = Duration::from_secs(3);
 
-/// If a node does not report a fault this long after accepting it, the fault is assumed to be
-/// healed.
+/// How long a node may take to list a fault that it has accepted. After that, a fault that is
+/// missing from its reports is assumed to be healed.
 const REPORT_GRACE: Duration = Duration::from_secs(2);
 
 /// The maximum number of link rules that are listed in a fault's description.
@@ -231,7 +231,8 @@ impl InjectedFaults {
         }
     }
 
-    /// Removes the link rules that match a predicate from all faults other than `except`.
+    /// Removes each link rule for which `ends` returns true. The fault numbered `except` is left
+    /// unchanged.
     pub(super) fn remove_link_rules(
         &mut self,
         except: Option<u64>,

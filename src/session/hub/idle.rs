@@ -24,8 +24,8 @@ const IDLE_REPORT_INTERVAL: Duration = Duration::from_secs(5);
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
 /// The interval between checks for the requested node states.
 const POLL_INTERVAL: Duration = Duration::from_millis(3);
-/// The interval between views of a quiet slow-motion cluster, whose timers and heartbeats are still
-/// animated.
+/// The interval between views of a quiet cluster that runs slower than real time. Views are still
+/// needed to animate its timers and heartbeats.
 const QUIET_DEMO_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Hub {

@@ -1,7 +1,7 @@
 //! Injects and heals faults on links, disks and clocks.
 //!
-//! A fault is installed on all connected nodes that it affects, or on none. A healed fault never
-//! blocks a later operation, even if stale reports still list it.
+//! A fault is installed on all connected nodes that it affects, or on none. Stale reports may still
+//! list a fault after it is healed. That never causes a later operation to be refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use super::operations::{Progress, StartResult};
 use super::requests::{AddressedRequest, Replies, combine_errors, refusals};
 use super::targets::PartitionGroups;
 use super::{FaultDuration, Hub, REQUEST_TIMEOUT};
-use crate::model::exchange::NodeReply;
+use crate::model::exchange::ControlReply;
 use crate::model::request::ControlRequest;
 use crate::model::{
     ActiveFault, Answer, ClockRate, LinkRule, LinkState, Links, Operation, OperationId, RefusalCode, Refused,
@@ -42,10 +42,10 @@ struct NewFault {
     done: String,
 }
 
-/// Returns whether a node refused a fault because it has not received `Arm` yet. A local node that
-/// has just started will shortly receive both.
+/// Returns whether a node refused a fault because it has not received `Arm` yet. This happens to a
+/// local node that has just started. It will soon be sent `Arm` and then the fault.
 const fn is_not_armed((_, answer): &(NodeId, ReplyResult)) -> bool {
-    matches!(answer, Ok(NodeReply::Refused { code: RefusalCode::NotArmed, .. }))
+    matches!(answer, Ok(ControlReply::Refused { code: RefusalCode::NotArmed, .. }))
 }
 
 impl Hub {
@@ -354,8 +354,8 @@ impl Hub {
         self.send_all(self.heal_crashed(requests), REQUEST_TIMEOUT)
     }
 
-    /// Sends the heal requests that target crashed local nodes, and returns the remaining requests.
-    /// The links and disk of an in-process node keep their faults across a crash.
+    /// Sends the heal requests for crashed local nodes, and returns the other requests. A crashed
+    /// in-process node must be healed too, because its links and disk keep their faults.
     fn heal_crashed(&self, mut requests: Vec<AddressedRequest>) -> Vec<AddressedRequest> {
         let is_own = !self.launcher.nodes().is_empty();
         for (node, request, _) in requests.extract_if(.., |(node, ..)| is_own && !self.launcher.is_alive(*node)) {

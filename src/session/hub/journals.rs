@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Hub, REQUEST_TIMEOUT};
-use crate::model::exchange::NodeReply;
+use crate::model::exchange::ControlReply;
 use crate::model::journal::{JournalEntry, JournalPart, is_milestone};
 use crate::model::request::ControlRequest;
 use crate::model::{ClusterEvent, ClusterEventKind, Pace, RefusalCode};
@@ -19,7 +19,8 @@ use crate::session::clock::SessionClock;
 use crate::session::member::ReplyResult;
 use crate::transport::time::ClusterDuration;
 
-/// For this many microseconds after the session starts, journals fill in missed live events.
+/// The length of the session's startup phase, in microseconds. Events that the session missed
+/// during this phase are recovered from the nodes' journals.
 const STARTUP_WINDOW_US: u64 = 10_000_000;
 
 /// The delay before a failed journal request is retried.
@@ -76,7 +77,8 @@ impl Hub {
         !self.config.follow_events && self.journals.in_flight > 0
     }
 
-    /// Records an event from the start of the session, so that it is not repeated from a journal.
+    /// Remembers a milestone event seen during `STARTUP_WINDOW_US`. A node's journal may contain
+    /// the same event, which must not be emitted twice.
     pub(super) fn record_early_event(&mut self, event: &Arc<ClusterEvent>) {
         let is_early = self.real_us() < STARTUP_WINDOW_US;
         if is_early && self.config.follow_events && is_milestone(&event.kind) {
@@ -89,7 +91,8 @@ impl Hub {
     /// Returns the journal events that occurred after the session started but before the node was
     /// connected, such as the node's startup and the first election.
     fn missed_events(&self, part: &JournalPart) -> Vec<(u64, ClusterEventKind)> {
-        // A cluster that does not run in real time is local, so none of its events were missed.
+        // Only a local cluster can run at a pace other than `Pace::REAL`. The session misses none
+        // of its events.
         if !self.config.follow_events || self.real_us() >= STARTUP_WINDOW_US || self.launcher.info().pace != Pace::REAL
         {
             return Vec::new();
@@ -108,16 +111,17 @@ impl Hub {
 
     fn on_journal(&mut self, node: NodeId, requested_unix_us: u64, answer: ReplyResult) {
         match answer {
-            Ok(NodeReply::Journal(part)) => {
+            Ok(ControlReply::Journal(part)) => {
                 for (at_us, kind) in self.missed_events(&part) {
                     self.emit_at(at_us, kind);
                 }
-                // The node read its clock between the request and now. Any time in that range is
-                // consistent with synchronized clocks.
+                // Estimate the local time at which the node read its clock. That was between the
+                // request and now. If the node's reading falls in that range, assume that the two
+                // clocks agree.
                 let read_unix_us = part.now_unix_us.max(requested_unix_us).min(self.clock.unix_us());
                 self.publisher.history_mut().add_journal(node, *part, read_unix_us, self.journals.began_unix_us);
             }
-            Ok(NodeReply::Refused { code: RefusalCode::Unsupported, .. }) => {
+            Ok(ControlReply::Refused { code: RefusalCode::Unsupported, .. }) => {
                 self.publisher.history_mut().mark_journal_missing(node);
             }
             // The node is down or busy, so retry later.

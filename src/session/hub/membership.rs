@@ -105,8 +105,8 @@ impl Hub {
         }
     }
 
-    /// Starts the new node if the console manages the nodes, and writes its address into the
-    /// change.
+    /// Starts the node `new` if the console manages the nodes. Stores its address in the
+    /// `MemberChange::Add` at the start of `first`.
     fn start_new(&mut self, new: NodeId, first: &mut [MemberChange]) -> Result<(), Refused> {
         let started = self
             .launcher
@@ -228,14 +228,15 @@ impl Step {
             };
             let is_in_progress = reason == FailureReason::ChangeInProgress;
             let reason = reason.to_string();
-            // The promotion in progress may come from an interrupted attempt at this same step.
+            // If this step promotes a node, the change in progress may be our own, started by an
+            // earlier attempt that was interrupted.
             maybe_applied |=
                 is_in_progress && self.changes.iter().any(|change| matches!(change, MemberChange::Promote(_)));
             if is_in_progress && !maybe_applied {
                 return Err(Refused::new(RefusalCode::NotReady, reason));
             }
-            // A request can time out while a new node downloads a large state, but the leader
-            // continues the change.
+            // The change in progress may be our own. Our request can time out while a new node
+            // downloads a large snapshot, and the leader then carries on with the change.
             let is_ours = is_in_progress && maybe_applied;
             if is_ours {
                 progress_deadline = until.min(clock.now() + NO_PROGRESS_TIMEOUT);

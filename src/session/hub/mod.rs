@@ -87,7 +87,8 @@ pub enum FaultDuration {
     Default,
     /// Faults last for the given duration.
     Fixed(Duration),
-    /// Faults are healed when the CLI command exits. The default duration is an upper limit.
+    /// Faults are healed when the CLI command exits. They last no longer than they would with
+    /// `Usual`.
     UntilExit,
 }
 
@@ -113,7 +114,8 @@ pub(crate) struct HubConfig {
     pub(crate) engine: Arc<EngineInfo>,
     /// The state machine's command set, or `None` to use the one that the nodes report.
     pub(crate) commands: Option<&'static dyn CommandSet>,
-    /// Whether the nodes keep running after the session, which must then heal its faults on exit.
+    /// Whether the nodes keep running after the session ends. If so, the session must heal its
+    /// faults on exit.
     pub(crate) outlives_session: bool,
 }
 
@@ -197,7 +199,8 @@ impl Hub {
         if machine::is_foreign(commands) {
             self.clients.enable_translation();
         }
-        // Values can be checked only if no other client can reach the cluster.
+        // To verify the values that reads return, the checker must see every write. That holds only
+        // in an in-process cluster, which no other client can reach.
         let has_all_clients = self.launcher.info().hosting == Hosting::InProcess;
         if has_all_clients && commands.name() == machine::default_commands().name() {
             lock(self.safety.checker()).enable_value_checks();
@@ -223,8 +226,8 @@ impl Hub {
                 next_tick = (next_tick + self.view_interval()).max(self.clock.now());
             }
             tokio::select! {
-                // A fixed order keeps simulated runs deterministic. One branch runs after each
-                // tick, so overdue ticks cannot starve the requests.
+                // Polling the branches in a fixed order keeps simulated runs deterministic. This
+                // `select!` runs after every tick, so overdue ticks cannot starve the requests.
                 biased;
                 Some(continuation) = self.continuations.recv() => continuation(&mut self),
                 request = receiver.recv() => match request {

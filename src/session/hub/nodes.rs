@@ -59,7 +59,8 @@ impl Node {
     }
 
     pub(super) fn id(&self) -> Option<NodeId> {
-        // A failure at a shared address says nothing about the member that last responded there.
+        // A shared address may lead to several members. If its connection fails, return no ID, so
+        // that the member that last responded there is not blamed.
         self.snapshot.identity.as_ref().map(|identity| identity.node).filter(|_| self.is_live() || !self.is_shared())
     }
 
@@ -222,8 +223,8 @@ impl Nodes {
         self.close_foreign(at);
         let live = self.open.iter().filter(|node| node.is_live()).filter_map(Node::configuration);
         let known = live.filter(|known| !known.voters().is_empty());
-        // Prefer the leader's configuration. A partitioned node may have a later one that will be
-        // rolled back.
+        // Prefer the leader's configuration. A partitioned node may have a configuration with a
+        // higher index, but that one will be rolled back.
         let of_leader = self.leader().and_then(|leader| self.live(leader)?.configuration());
         if let Some(newest) = of_leader.or_else(|| known.max_by_key(|known| known.index())) {
             self.configuration = Some(newest.clone());
@@ -346,8 +347,8 @@ impl Nodes {
     /// Returns alarms for the addresses that do not lead to a member of this cluster.
     pub(super) fn alarms(&self, engine: &EngineInfo) -> Vec<Alarm> {
         let attribute = |(address, (alarm, _)): (&String, &(Alarm, Instant))| {
-            // Member IDs are unique across clusters only in external engines, which label their
-            // members.
+            // Match by ID only if the member has a label. Such members belong to external engines,
+            // whose IDs are unique across clusters. Native IDs are not.
             let is_same_member = |member: &&Member| {
                 member.control_address.as_ref() == Some(address)
                     || (member.id == alarm.node && self.labels.contains_key(&member.id))
@@ -373,9 +374,9 @@ impl Nodes {
                 node.handle.take_events();
                 continue;
             }
-            // Estimate the offset of the node's clock, which counts from the node's start. The
-            // smallest sample contains the least network delay. Larger samples are blended in
-            // slowly to follow drift.
+            // A node's clock starts at zero when the node starts, so estimate its offset from the
+            // session's clock. Network delay inflates each sample, so a smaller sample replaces the
+            // estimate at once. Larger samples are blended in slowly to follow drift.
             if let Some(state) = &node.snapshot.state {
                 let sample = now_us.cast_signed().saturating_sub(state.now_us.cast_signed());
                 let epoch = state.report.as_ref().map(|report| report.epoch);

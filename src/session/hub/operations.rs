@@ -11,7 +11,7 @@ use super::pending::Goal;
 use super::requests::{AddressedRequest, Replies, combine_errors, refusals};
 use super::targets::Members;
 use super::{Hub, REQUEST_TIMEOUT, availability};
-use crate::model::exchange::{NodeReply, Precondition};
+use crate::model::exchange::{ControlReply, Precondition};
 use crate::model::grammar::Grammar;
 use crate::model::narrate::{CLOCK_PACE, CLOCK_RUNS, CLOCK_STOPPED};
 use crate::model::request::ControlRequest;
@@ -146,8 +146,9 @@ impl Hub {
         Members::new(ids, self.nodes.leader(), self.publisher.latest().members.clone())
     }
 
-    /// Returns preconditions on the current state of the target nodes. None are needed for the
-    /// target `all`, or in a cluster that only this console changes.
+    /// Returns a precondition for each of `nodes`, so that the request fails if the node's state
+    /// has changed. Returns none for `Target::All`, or for a cluster that only this console
+    /// changes.
     pub(super) fn preconditions(&self, target: Target, nodes: &[NodeId]) -> BTreeMap<NodeId, Precondition> {
         let nodes = if target == Target::All || self.capabilities.owns_cluster { &[] } else { nodes };
         nodes.iter().filter_map(|node| Some((*node, self.nodes.precondition(*node)?))).collect()
@@ -178,7 +179,7 @@ impl Hub {
         self.spawn_then(sent, move |hub, replies| {
             // A node may crash before it can send its reply.
             let crashed = |answer: &ReplyResult| match answer {
-                Ok(reply) => matches!(reply, NodeReply::Done(_)),
+                Ok(reply) => matches!(reply, ControlReply::Done(_)),
                 Err(error) => error.was_sent,
             };
             let now = hub.clock.now();

@@ -19,15 +19,16 @@ pub(super) fn support(node: &Node, all: &[Node]) -> (usize, usize) {
     (all.iter().filter(|other| other.is_live() && id(other) == id(node)).count(), node.members().count())
 }
 
-/// Returns the cluster that the most nodes belong to. A tie goes to the larger cluster, and then to
-/// the first address.
+/// Returns the cluster with the most live nodes in `all`. A tie goes to the cluster with the longer
+/// member list, and then to the one that appears first.
 pub(super) fn most_common(all: &[Node]) -> Option<Cluster> {
     let known = all.iter().rev().filter(|node| cluster_of(node).is_some());
     known.max_by_key(|node| support(node, all)).and_then(cluster_of).cloned()
 }
 
 /// Returns whether a member leads a separate cluster while a majority of its old cluster follows
-/// another leader. A member that was forced into a new cluster may keep the old cluster ID.
+/// another leader. Comparing cluster IDs is not enough, because a member that was forced into a new
+/// cluster may keep the old ID.
 fn has_split_off(node: &Node, all: &[Node]) -> bool {
     let leads = |node: &Node| {
         let report = node

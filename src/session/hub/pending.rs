@@ -93,8 +93,9 @@ impl PendingOperations {
 }
 
 impl Hub {
-    /// Answers each status request once all running nodes have reported since it was made, so that
-    /// it includes all earlier writes. An unresponsive node is awaited for [`STATUS_TIMEOUT`].
+    /// Answers each status request once every running node has sent a report newer than the
+    /// request. The answer then reflects all earlier writes. Waits at most [`STATUS_TIMEOUT`] for
+    /// an unresponsive node.
     pub(super) fn resolve_statuses(&mut self) {
         if self.pending.statuses.is_empty() {
             return;
@@ -216,8 +217,8 @@ impl Hub {
         }
     }
 
-    /// Answers the pending crashes of nodes that are about to restart. Those operations would
-    /// otherwise see the nodes running again, and time out.
+    /// Answers the pending `crash` operations for `nodes`, which are about to restart. Otherwise
+    /// those operations would see the nodes running again, and time out.
     pub(super) fn complete_crashes(&mut self, nodes: &[NodeId]) {
         let is_overtaken = |pending: &mut Transition| {
             matches!(pending.goal, Goal::Down(_)) && pending.nodes.iter().any(|node| nodes.contains(node))
@@ -239,7 +240,8 @@ impl Hub {
         !self.pending.steps.is_empty() && events.iter().any(|event| narrate::describe_event(event).is_some())
     }
 
-    /// Completes all steps if an event occurred, a message was sent, or the time limit was reached.
+    /// Answers the pending `step` operations and stops the clock again. This happens once an event
+    /// has occurred, a message was sent, or `STEP_US_MAX` has passed.
     pub(super) fn resolve_steps(&mut self, has_progress: bool) {
         let Some(first) = self.pending.steps.first() else { return };
         let (now_us, is_stopped) = self.clock.cluster_now();

@@ -9,7 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 
 use super::{Hub, REQUEST_TIMEOUT};
-use crate::model::exchange::{NodeReply, Precondition, RequestError};
+use crate::model::exchange::{ControlReply, Precondition, RequestError};
 use crate::model::request::ControlRequest;
 use crate::model::{Answer, OperationId, RefusalCode, Refused};
 use crate::node::ClientOutcome;
@@ -75,8 +75,8 @@ impl Hub {
         join_all(sent.collect::<Vec<_>>())
     }
 
-    /// Sends requests to nodes concurrently, and waits only briefly for the rest once one succeeds.
-    /// `renew_arming` later resends the request to slower nodes.
+    /// Sends requests to nodes concurrently. Once one request succeeds, waits only briefly for the
+    /// other replies. `renew_arming` later resends the request to the slower nodes.
     pub(super) fn send_until_first_success(
         &self,
         requests: Vec<AddressedRequest>,
@@ -152,12 +152,14 @@ impl Hub {
 pub(super) fn refusals(replies: &Replies) -> Vec<(NodeId, Refused)> {
     let refusal = |(node, answer): &(NodeId, ReplyResult)| {
         let refused = match answer {
-            Ok(NodeReply::Done(_)) => return None,
-            Ok(NodeReply::Refused { code, message }) => Refused::new(*code, message.clone()),
-            Ok(NodeReply::Client(ClientOutcome::NotApplied { reason: message })) => {
+            Ok(ControlReply::Done(_)) => return None,
+            Ok(ControlReply::Refused { code, message }) => Refused::new(*code, message.clone()),
+            Ok(ControlReply::Client(ClientOutcome::NotApplied { reason: message })) => {
                 Refused::new(RefusalCode::Unreachable, message.to_string())
             }
-            Ok(NodeReply::Client(ClientOutcome::Unknown { reason: message })) => Refused::unknown(message.to_string()),
+            Ok(ControlReply::Client(ClientOutcome::Unknown { reason: message })) => {
+                Refused::unknown(message.to_string())
+            }
             Ok(_) => Refused::new(RefusalCode::Invalid, "it sent an unexpected response"),
             Err(error) if error.was_sent => Refused::unknown(error.message.clone()),
             Err(error) => Refused::new(RefusalCode::Unreachable, error.message.clone()),

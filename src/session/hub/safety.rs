@@ -85,7 +85,8 @@ pub(super) fn record_result(checker: &SharedChecker, invoked: Invocation, answer
     let (end, node) = match answer {
         Answer::Client { outcome, node, .. } => {
             let end = match outcome {
-                // The checker compares log indices, which external engines report as zero.
+                // The checker needs the log index of each result. External engines report it as
+                // zero, so treat their results as unknown.
                 ClientOutcome::Applied { position: LogPosition { index: Index::ZERO, .. }, .. }
                 | ClientOutcome::Value { index: Index::ZERO, .. }
                 | ClientOutcome::NotLeader { .. }
@@ -124,8 +125,8 @@ fn safety_view(checker: &SharedChecker, view: &ClusterView) -> SafetyView {
     lock(checker).view(ReportCoverage { missing, covered: members - missing_reports.len(), members })
 }
 
-/// Returns how many microseconds a possibly running node has gone without reporting, or `None` if
-/// no report is overdue.
+/// Returns how long a node has gone without reporting, in microseconds. Returns `None` if no report
+/// is overdue, or if the node is known not to be running.
 fn report_gap_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
     let reach = node.connection.as_ref()?;
     if view.stopped

@@ -62,8 +62,8 @@ pub(super) enum Assignment {
     NotOpen,
 }
 
-/// A command's sequence number. The nodes cache the command's reply until this value is dropped and
-/// a later command reports that.
+/// A command's sequence number. The nodes cache the command's reply while this value lives. Once it
+/// is dropped, a later command tells them to discard the reply.
 pub(super) struct Sequence {
     session: Arc<ClientSession>,
     stamp: Stamp,

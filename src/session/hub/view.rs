@@ -84,8 +84,8 @@ impl Hub {
         if let Some(past) = self.publisher.score.record_view(&mut view) {
             self.emit_forecast(&past);
         }
-        // In a cluster that the console started, the injected faults are known and need not be
-        // inferred.
+        // Do not infer problems for a polled cluster that the console started. The console already
+        // knows which faults it injected.
         if !(self.capabilities.owns_cluster && view.is_polled()) {
             for (node, note) in self.publisher.findings.update(&view) {
                 self.emit(ClusterEventKind::Note { node, note });

@@ -77,7 +77,8 @@ async fn answer(
         if connection.writer.send(&response).await.is_err() {
             return;
         }
-        // Entry 7 is a no-op, and the events for entries 10 and 11 are missing.
+        // Each pair holds the index of an applied command and of the command before it. Entry 6 is
+        // sent twice, entry 7 is a no-op, and the events for entries 10 and 11 are missing.
         for (index, previous_index) in [(5, 4), (6, 5), (8, 6), (6, 5), (9, 8), (12, 11)] {
             let node = state.id;
             let index = Index(index);
@@ -240,7 +241,8 @@ async fn foreign_node_and_duplicate_leaders_raise_alarms() {
         let (mut welcome, view) = node_fixture(at as u64 + 1, &addresses, at < 2);
         if at == 2 {
             welcome.cluster = 78;
-            // Delay the foreign node, so that the session adopts the cluster of the other two.
+            // This node belongs to another cluster. Delay it, so that the session first attaches to
+            // the cluster of the other two nodes.
             tokio::spawn(async move {
                 tokio::time::sleep(std::time::Duration::from_millis(300)).await;
                 let mut node = serve(node, welcome, view, accept_all);

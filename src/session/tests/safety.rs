@@ -60,8 +60,8 @@ async fn run_scenario(cluster: &mut TestSession, scenario: Scenario, number: u64
         }
         Scenario::FormerLeader => {
             cluster.request(&format!("isolate {old_leader}")).await;
-            // Write more entries than the new leader will, so that each of its entries has a
-            // conflict.
+            // Write more entries to the old leader than the new leader will append. Every entry of
+            // the new leader then conflicts with one of these.
             for value in 0..9 {
                 send(cluster, &format!("submit via {old_leader} SET lost {value}")).await;
             }
@@ -73,8 +73,8 @@ async fn run_scenario(cluster: &mut TestSession, scenario: Scenario, number: u64
             cluster.request("wait converged timeout 5s").await;
         }
         Scenario::StaleReads => {
-            // Slow the clock, so that reads reach the old leader after the new leader's write but
-            // before it steps down.
+            // The reads must reach the old leader after the new leader's write, but before the old
+            // leader steps down. Slow the clock to widen that window.
             cluster.request("pace 1/10").await;
             cluster.request(&format!("isolate {old_leader}")).await;
             wait_for_a_leader(cluster).await;

@@ -189,7 +189,7 @@ impl Tally {
         let judged = evaluate_forecast(predicted, seen);
         *self.kinds.entry((predicted.writes.name(), judged.name())).or_default() += 1;
         match judged {
-            ForecastResult::Correct { in_time, .. } => {
+            ForecastEvaluation::Correct { in_time, .. } => {
                 self.right += 1;
                 self.waits += usize::from(in_time.is_some());
                 self.in_time += usize::from(in_time == Some(true));
@@ -200,7 +200,7 @@ impl Tally {
                     self.late.push(format!("{description}\n  waited {} ms", seen.waited_us / 1000));
                 }
             }
-            ForecastResult::Inconclusive(_) => self.unsure += 1,
+            ForecastEvaluation::Inconclusive(_) => self.unsure += 1,
             ForecastEvaluation::Wrong { claims, .. } => {
                 self.misses.push(format!("{description}\n  BUT {claims:?}: {seen:?}"))
             }

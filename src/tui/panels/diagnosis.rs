@@ -27,8 +27,8 @@ pub(crate) fn open(state: &mut State) {
     state.mode = InputMode::Detail { of: Detail::Why, scroll: 0 };
 }
 
-/// Returns the topics of the Why page: writes, and the node, entry or page that the user was
-/// viewing.
+/// Returns the two topics of the Why page. The first is always writes. The second is the node,
+/// entry or page that the user was viewing.
 pub fn topics(state: &State) -> [Topic; 2] {
     let node = Topic::Node(Target::Node(state.panels.nodes.selected()));
     let entry = log::marked_entry(state).filter(|_| state.layout.focus() == Pane::Log).map(Topic::Entry);

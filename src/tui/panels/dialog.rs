@@ -29,8 +29,8 @@ use crate::tui::widgets::text::{Span, sanitize, span, width};
 use crate::tui::widgets::writer::{LineWriter, draw_input};
 use crate::tui::widgets::{TextView, labeled_lines};
 
-/// How long a new dialog ignores keys, in milliseconds. Earlier keys were meant for the previous
-/// screen.
+/// How long a new dialog ignores keys, in milliseconds. A key that arrives this soon was meant for
+/// the previous screen.
 pub const INPUT_GUARD_MS: u64 = 200;
 
 /// The longest reason or name that can be typed.
@@ -206,8 +206,8 @@ fn may_need_confirmation(view: &ClusterView, operation: &Operation) -> bool {
     view.session.hosting == Hosting::Attached && view.session.mode.allows(policy::required_for(operation).armed_for())
 }
 
-/// Opens a preview if the fault keeps both the leader and the quorum. Returns whether a dialog
-/// opened.
+/// Opens a preview dialog if the cluster would keep both its leader and its quorum after the fault.
+/// Returns whether the dialog opened.
 pub(crate) fn preview(state: &mut State, operation: &Operation) -> bool {
     if !may_need_confirmation(&state.view, operation) {
         return false;
@@ -284,7 +284,8 @@ pub(crate) fn ignores_input(state: &State) -> bool {
         InputMode::Dialog(Dialog::Pick(pick)) => pick.opened_ms,
         InputMode::Dialog(Dialog::Preview(preview)) => preview.opened_ms,
         InputMode::Dialog(Dialog::Confirm(confirm)) => confirm.opened_ms,
-        // A stray key cannot submit the arm dialog, which needs a reason and Enter.
+        // The arm dialog needs no guard. A stray key cannot submit it, because the user must type a
+        // reason and press Enter.
         InputMode::Dialog(Dialog::Arm(_))
         | InputMode::Browse
         | InputMode::Prompt(_)

@@ -149,7 +149,8 @@ pub fn preview(view: &ClusterView, capabilities: &Capabilities, grammar: Grammar
                 FaultPreview {
                     text: grammar.print(&operation),
                     impact: impact::estimate(view, &operation),
-                    // Times depend on the drill's load, which has not started yet.
+                    // Omit the predicted durations. They depend on the drill's load, which has not
+                    // started yet.
                     expected: insight::forecast(view, &operation).as_ref().map(insight::forecast_without_times),
                     unsupported: cannot,
                     operation: Some(operation),
@@ -263,7 +264,8 @@ pub fn stop_all(state: &mut State) -> Vec<Effect> {
     if state.replay.is_some() {
         return vec![Effect::StopAll];
     }
-    // Effects are performed from the last to the first.
+    // Effects are performed in reverse order: the drill is aborted first, and the faults are healed
+    // last.
     let mut effects = Vec::new();
     if !state.view.faults.is_empty() && policy::required_for(&Operation::Heal).is_met(&state.view.session) {
         effects.extend(send(state, Operation::Heal));

@@ -29,8 +29,8 @@ fn describe_cell(cell: Cell) -> (&'static str, Option<u64>, Slot) {
     }
 }
 
-/// Lists the nodes that have persisted the entry according to the leader, with an upper bound on
-/// the time.
+/// Lists the nodes that have persisted the entry, according to the leader. Also shows by when each
+/// node had done so.
 fn acknowledged(state: &State, context: &DrawContext<'_>, index: Index) -> Option<String> {
     let leader = context.leader?;
     let own = leader.status().filter(|status| status.durable >= index).map(|_| leader.id);

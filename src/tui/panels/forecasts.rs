@@ -26,9 +26,9 @@ pub(crate) fn previous_wrong(view: &ClusterView, shown: Option<u64>) -> Option<u
 
 const fn slot(judged: Option<&ForecastEvaluation>) -> Slot {
     match judged {
-        Some(ForecastResult::Correct { .. }) => Slot::Ok,
+        Some(ForecastEvaluation::Correct { .. }) => Slot::Ok,
         Some(ForecastEvaluation::Wrong { .. }) => Slot::Bad,
-        Some(ForecastResult::Inconclusive(_)) | None => Slot::Muted,
+        Some(ForecastEvaluation::Inconclusive(_)) | None => Slot::Muted,
     }
 }
 

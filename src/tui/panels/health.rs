@@ -1,7 +1,7 @@
 //! Summarizes write availability and problems for the header and the notice line.
 //!
-//! Callers pass `view` as if the cluster's clock were running, so pausing does not change the
-//! summary.
+//! Callers pass a `view` in which the cluster's clock appears to be running. Stopping the clock
+//! therefore does not change the summary.
 
 use super::safety;
 use crate::insight::{self, NodeProblem, Verdict};
@@ -46,7 +46,8 @@ pub(crate) fn summary(state: &State, view: &ClusterView, theme: &Theme) -> Vec<S
     let pad = if slot == Slot::Violation { " " } else { "" };
     let short = vec![span(format!("{pad}{words}{}{pad}", since.unwrap_or_default()), theme.style(slot))];
     let mut long = short.clone();
-    // In slow motion, a rate per second of cluster time contradicts what the viewer sees.
+    // Omit the throughput in slow motion. It is measured per second of cluster time, so it would
+    // not match what the viewer sees.
     if let (Verdict::Ok { per_second, latency }, false) = (verdict, view.pace.is_slow()) {
         long.push(span(throughput(per_second, latency), theme.style(Slot::Text)));
     }
@@ -127,7 +128,8 @@ fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<StatusItem>
     let key = format!("; {}: why", state.keymap.key_of(BrowseAction::Why));
     let verdict = insight::verdict(view);
     if verdict.is_healthy() {
-        // Do not list cut links when a fault is active, because the fault's own item is shorter.
+        // An active fault has its own status item, which is shorter than a list of the links that
+        // it cuts. So cut links alone do not justify this item.
         let is_informative =
             |(_, hold): &(_, NodeProblem)| view.faults.is_empty() || !matches!(hold, NodeProblem::Cut { .. });
         let short = vec![span(sanitize(&reason.reason.problems_text()), theme.style(Slot::Warn))];

@@ -17,7 +17,7 @@ use crate::util::units::{age, duration};
 /// The minimum and maximum width of a cell with text. Narrower cells show only a symbol.
 const CELL_WIDTH: (u16, u16) = (9, 14);
 
-/// Returns a blocked link, preferring one of the selected node.
+/// Returns a blocked link, preferring a link to or from the selected node.
 pub(crate) fn blocked_link(state: &State) -> Option<Topic> {
     let ids = || state.view.nodes.iter().map(|node| node.id);
     let is_closed = |from, to| matches!(insight::link(&state.view, from, to).reachability, Reachability::Closed { .. });
@@ -59,8 +59,8 @@ impl<'a> LinkCell<'a> {
     fn new(context: &'a DrawContext<'a>, from: NodeId, to: NodeId) -> Self {
         let mut link = insight::link(context.view, from, to);
         if let Reachability::Open { lost } = &mut link.reachability {
-            // There is one probe per second. Losses that a healed fault may have caused say nothing
-            // about the link now.
+            // Probes are sent once per second, so `lost` covers the last `lost.total` seconds. If a
+            // fault was healed in that time, it may have caused the losses, so hide them.
             let since_us = context.view.now_us.saturating_sub(u64::from(lost.total) * 1_000_000);
             let was_healed = context.view.history.faults.iter().any(|fault| fault.ended_us > Some(since_us));
             if was_healed
@@ -160,7 +160,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     let method = if is_polled { "based on bytes received" } else { "probes measure round trip and loss" };
     let mut lines = vec![vec![span(format!("rows send, columns receive; {method}"), muted)]];
     let mut head = vec![span(padded("", name), heading)];
-    // Shorten names that do not fit to their last characters.
+    // If a name does not fit, keep only its last characters.
     let short = |id: &NodeId| {
         let name: Vec<char> = id.to_string().chars().skip(1).collect();
         name[name.len().saturating_sub(usize::from(cell - 1))..].iter().collect::<String>()

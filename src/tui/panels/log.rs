@@ -274,7 +274,8 @@ pub(crate) fn legend(state: &State, theme: &Theme, available: u16) -> Vec<Span> 
     let parts = [
         (state.panels.log.scroll != LogScroll::Follow).then_some(follow.as_str()),
         Some("[ ] committed"),
-        // Either of two conflicting entries may survive until the leader commits its version.
+        // Say "will be replaced" only once the leader has committed its own entry at that index.
+        // Until then, either entry may survive.
         find_anomalies(&state.view)
             .iter()
             .find(|one| one.is_conflict)

@@ -193,7 +193,8 @@ pub fn visible_nodes(state: &State, rows: usize) -> Vec<&NodeView> {
         && let Some(last) = shown.len().checked_sub(1)
     {
         let end = if at < first { 0 } else { last };
-        // Put the leader at the opposite end if it would replace the selected node.
+        // A leader that is scrolled out of view replaces the first or last visible row. If that row
+        // is the selected node, use the other end.
         let end = if shown[end].id == state.panels.nodes.selected { last - end } else { end };
         shown[end] = all[at];
     }
@@ -217,7 +218,7 @@ pub(crate) fn select_by_digit(state: &mut State, key: Key) {
     let KeyCode::Char(c) = key.code else { return };
     let Some(digit) = c.to_digit(10) else { return };
     let number = if digit == 0 { 10 } else { digit };
-    // Members that have names are selected by their row.
+    // For members with names, the digit is a position in the node list instead of a node ID.
     let named = state.view.nodes.get(number as usize - 1).filter(|node| node.label.is_some());
     let id = named.map_or_else(|| NodeId(u64::from(number)), |node| node.id);
     if state.view.node(id).is_some() {
@@ -262,7 +263,7 @@ const fn text_column(heading: &'static str, width: u16, priority: u8, cell: Cell
 }
 
 impl Column {
-    /// Returns the same column with a name in `--columns` that differs from its heading.
+    /// Sets the name by which `--columns` selects this column. The default is the column's heading.
     const fn named(self, name: &'static str) -> Self {
         Self { name, ..self }
     }
@@ -363,14 +364,15 @@ fn fit_columns(context: &DrawContext<'_>, available: u16, is_joined: bool) -> Ve
     if chosen.is_empty() && is_joined {
         all.retain(|column| MAIN_COLUMNS.contains(&column.name));
     } else if chosen.is_empty() && context.state.layout.is_automatic() && context.view.pace.is_slow() {
-        // Without the diagram, a demo's table also shows what the cards would.
+        // In slow motion without the diagram, the table stands in for the node cards. Keep the
+        // columns that they would show, such as the timer.
         all.retain(|column| MAIN_COLUMNS.contains(&column.name) || column.priority == ALWAYS || column.name == "timer");
     }
     if !chosen.is_empty() {
         let place = |column: &Column| chosen.iter().position(|name| name == column.name);
         all.retain(|column| column.priority == ALWAYS || place(column).is_some());
         all.sort_by_key(place);
-        // Drop the last chosen columns first when space is short.
+        // When space is short, drop columns from the end of the user's list first.
         all.iter_mut().rev().zip(0..).for_each(|(column, priority)| column.priority = priority);
     }
     let used = |all: &[Column]| all.iter().map(|column| column.width + 1).fold(0, u16::saturating_add);

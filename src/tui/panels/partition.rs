@@ -150,7 +150,8 @@ impl PartitionDraft {
         let leader_at = self.assignments.iter().position(|(id, _)| Some(*id) == leader).unwrap_or(0);
         for (at, (id, side)) in self.assignments.iter_mut().enumerate() {
             let leads = Some(*id) == leader;
-            // Neighbors stay together, so that one wall in the diagram divides the groups.
+            // Put nodes that are adjacent in the diagram into the same group, so that a single line
+            // can separate the groups.
             let place = (leader_at + count - at - 1) % count;
             *side = Side::Group(match preset {
                 Preset::LeaderInMinority => usize::from(!leads && place + 1 >= small.max(1)),
@@ -225,8 +226,8 @@ impl EditorLayout {
     pub fn new(draft: &PartitionDraft, body: Rect, names: u16) -> Self {
         let count = u16::try_from(draft.assignments.len()).unwrap_or(u16::MAX);
         let below = u16::try_from(draft.sides().len()).unwrap_or(0) + 4;
-        // Center the editor as if there were two sides, and let it grow downward, so that rows do
-        // not move under the mouse.
+        // Position the editor as if the partition had two groups. More groups extend it downward,
+        // so that its rows do not move under the mouse.
         let usual = layout::centered(body, 84, count.saturating_add(9));
         let area = Rect { height: count.saturating_add(below + 3), ..usual }.clamp(body);
         let rows = usize::from(area.height.saturating_sub(below + 2).max(1)).min(draft.assignments.len());

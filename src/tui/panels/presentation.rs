@@ -130,7 +130,8 @@ pub(crate) fn step(state: &mut State) -> Vec<Effect> {
     effects
 }
 
-/// Passes an answer to the show. Returns whether the show had sent the operation.
+/// Passes an operation's answer to the presentation. Returns whether the presentation had sent that
+/// operation.
 pub(crate) fn on_answer(state: &mut State, id: OperationId, answer: &crate::model::Answer) -> bool {
     state
         .presentation

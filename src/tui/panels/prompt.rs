@@ -76,7 +76,8 @@ impl PromptKind {
         }
     }
 
-    /// Returns the index of this kind's history.
+    /// Each kind of prompt has its own input history. Returns the index of the history for this
+    /// kind.
     #[must_use]
     pub const fn slot(self) -> usize {
         match self {
@@ -125,8 +126,9 @@ pub(crate) fn open(state: &mut State, kind: PromptKind) {
     open_with(state, kind, String::new());
 }
 
-/// Opens the prompt for a write. If the selected node is a leader without a majority, the write is
-/// addressed to that node. Otherwise the client would switch to the majority's leader.
+/// Opens the prompt for a write. If the selected node is a leader without a majority, the prompt is
+/// prefilled with `via` and that node. Without `via`, the client would send the write to the
+/// majority's leader.
 pub(crate) fn open_submit(state: &mut State) {
     let view = &state.view;
     let is_cut_off =
@@ -137,7 +139,7 @@ pub(crate) fn open_submit(state: &mut State) {
 
 /// Opens a prompt that is prefilled with `line`.
 pub(crate) fn open_with(state: &mut State, kind: PromptKind, line: String) {
-    // An earlier message would hide the forecast of the line.
+    // Clear the toast, which would hide the forecast for the prefilled command.
     state.toast = None;
     let input = Input::new(line);
     state.mode = InputMode::Prompt(Prompt {
@@ -407,8 +409,8 @@ pub(crate) fn insert(input: &Input, text: &str, max_len: usize) -> Input {
     Input::new(value + &rest).with_cursor(cursor)
 }
 
-/// Pastes text into the prompt as one line. Text with invisible characters is rejected, because
-/// silently rewriting it could address a different key.
+/// Pastes text into the prompt as one line. Text with invisible characters is rejected. Silently
+/// removing them could make the command read or write a different key in the store.
 pub(crate) fn paste(state: &mut State, text: &str) {
     let InputMode::Prompt(prompt) = &mut state.mode else { return };
     prompt.completions = None;

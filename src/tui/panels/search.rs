@@ -16,7 +16,7 @@ use crate::tui::widgets::writer::{LineWriter, draw_input};
 #[derive(Clone, Debug, Default)]
 pub struct Search {
     pub input: tui_input::Input,
-    /// Whether keys edit the search text. Enter returns them to the page.
+    /// Whether key presses edit the search text. After Enter, they go to the page again.
     pub is_typing: bool,
 }
 
@@ -77,7 +77,8 @@ pub(crate) fn edit_filter(help: &mut FilteredList, key: Key) {
     }
 }
 
-/// Draws the search text, with a cursor during editing and followed by the key hints afterwards.
+/// Draws the search text. While the user types, it has a cursor. Otherwise, the key hints follow
+/// it.
 pub(crate) fn draw(state: &State, search: &Search, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let mut writer = LineWriter::new(buf, area, 0, state);
     writer.skip(1).write("/", theme.style(Slot::Key));

@@ -121,8 +121,8 @@ fn enter(state: &mut State, tour: Option<Tour>) {
 pub(crate) fn step(state: &mut State) -> Vec<Effect> {
     let Some(tour) = &state.tour else { return Vec::new() };
     if let Some(next) = tour.next(&state.view) {
-        // Pause only in-process clusters, because stopped processes cannot be partitioned or
-        // healed.
+        // Stop the clock only in an in-process cluster. Nodes in other processes cannot be
+        // partitioned or healed while they are stopped.
         let pauses = matches!(next.step, TourStep::Partition | TourStep::Heal)
             && state.view.session.hosting == Hosting::InProcess;
         enter(state, Some(next));

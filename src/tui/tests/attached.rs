@@ -298,7 +298,7 @@ fn local_cluster_hides_arm_and_freeze_keys() {
 }
 
 #[test]
-fn pause_key_toggles_reachable_nodes() {
+fn pause_key_pauses_or_resumes_only_reachable_nodes() {
     let mut view = views::healthy(5);
     view.session.hosting = Hosting::Processes;
     view.nodes[1].run_state = RunState::Paused;
@@ -656,7 +656,7 @@ fn unsupported_actions_have_no_hint_and_short_message() {
 }
 
 #[test]
-fn longer_round_trip_does_not_shift_lines() {
+fn screen_layout_does_not_shift_when_round_trip_time_grows() {
     let rows = |us| {
         let mut view = views::attached();
         for node in &mut view.nodes {

@@ -7,8 +7,8 @@ use crate::support::screen::Screen;
 use crate::support::views;
 use crate::tui::event::UiEvent;
 
-/// Returns a cluster whose nodes have different numbers in every column, and those numbers as the
-/// table shows them.
+/// Returns a cluster whose nodes have different numbers in every column. Also returns the table
+/// rows expected for it.
 fn cluster(count: u64, pace: Pace, scale: u64) -> (ClusterView, Vec<[String; 7]>) {
     let mut view = ClusterView { pace, ..views::healthy(count) };
     let mut rows = Vec::new();

@@ -234,7 +234,7 @@ fn clock_keys_pause_and_change_pace() {
 }
 
 #[test]
-fn load_key_toggles_by_reported_load() {
+fn load_key_stops_load_only_if_view_reports_one() {
     let mut screen = Screen::new(80, 24, views::healthy(5));
     screen.keys("a<enter>a50<enter>");
     let load = |per_second| Operation::Load { per_second, duration_us: None };

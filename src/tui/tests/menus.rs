@@ -127,7 +127,7 @@ fn copied_fault_includes_endpoints_and_duration() {
 }
 
 #[test]
-fn copied_restart_crashes_node_first() {
+fn copying_a_restart_command_prepends_a_crash_command() {
     let mut screen = console();
     screen.state.requests.set_last_line(Some(String::from("restart n3")));
     let line = r"printf 'crash n3\nrestart n3\n' | raft-tui ctl --script - --endpoints lab:5 --yes";
@@ -135,7 +135,7 @@ fn copied_restart_crashes_node_first() {
 }
 
 #[test]
-fn header_marks_production_and_faults_page_lists_all() {
+fn header_marks_production_and_faults_page_lists_every_fault() {
     let mut screen = Screen::new(80, 24, views::drill());
     assert!(!screen.shows(&["PROD"]));
     screen.state.session.attachment_mut().is_production = true;

@@ -110,7 +110,7 @@ fn chosen_columns_appear_in_given_order() {
             .replace("timeout", "timer")
     };
     assert_eq!(heading(80, &["lag", "sync-p99", "term"]), "lag-sync-p99-term");
-    // The last two exist only for other engines.
+    // The `database` and `reads` columns exist only for external engines.
     let [all @ .., "database", "reads"] = filters::COLUMNS else { panic!("the columns have changed") };
     assert_eq!(heading(300, &all), all.join("-"));
     assert_eq!(heading(300, &[]), all.join("-"), "no column lacks a name");

@@ -114,7 +114,8 @@ fn follower_log_is_capped_at_leaders_report() {
     let leader = view.leader();
     assert_eq!(cell(&view.nodes[0], leader, Index(131)), Cell::Applied(7));
     assert_eq!(cell(&view.nodes[0], leader, Index(132)), Cell::Missing);
-    // A node in a different term shows its whole log.
+    // A node in a different term does not follow this leader, so its entries beyond the leader's
+    // log are shown too.
     let mut view = view.clone();
     views::change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(8));
     assert_eq!(cell(&view.nodes[0], view.leader(), Index(132)), Cell::Applied(7));
@@ -222,7 +223,8 @@ fn detail_pages_match_snapshots() {
     }
 }
 
-/// An entry's timestamps are those of the first leader report that includes each step.
+/// The page shows when an entry was appended and persisted. Each time is that of the first leader
+/// report that shows the step.
 #[test]
 fn entry_page_shows_when_each_node_persisted_it() {
     let mut view = views::healthy(3);

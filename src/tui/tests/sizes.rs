@@ -83,7 +83,8 @@ fn drawing_does_not_panic_at_any_size() {
     let mut turn = 0;
     for width in (1..=300).filter(|width| (*width <= 100 && width % 2 == 1) || width % 13 == 0) {
         for height in (1..=100).filter(|height| *height <= 36 || height % 9 == 0) {
-            // A prime stride keeps the rotation from aligning with the sizes.
+            // Each size draws one of the screens. Step through them by a prime, so that a screen
+            // does not always get the same heights.
             turn = (turn + 31) % count;
             let screen = &mut screens[turn];
             screen.state.display.resize(width, height);

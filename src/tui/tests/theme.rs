@@ -86,7 +86,7 @@ fn styles_use_only_colors_of_requested_depth() {
 }
 
 #[test]
-fn no_color_overrides_terminal_depth() {
+fn no_color_env_var_forces_monochrome() {
     let with = |pairs: &[(&str, &str)]| {
         let pairs: Vec<(String, String)> = pairs.iter().map(|(a, b)| ((*a).into(), (*b).into())).collect();
         Depth::detect(move |name| pairs.iter().find(|(key, _)| key == name).map(|(_, value)| value.clone()))
@@ -172,8 +172,8 @@ fn monochrome_reverses_down_nodes_but_not_roles() {
     }
 }
 
-/// Protanopia, deuteranopia and tritanopia in linear RGB (Machado, Oliveira and Fernandes 2009,
-/// severity 1).
+/// Matrices that simulate protanopia, deuteranopia and tritanopia in linear RGB (Machado, Oliveira
+/// and Fernandes 2009, severity 1).
 const COLOR_BLINDNESS: [[[f64; 3]; 3]; 3] = [
     [[0.1523, 1.0526, -0.2049], [0.1145, 0.7863, 0.0992], [-0.0039, -0.0481, 1.0520]],
     [[0.3673, 0.8606, -0.2280], [0.2801, 0.6725, 0.0474], [-0.0118, 0.0429, 0.9689]],

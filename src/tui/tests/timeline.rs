@@ -51,7 +51,7 @@ fn lanes_show_terms_faults_and_outages() {
 }
 
 #[test]
-fn cursor_moves_marks_and_jumps_to_events() {
+fn timeline_keys_move_cursor_set_marks_and_jump_to_events() {
     let mut screen = opened(120, 40, "");
     assert_eq!(timeline(&screen).at_us, None, "it follows the present");
     screen.keys("<left><left>");

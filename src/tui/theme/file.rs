@@ -381,8 +381,8 @@ fn current_name(name: &str) -> String {
     }
 }
 
-/// Returns warnings for palette colors of the first theme that neither that theme nor its parents
-/// use.
+/// Returns a warning for each unused palette color of the first theme in `chain`. A color counts as
+/// used if the theme refers to it or a parent theme declares it.
 pub(super) fn unused_colors(chain: &[ThemeFile]) -> Vec<String> {
     let [theme, parents @ ..] = chain else { return Vec::new() };
     let known = || parents.iter().flat_map(|parent| &parent.declared).map(String::as_str);

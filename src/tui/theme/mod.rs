@@ -246,7 +246,8 @@ impl Theme {
         while let Some(name) = next.take() {
             let overrides = chain.last().map(|file| file.palette.clone()).unwrap_or_default();
             let mut file = read(&name, dirs, &overrides)?;
-            // A user's theme may extend the built-in theme whose name it takes.
+            // A user's theme may inherit from the built-in theme of the same name. That looks like
+            // a cycle, so load the built-in theme instead.
             if chain.iter().any(|earlier| earlier.source == file.source)
                 && let Ok(built_in) = read(&name, &[], &overrides)
             {

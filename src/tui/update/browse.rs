@@ -156,7 +156,7 @@ fn undo(state: &mut State) -> Vec<Effect> {
     let Some(step) = state.requests.pop_undo(&state.view) else {
         return warn(state, "nothing to undo: you have no active faults");
     };
-    // Effects are performed from the last to the first.
+    // Effects are performed in reverse order, so reverse the operations to keep their order.
     step.operations.into_iter().rev().flat_map(|operation| request(state, operation)).collect()
 }
 

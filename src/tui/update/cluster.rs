@@ -39,7 +39,8 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     if view.node(state.panels.nodes.selected()).is_none()
         && let Some(first) = view.nodes.first()
     {
-        // Close the menu of the removed node, so that it cannot act on another node.
+        // The selected node was removed, so select another. Close any open menu, which would
+        // otherwise act on the new selection.
         state.panels.nodes.select(first.id);
         state.menu = None;
     }
@@ -107,7 +108,8 @@ fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect>
     let mut effects = vec![Effect::Record(Record::Answer { at_us, line, is_ok: answer.is_ok(), is_milestone })];
     state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), text, tone, is_milestone));
     if is_from_scene || (milestones::changes_clock(&pending.operation) && answer.is_ok()) {
-        // Keep a warning, because it may concern a key pressed after this operation.
+        // Clear the toast. A warning stays unless a scene sent the operation, because it may be
+        // about a key that the user pressed since.
         state.toast.take_if(|toast| is_from_scene || toast.tone != Tone::Warn);
     } else if !answer.is_ok() {
         toast(state, tone, format!("{}: {message}", pending.line));

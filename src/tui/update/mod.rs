@@ -39,7 +39,7 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
                 state.panels.nodes.set_selects_leader(false);
             }
             search::end_with_page(state);
-            // Effects are performed from the last to the first.
+            // Effects are performed in reverse order, so the key's effects run before the tour's.
             tour::step(state).into_iter().chain(effects).collect()
         }
         UiEvent::Mouse(mouse) => {
@@ -184,7 +184,8 @@ pub(crate) fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect
         Action::Global(GlobalAction::Interrupt) => {
             match &state.mode {
                 InputMode::Browse => return dialog::quit(state),
-                // A second Ctrl-C quits immediately. The faults expire without their console.
+                // A second Ctrl-C quits immediately. This console's faults expire once it has
+                // disconnected.
                 InputMode::Dialog(Dialog::Pick(pick)) if pick.question == Question::Quit => return vec![Effect::Quit],
                 InputMode::Prompt(_)
                 | InputMode::Partition(_)

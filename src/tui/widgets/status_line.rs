@@ -39,7 +39,8 @@ fn fit_items(items: Vec<StatusItem>, available: u16, gap: u16) -> Vec<Vec<Span>>
             items.remove(min);
             full.remove(min);
         } else {
-            // Keep the cause of a problem, even if its text must be truncated.
+            // The second item explains the cause of a problem. Keep it, even if its text must be
+            // truncated.
             break;
         }
     }

@@ -38,7 +38,7 @@ fn describe(path: &str, command: &clap::Command, lines: &mut BTreeSet<String>) {
 }
 
 #[test]
-fn subcommands_and_flags_are_only_added() {
+fn released_subcommands_and_flags_still_exist() {
     let mut command = Arguments::command();
     command.build();
     let mut lines = BTreeSet::new();
@@ -47,7 +47,7 @@ fn subcommands_and_flags_are_only_added() {
 }
 
 #[test]
-fn operations_are_only_added() {
+fn released_operations_still_exist() {
     let release = Release::under_test();
     let directory = tempfile::tempdir().expect("the temp dir should be created");
     let help = run(&release.program, directory.path(), &["--plain", "--memory", "--nodes", "1"], "help\n").stdout;
@@ -137,7 +137,7 @@ fn get(address: &str, route: &str) -> Option<String> {
 }
 
 #[test]
-fn metrics_and_routes_are_only_added() {
+fn released_metrics_and_http_routes_still_exist() {
     let release = Release::under_test();
     let address = format!("127.0.0.1:{}", free_ports(1)[0]);
     let mut nodes = Nodes::prepare(1, &["--metrics", &address]);

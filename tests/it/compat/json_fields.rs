@@ -76,7 +76,8 @@ fn describe(path: &str, value: &Value, lines: &mut BTreeSet<String>) {
 fn describe_all(format: &str, text: &str, lines: &mut BTreeSet<String>) {
     for document in serde_json::Deserializer::from_str(text).into_iter::<Value>() {
         let document = document.unwrap_or_else(|error| panic!("{format} is not JSON: {error}"));
-        // `core` answers all commands with the same fields.
+        // Do not split the output of `raft-tui core` by kind, because all its answers have the same
+        // fields.
         let kind = KINDS.iter().find_map(|field| document[field].as_str()).filter(|_| format != "core");
         describe(&kind.map_or_else(|| format.to_owned(), |kind| format!("{format}({kind})")), &document, lines);
     }
@@ -92,7 +93,7 @@ fn golden_files(golden: &Path, prefix: &str) -> Vec<String> {
 }
 
 #[test]
-fn json_fields_are_only_added() {
+fn released_json_fields_still_exist() {
     let release = Release::under_test();
     let directory = tempfile::tempdir().expect("the temp dir should be created");
     let mut lines = BTreeSet::new();
@@ -122,7 +123,7 @@ fn json_fields_are_only_added() {
 #[test]
 #[cfg(target_os = "linux")]
 #[ignore = "needs etcd"]
-fn json_fields_of_etcd_operations_are_only_added() {
+fn released_json_fields_of_etcd_operations_still_exist() {
     let Some(etcd) = crate::support::etcd::Etcd::start(&[]) else { return };
     let release = Release::under_test();
     let mut lines = BTreeSet::new();

@@ -1,10 +1,10 @@
-//! Certificates, passwords and missing sources, on real etcd members.
+//! Tests access to real etcd members: certificates, passwords, and API calls that are unavailable.
 
 use crate::support::command::{run, run_with};
 use crate::support::etcd::{ADMIN_PORT, CLIENT_PORT, Etcd, run_until};
 use crate::support::secured_etcd::{certificates, enable_auth, write_private};
 
-/// Whether `Status` needs the user root in this version.
+/// Returns whether this etcd version allows only the `root` user to call `Status`.
 fn guards_status(etcd: &Etcd) -> bool {
     (vec![3, 5, 25]..vec![3, 5, 32]).contains(&etcd.version())
 }
@@ -40,7 +40,8 @@ fn client_certificates_work_and_tls_errors_are_explained() {
     let ran = run_with(&["status", "--endpoints", "etcd://"], &variables.map(|(name, value)| (name, value.as_str())));
     assert!(ran.code == 0 && ran.contains_all(&["cp-a", "cp-c"]), "{ran:?}");
 
-    // The common name of the certificate is now a user who is not root.
+    // With authentication on, etcd takes the certificate's common name as the user name. That user
+    // is not root.
     enable_auth(&etcd);
     with(&own, 0, &["OK"]);
     let missing: &[&str] = if guards_status(&etcd) { &["Status is missing on cp-a cp-b cp-c", "root"] } else { &[] };
@@ -65,7 +66,8 @@ fn password_login_happens_once_and_is_never_printed() {
     run_until(&status, |ran| ran.contains_all(&["3 voters; 1 may fail"]) && !ran.contains_all(&["Status is missing"]));
     let before = commit();
     let ran = run(&[&status[..], &["-o", "json"]].concat());
-    // A member that has not applied the login yet may reject its token, which causes one more.
+    // Each login adds a log entry. Allow two: a member that has not applied the first login yet may
+    // reject its token, and the console then logs in again.
     assert!(commit() <= before + 2 && !ran.contains_all(&["secret-of"]), "{ran:?}");
 
     let ran = run_with(&["status", "--endpoints", &all], &[("ETCDCTL_USER", "watcher:secret-of-watcher")]);

@@ -61,7 +61,7 @@ fn a_member_restored_from_old_snapshot_is_blamed_only_if_majority_agrees() {
 fn a_damaged_value_is_found_by_its_hash_with_or_without_an_alarm() {
     let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
     cluster.etcdctl(2, "put key intact-value");
-    // This writes the value to the database file.
+    // Defragment to force the value into the database file, where it is corrupted below.
     cluster.etcdctl(2, "defrag");
     cluster.etcd.kill(2);
     let database = cluster.etcd.directory.path().join("cp-c/member/snap/db");

@@ -1,5 +1,5 @@
-//! What `status`, `why` and `check` say about faults of real etcd members. Each command starts
-//! after the fault.
+//! Tests how `status`, `why` and `check` report faults of real etcd members. Each command starts
+//! after the fault has been injected.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn blames_no_link(ran: &CommandOutput) -> bool {
 
 #[test]
 #[ignore = "needs etcd"]
-fn a_healthy_cluster_is_found_from_one_member_and_watching_writes_nothing() {
+fn cluster_is_discovered_from_one_member_without_adding_log_entries() {
     let Some(etcd) = Etcd::start(&[]) else { return };
     let (leader, follower) = etcd.leader();
     etcd.until(follower, CHECK, |ran| ran.code == 0 && ran.contains_all(&["OK", "3/3 nodes"]));
@@ -80,7 +80,7 @@ fn killed_members_are_reported_before_and_after_quorum_loss() {
         ran.code == 3 && ran.contains_all(&["frozen", "waiting for a majority", "--metrics-port"])
     });
     let port = METRICS_PORT.to_string();
-    // etcd 3.4 opens this port only when it has joined a majority.
+    // Skip etcd 3.4, which opens its metrics port only after the member has joined a majority.
     if etcd.version() >= vec![3, 5] {
         etcd.until(last, &[CHECK, &["--metrics-port", &port]].concat(), |ran| {
             ran.code == 2 && ran.contains_all(&["waiting for a majority"])
@@ -102,7 +102,7 @@ fn status_reports_frozen_leader_and_new_leader() {
 #[test]
 #[ignore = "needs etcd"]
 fn cut_link_direction_is_reported_on_idle_cluster() {
-    // With pre-vote, the leader stays when a link is healed.
+    // Enable pre-vote, so that a follower does not depose the leader when its link is healed.
     let Some(etcd) = Etcd::start(&["--pre-vote"]) else { return };
     let has_probe = etcd.version() >= vec![3, 5];
     for is_from_leader in [false, true] {

@@ -1,4 +1,4 @@
-//! `--engine etcd`: members that the console starts, in the dashboard and in drills.
+//! Tests the dashboard and drills on the local etcd cluster that `--engine etcd` starts.
 
 use rustix::process::{Pid, Signal, kill_process};
 

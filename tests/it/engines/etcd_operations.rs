@@ -1,4 +1,4 @@
-//! Operations on real etcd. `etcdctl` checks their effects.
+//! Tests maintenance operations on real etcd, and verifies their effects with `etcdctl`.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
@@ -40,7 +40,7 @@ fn leads(etcd: &Etcd, member: usize) -> bool {
 
 #[tokio::test]
 #[ignore = "needs etcd and etcdctl"]
-async fn a_transfer_needs_access_and_arming_and_an_outdated_plan_stops() {
+async fn transfer_requires_access_and_arm_flags_and_invalidates_older_plan() {
     let Some(etcd) = start(&[]) else { return };
     let (leader, follower) = etcd.leader();
     let transfer = format!("ctl transfer {}", Etcd::name(follower));
@@ -87,7 +87,7 @@ fn dead_member_is_replaced_and_unsafe_operations_are_refused() {
         "{list:?}"
     );
 
-    // These releases do not store a promotion.
+    // etcd 3.5.1 to 3.5.19 do not record a learner's promotion in the database.
     let is_affected = (vec![3, 5, 1]..vec![3, 5, 20]).contains(&etcd.version());
     let finding = if is_affected { "the voter cp-d is stored as a learner" } else { "stores the right members" };
     let checked = expect(&etcd, leader, &format!("upgrade-check {ARMED}"), is_affected.into(), &[]);
@@ -105,7 +105,7 @@ fn dead_member_is_replaced_and_unsafe_operations_are_refused() {
 
 #[test]
 #[ignore = "needs etcd and etcdctl"]
-fn reclaim_ends_nospace_and_a_snapshot_can_be_restored() {
+fn full_etcd_can_be_backed_up_and_reclaim_clears_nospace_alarm() {
     let Some(etcd) = start(&["--quota-backend-bytes=4000000"]) else { return };
     assert_eq!(etcdctl(&etcd, 0, "put city Oslo").code, 0);
     until("NOSPACE", || {
@@ -134,7 +134,7 @@ fn reclaim_ends_nospace_and_a_snapshot_can_be_restored() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn a_damaged_snapshot_gives_an_error_or_values_but_no_panic() {
+fn reading_corrupt_snapshot_never_panics() {
     let Some(etcd) = Etcd::start(&[]) else { return };
     let path = etcd.directory.path().join("backup.db");
     expect(&etcd, 0, &format!("snapshot save {} {ARMED}", path.display()), 0, &[]);

@@ -59,7 +59,7 @@ fn status_reading_has_hex_ids_and_no_term() {
 }
 
 #[test]
-fn alarms_come_from_status_or_from_health() {
+fn alarms_are_parsed_from_status_and_health_replies() {
     let error = "memberID:17174464447603321257 alarm:NOSPACE ";
     // Append an error as field 8, and the quota of etcd 3.6 as field 12.
     let message = [&fixture("status.pb")[..], &[0x42, error.len() as u8], error.as_bytes(), &[0x60, 100]].concat();

@@ -1,4 +1,5 @@
-//! Operations on etcd with TLS and passwords, while members fail or addresses mislead.
+//! Tests maintenance operations on etcd while members fail or addresses lead to the wrong member.
+//! The clusters use TLS and passwords.
 
 use raft_tui::engine::etcd::operate::{EtcdError, EtcdOperation, EtcdOperator, EtcdPlan, StepResult};
 use rustix::process::Signal;
@@ -46,7 +47,8 @@ async fn run_with_failures(cluster: &SecuredEtcd, operation: EtcdOperation) -> S
         let result = operator.run(step).await;
         etcd.signal(2, Signal::CONT);
         assert_blames(&result, 2);
-        // A removed member may have exited meanwhile.
+        // No member may have handled another change. A count can drop, because a removed member may
+        // have exited.
         assert!((0..3).all(|member| changes(etcd, member) <= before[member]), "{}", step.text);
         texts.push(retry_async(async || operator.run(step).await).await.text);
     }
@@ -85,8 +87,9 @@ async fn a_membership_change_stops_at_any_step_when_a_member_fails() {
     assert_eq!(cluster.etcdctl(1, "member list").stdout.lines().count(), 3);
 }
 
-/// Freezes cp-c once the leader has answered the first attempt. Returns false if the step succeeded
-/// before that.
+/// Checks that the plan's first step is no longer retried once a member fails. Member cp-c is
+/// frozen after the leader has answered the first attempt. Returns `false` if the step succeeded
+/// anyway.
 async fn retry_stops(cluster: &SecuredEtcd, (mut operator, plan): (EtcdOperator, EtcdPlan)) -> bool {
     let before = changes(&cluster.etcd, 0);
     let freeze = async {
@@ -111,8 +114,9 @@ async fn retry_stops(cluster: &SecuredEtcd, (mut operator, plan): (EtcdOperator,
 async fn a_retry_of_add_or_remove_stops_when_a_member_fails() {
     let add = EtcdOperation::Add { name: "cp-d".into(), peer_url: "http://127.0.0.1:1".into() };
     for operation in [EtcdOperation::Remove("cp-b".into()), add] {
-        // etcd refuses membership changes for five seconds after a restart. Retry if a slow machine
-        // misses that window.
+        // etcd refuses membership changes for five seconds after a restart, which forces the step
+        // to retry. On a slow machine, that window may pass first, so start over with a new
+        // cluster.
         for attempt in 1.. {
             let Some(mut cluster) = SecuredEtcd::start(CALM) else { return };
             let planned = plan(&cluster, &operation).await;
@@ -153,8 +157,8 @@ fn a_member_of_another_cluster_is_named_and_never_used() {
         let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
         cluster.make_leader(1);
         if keeps_cluster_id {
-            // Isolate cp-a, because the other members would exit on learning that it has removed
-            // them.
+            // `--force-new-cluster` makes cp-a remove the other members. Isolate it first, because
+            // they would exit if they learned of that.
             cluster.etcd.cut(&[(0, 1), (1, 0), (0, 2), (2, 0)]);
             cluster.etcd.restart_with(0, "--force-new-cluster");
         } else {
@@ -166,7 +170,8 @@ fn a_member_of_another_cluster_is_named_and_never_used() {
         cluster.etcdctl(1, "put key real-value");
         cluster.expect("why", 0, &["another cluster responds at the address of cp-a", "next: stop cp-a"]);
         cluster.expect("check --expect 3", 2, &["another cluster"]);
-        // The console now logs in at cp-b, whose token cp-a cannot check.
+        // Make the console log in at cp-b. It gets a token that cp-a, now in another cluster,
+        // cannot verify.
         let only_b = vec![cluster.endpoints[1].clone()];
         let all = std::mem::replace(&mut cluster.endpoints, only_b);
         if !keeps_cluster_id {
@@ -242,7 +247,8 @@ fn printed_commands_work_as_printed() {
 fn reclaim_names_a_full_learner_and_works_without_a_stopped_voter() {
     let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
     cluster.etcdctl(0, &format!("member add cp-d --learner --peer-urls {}", cluster.etcd.peer_url(3)));
-    // The members' files grow differently, so with equal quotas a voter could fill up first.
+    // Give the learner a small quota, so that it fills up first. The members' databases grow at
+    // different rates, so with equal quotas a voter could be first.
     cluster.etcd.join("--initial-cluster-state existing --quota-backend-bytes=500000");
     cluster.etcd.leader();
     cluster.shell.write("value", vec![b'x'; 20_000]);

@@ -1,4 +1,4 @@
-//! Drills with hooks, on running clusters in network namespaces.
+//! Tests drills that inject faults with hook commands. The clusters run in network namespaces.
 
 use std::fs;
 

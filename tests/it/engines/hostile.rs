@@ -1,5 +1,5 @@
-//! Tests that slow, endless or malformed replies are reported as missing sources, and never hang a
-//! command.
+//! Tests that a slow, endless or malformed reply never hangs a command. The command must report
+//! that API call as unavailable.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};

@@ -1,5 +1,5 @@
-//! Other Raft implementations: parsers on recorded replies, the interface that all engines share,
-//! and real servers.
+//! Tests the support for other Raft implementations. The tests cover the reply parsers, the
+//! interface that all engines share, and real servers.
 
 mod conformance;
 mod deployments;

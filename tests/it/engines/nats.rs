@@ -60,7 +60,7 @@ fn a_group_is_opened_from_the_list_and_its_leader_is_moved() {
 
 #[test]
 #[ignore = "needs nats-server"]
-fn a_cluster_that_the_console_starts_stores_keys_and_shows_a_cut_link() {
+fn local_nats_cluster_stores_keys_and_reports_cut_link() {
     let Some(server) = program(&nats::ENGINE) else { return };
     let mut console = Program::start(&["--engine", "nats", "--program", &server.to_string_lossy(), "--nodes", "3"]);
     console.request_ok("wait converged timeout 120s");

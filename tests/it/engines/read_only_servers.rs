@@ -1,4 +1,4 @@
-//! Real Vault, Nomad and Consul servers, watched with the policies that the guide prints.
+//! Tests watching real Vault, Nomad and Consul servers, using the access policies from the guide.
 
 use raft_tui::engine::{consul, nomad, vault};
 use raft_tui::recording::Recording;
@@ -24,8 +24,8 @@ fn text(value: &Value) -> String {
     value.as_str().expect("the value should be a string").to_owned()
 }
 
-/// Checks that one address from the client's variable is enough, that writes are refused, and that
-/// no secret is stored.
+/// Checks that the console finds the cluster from one address in the engine's environment variable.
+/// Also checks that it refuses writes and stores no secret.
 fn is_watched_safely(servers: &Servers) {
     servers_conform(servers);
     assert!(servers.run("submit --access operator SET a 1").contains_all(&["only watches"]));

@@ -1,10 +1,10 @@
-//! The real binary against replies that `nats.rs` recorded from NATS servers.
+//! Tests the real binary against replies that `nats.rs` recorded from NATS servers.
 
 use crate::support::command::run;
 use crate::support::recorded_nats::RecordedNats;
 
 #[test]
-fn nats_groups_are_rated_by_their_majority() {
+fn nats_group_warns_on_lost_follower_and_is_critical_without_quorum() {
     for (case, state) in [("healthy", "ok"), ("follower-killed", "warning"), ("quorum-lost", "critical")] {
         let nats = RecordedNats::start(case);
         let report = run(&["groups", "-o", "json", "--endpoints", &nats.endpoints()]).json();

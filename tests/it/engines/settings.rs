@@ -1,4 +1,4 @@
-//! Addresses, flags and contexts for other engines.
+//! Tests the addresses, flags and contexts for external engines such as etcd.
 
 use crate::support::command::{run, run_with};
 

@@ -33,7 +33,7 @@ fn halted_child_reports_reason_and_can_restart() {
 }
 
 #[test]
-fn data_dir_is_shared_between_in_process_and_child_nodes() {
+fn data_dir_works_alternately_in_process_and_with_child_processes() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let data = dir.path().join("data").display().to_string();
     let arguments = ["--pace", "real", "--nodes", "3", "--data-dir", &data];

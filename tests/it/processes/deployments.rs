@@ -21,8 +21,8 @@ const BOOTSTRAP: &str = "RAFT_TUI_NODE_BOOTSTRAP_ONCE";
 
 type Variables = BTreeMap<String, String>;
 
-/// Rewrites absolute paths to lie in a simulated host's directory, which is also its home
-/// directory.
+/// Rewrites the absolute paths in `text` to point into a simulated host's directory. That directory
+/// is also the host's home directory.
 fn localized(text: &str) -> String {
     text.replace("/usr/bin/", "")
         .replace("/etc/raft-tui", "etc")

@@ -1,5 +1,5 @@
-//! A node reports the real cause when the database fails in the background. strace makes the write
-//! of a table fail.
+//! Tests that a node reports the real cause when its database fails in the background. The tests
+//! use strace to inject an error into the write of a table file.
 
 use std::process::{Command, Stdio};
 
@@ -7,8 +7,8 @@ use crate::support::nodes::{PROGRAM, free_ports};
 use crate::support::require::{Need, require};
 use crate::support::wait::until;
 
-/// Runs a node until its first table write fails with `errno`. Returns the exit code and standard
-/// error.
+/// Runs a node, and makes its first write to a database table file fail with `errno`. Returns the
+/// node's exit code and standard error.
 fn fail_first_table(errno: &str) -> (Option<i32>, String) {
     let directory = tempfile::tempdir().expect("the temp dir should be created");
     let data = directory.path().canonicalize().expect("the path should exist").join("data");

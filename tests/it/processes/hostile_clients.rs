@@ -280,7 +280,9 @@ fn status(state: &NodeState) -> &Status {
 }
 
 /// Waits until all nodes report the same applied index, at least `index`, and returns their states.
-/// Also waits for the entry that raises the log version, so that it cannot appear later.
+///
+/// Also waits until the cluster has raised its log version. That adds a log entry, which would
+/// otherwise change the index later.
 async fn converged(controls: &[u16], index: u64) -> Vec<NodeState> {
     retry_async(async || {
         let mut states = Vec::new();
@@ -340,8 +342,8 @@ impl Cluster {
         let controls: Vec<_> = members.values().map(|member| member.control).collect();
         let before = converged(&controls, 0).await;
         let leader = status(&before[0]).leader.expect("there should be a leader");
-        // Choose a link to n1 that includes the leader, because followers do not message each
-        // other.
+        // Choose a peer whose link to n1 has the leader at one end. A link between two followers
+        // carries no Raft messages.
         let proxied_peer = if leader == NodeId(2) { NodeId(2) } else { NodeId(3) };
         Self {
             _root: root,
@@ -521,7 +523,8 @@ async fn peer_handshake_needs_more_than_correct_cluster_id() {
         let node_state = state_with_leader(control).await;
         node_state.members.iter().all(|member| member.control_address.is_some())
     };
-    // Wait until all nodes know each other, because a node trusts a peer's store id on first use.
+    // A node trusts the first store ID that it sees for each peer. Wait until all nodes have
+    // connected, so that the forged ID below is not the first.
     for control in &controls {
         eventually_async!(knows_all_peers(*control).await, "the nodes have not all connected");
     }
@@ -546,7 +549,8 @@ async fn peer_handshake_needs_more_than_correct_cluster_id() {
     for number in 100..150 {
         refused_handshake(port, PeerHello { from: NodeId(number), ..base.clone() }).await;
     }
-    // A caller can claim any id, so alarms are limited to four for unknown nodes and four per peer.
+    // A caller could raise unlimited alarms by claiming many IDs. A node therefore keeps at most
+    // four for unknown IDs, and four for each of its two peers.
     assert!(state_with_leader(controls[0]).await.alarms.len() <= 12);
     refused_handshake(port, PeerHello { from: NodeId(9), ..base.clone() }).await;
     refused_handshake(port, PeerHello { from: NodeId(1), ..base.clone() }).await;
@@ -556,7 +560,8 @@ async fn peer_handshake_needs_more_than_correct_cluster_id() {
         (status(&before).leader, status(&before).hard_state.current_term)
     );
     for expected in ["n9 at 127.0.0.1:", "claims to be n1, which is this node", "n3 at 127.0.0.1:"] {
-        // The alarm is raised after the refusal is sent, so it may only appear in a later state.
+        // The node raises the alarm after it has refused the handshake, so poll until the alarm
+        // appears.
         eventually_async!(
             state_with_leader(controls[0]).await.alarms.iter().any(|alarm| alarm.text.contains(expected)),
             "no alarm contains `{expected}`"

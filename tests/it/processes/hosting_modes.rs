@@ -17,7 +17,8 @@ use crate::support::program::Program;
 use crate::support::wait::{TIMEOUT, retry};
 
 /// The script that runs in every hosting mode. A `faults:` line waits until exactly the listed
-/// faults are active. An empty line starts a new part, before which the cluster is healed.
+/// faults are active. Empty lines divide the script into parts, and the cluster is healed between
+/// parts.
 const SCRIPT: &str = "\
 arm drill 30m one script for all
 submit SET a 1
@@ -176,7 +177,7 @@ struct Cluster {
     program: Program,
     /// The node processes of an attached cluster, which the console cannot restart.
     nodes: Option<Nodes>,
-    /// The ids of `leader`, `one` and `two`.
+    /// The ID of the node in each role, in the order of `ROLES`.
     roles: [String; 3],
 }
 
@@ -402,8 +403,8 @@ fn shared_script_covers_every_operation() {
         let is_word = |word: &&str| !word.is_empty() && word.chars().all(|c| c.is_ascii_lowercase());
         let second = words.next().unwrap_or_default().trim_matches(['[', ']']);
         let choices: Vec<_> = second.split('|').collect();
-        // Only keywords need separate coverage. Alternatives such as `NODE|leader` are just
-        // arguments.
+        // If the second word is a choice of keywords, the scripts must use each keyword. A choice
+        // such as `NODE|leader` is just an argument, so using the verb once is enough.
         let choices = if choices.iter().all(is_word) { choices } else { vec![""] };
         for choice in choices {
             let has = |line: &str| {

@@ -57,8 +57,8 @@ fn idle_nodes_rarely_wake_except_for_heartbeats() {
         return;
     }
     let nodes = Nodes::start_with(3, &["--election-timeout", "2s"], true);
-    // The leader caches this write's reply for two minutes, so the cache stays in use during the
-    // test.
+    // Write once, so that the nodes are measured with a non-empty reply cache. The leader keeps the
+    // reply for two minutes.
     until("a client has written and left", || {
         let written = nodes.command("submit").arg("SET a 1").output().expect("the command should run");
         written.status.success().then_some(())

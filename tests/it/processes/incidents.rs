@@ -73,7 +73,8 @@ impl Incident {
         self.hosts(letter)[0]
     }
 
-    /// Replaces each placeholder, such as `{AL}`, with the sorted names of the nodes that it lists.
+    /// Replaces each placeholder with sorted node names. Each letter stands for one node, so `{AL}`
+    /// means follower `A` and the leader.
     fn fill(&self, template: &str) -> String {
         let Some((before, rest)) = template.split_once('{') else { return template.to_owned() };
         let (letters, after) = rest.split_once('}').expect("the placeholder should be closed");

@@ -22,8 +22,8 @@ fn acknowledged_writes_survive_repeated_kills() {
         let mut program = Program::start(&arguments);
         program.request_ok("wait leader");
         acknowledged.assert_none_lost(&mut program, &format!("kill {kills}"));
-        // Vary the number of writes per round, and keep more in flight so that the kill interrupts
-        // some.
+        // Vary the number of acknowledged writes before each kill. Keep further writes in flight,
+        // so that the kill interrupts some of them.
         let target = WRITES_PER_KILL + 20 * kills % 97;
         let before = acknowledged.writes;
         let first = next;

@@ -46,7 +46,8 @@ fn leader_transfers_leadership_on_sigterm() {
 
 #[test]
 fn second_sigterm_skips_leadership_transfer() {
-    // With both followers paused, the transfer only fails after an election timeout.
+    // The followers are paused below, so the leadership transfer hangs for a whole election
+    // timeout. A long timeout leaves time for the second signal.
     let mut nodes = Nodes::start(3, &["--election-timeout", "2s", "--heartbeat", "100ms"]);
     let mut console = nodes.console();
     let first = leader(&mut console);
@@ -63,8 +64,9 @@ fn second_sigterm_skips_leadership_transfer() {
 
 /// Returns the write outage of each leader change, in milliseconds and in ascending order.
 ///
-/// The outage is the longest gap between acknowledgements before the first one of the new term. It
-/// need not be the last gap, because a new leader may first acknowledge entries of the old term.
+/// The outage is the longest gap between two acknowledged writes, up to the first write of the new
+/// term. The gap just before that write may be short, because a new leader can first acknowledge
+/// entries of the old term.
 fn gaps(records: &[HistoryRecord]) -> Vec<u64> {
     let mut gaps = Vec::new();
     let mut longest_ns = 0;

@@ -140,8 +140,8 @@ fn unrelated_or_locked_data_dir_is_refused() {
 
 #[test]
 fn termination_signals_cause_clean_exit() {
-    // Under nohup, the child would inherit an ignored SIGHUP. Install a handler, which exec resets
-    // to the default action.
+    // Under `nohup`, this process ignores SIGHUP, and the child would inherit that. Install a
+    // handler instead: `exec` resets a handled signal to its default action.
     if raft_tui::util::signals::ignores_hangup() {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let _context = runtime.enter();

@@ -136,8 +136,8 @@ fn new_node_is_elected_by_member_that_missed_its_addition() {
     for id in [leader, new, paused] {
         nodes.kill(id);
     }
-    // Restart two of the three voters. The new node needs the vote of a member that does not know
-    // it.
+    // Restart two of the three voters. To win, `new` needs the vote of `paused`, which never
+    // learned that `new` was added.
     nodes.restart(paused);
     nodes.restart(new);
     assert_eq!(nodes.console().value("read k"), "1");

@@ -167,8 +167,8 @@ fn moved_node_raises_alarm_until_its_address_is_updated() {
     let mut nodes = Nodes::start(3, &[]);
     let mut console = nodes.console();
     let moved = if console.leader() == "n3" { 2 } else { 3 };
-    // Put the node's address into the Raft log. An outdated address in `--peers` is only logged,
-    // and raises no alarm.
+    // Record the node's current address in the Raft log. An outdated address raises an alarm only
+    // if it is recorded there. If it comes from `--peers`, it only causes a line in the log file.
     console.request_ok(&format!("member move n{moved} {}", nodes.peer_address(moved)));
     console.request_ok("wait converged timeout 60s");
     nodes.kill(moved);

@@ -167,7 +167,8 @@ async fn metrics_port_evicts_idle_connections_and_honors_accept_header() {
     until(&address, "/readyz", 200).await;
     let idle: Vec<_> = (0..100).map(|_| std::net::TcpStream::connect(&address).unwrap()).collect();
     assert_eq!(get(&address, "/livez").await.0, 200);
-    // The newest idle connection is still open, so the request above did not wait for a timeout.
+    // The newest idle connection must still work. That shows that the request above got through by
+    // evicting a connection, and not by waiting for the idle ones to time out.
     let newest = Box::new(
         tokio::net::TcpStream::from_std(idle[99].set_nonblocking(true).and_then(|()| idle[99].try_clone()).unwrap())
             .unwrap(),

@@ -130,7 +130,7 @@ fn inject_random_fault(nodes: &mut Nodes, console: &mut Program, rng: &mut Rng, 
     }
 }
 
-/// The outcome may be unknown for one in this many operations, plus one operation per client.
+/// The test tolerates one unknown outcome per this many operations, plus one for each client.
 const OPERATIONS_PER_UNKNOWN: u64 = 1_000;
 
 #[test]
@@ -182,7 +182,8 @@ fn history_is_linearizable_under_faults_and_membership_changes() {
 }
 
 /// Waits until all members have the same applied index, and asserts that their states are equal.
-/// Abandoned writes and elections can still add entries after the clients have stopped.
+/// The wait is needed because elections and abandoned writes can add entries after the clients have
+/// stopped.
 fn assert_states_agree(console: &mut Program, members: usize) {
     retry(|| {
         let status = console.request_ok("status");

@@ -8,7 +8,8 @@ const HOSTS: u64 = 5;
 #[ignore = "needs root and iproute2"]
 fn link_failures_stop_writes_only_without_majority() {
     let Some(lan) = Lan::start(HOSTS) else { return };
-    // Disconnect the leader twice. Writes still succeed, because a majority stays connected.
+    // Disconnect the leader, and then its successor. Writes still succeed, because a majority stays
+    // connected.
     for down in 1..=2 {
         let status = lan.status();
         let leader = status["cluster"]["leader"].as_str().and_then(|name| name.trim_start_matches('n').parse().ok());

@@ -82,7 +82,8 @@ fn client_fails_over_from_frozen_leader() {
     let read = client.ask(r#"{"op":2,"f":"get","k":"city","timeout_ms":60000}"#);
     assert_eq!((&read["e"], &read["r"]), (&"ok".into(), &"Oslo".into()), "{read}");
     assert_ne!(read["n"], format!("n{leader}"), "{read}");
-    // The first write arms the session, which must not wait for the frozen node.
+    // The first write arms the session, which enables changes. Arming must not wait for the frozen
+    // node.
     let write = client.ask(r#"{"op":3,"f":"set","k":"city","a":"Bergen","timeout_ms":60000}"#);
     assert_eq!(write["e"], "ok", "{write}");
     // `wait leader` must succeed before the frozen node is declared unreachable.
@@ -200,8 +201,8 @@ fn ctl_faults_require_hold_flag_and_report_real_duration() {
         assert!(code == 64 && printed.contains("--hold 30s"), "{line}: {code} {printed}");
     }
     assert_eq!(ctl(&["isolate n3", "--hold", "0s"]).0, 64);
-    // A delay of zero only removes the session's own fault. For another session's fault, it fails
-    // with a hint.
+    // `slow-disk n3 0ms` removes the fault only if the same session injected it. Here another
+    // session did, so the command fails with a hint.
     let mut held = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
     held.args(["ctl", "--endpoints", &nodes.address(1), "--token-file", &nodes.token("chaos"), "--arm", "a test"]);
     let mut held = held

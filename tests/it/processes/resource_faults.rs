@@ -16,8 +16,8 @@ use crate::support::wait::until;
 /// The duration of each pause of the leader.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// The largest scheduling delay with which a pause still counts. A heartbeat interval, a pause and
-/// this delay add up to less than the minimum election timeout of 300 ms.
+/// The test checks a leader pause only if scheduling added at most this much delay. `HEARTBEAT`,
+/// `PAUSE` and this delay add up to less than the minimum election timeout of 300 ms.
 const SCHEDULING_DELAY_MAX: Duration = Duration::from_millis(40);
 
 /// Time between two heartbeats.
@@ -90,8 +90,8 @@ fn leader_and_term(console: &mut Program) -> (usize, u64) {
     (leader.trim_start_matches('n').parse().expect("the number should parse"), term)
 }
 
-/// On a busy machine, this test may have to ignore every pause. `raft::tests::slowness` covers the
-/// same case deterministically.
+/// A pause is not checked if scheduling delays made it too long, so on a busy machine this test may
+/// check nothing. `raft::tests::slowness` covers the same case deterministically.
 #[test]
 #[expect(clippy::print_stdout, reason = "the output shows how many pauses were checked")]
 #[ignore = "slow"]
@@ -220,7 +220,8 @@ fn database_threads(pid: u32) -> (usize, u64) {
     used.fold((0, 0), |(count, sum), ticks| (count + 1, sum + ticks))
 }
 
-/// One fjall worker spins while another flushes, so the database must use a single worker.
+/// The fjall database must use a single worker thread. With two, one would busy-wait while the
+/// other flushes.
 #[cfg(target_os = "linux")]
 #[test]
 fn database_flush_uses_one_thread_and_little_cpu() {

@@ -124,7 +124,7 @@ fn voters_honor_lease_after_restart_with_shorter_timeout() {
 }
 
 #[test]
-fn founder_of_grown_cluster_recovers_from_lost_log() {
+fn first_node_recovers_lost_log_from_members_added_later() {
     let mut nodes = crate::support::nodes::Nodes::start(1, &[]);
     let mut console = nodes.console();
     for _ in 0..2 {

@@ -81,7 +81,7 @@ fn wiped_founder_stops_serving_when_later_member_connects() {
 
 #[test]
 #[ignore = "slow"]
-fn refusal_ends_when_refusing_member_is_removed() {
+fn rolled_back_node_serves_once_last_peer_refusing_it_is_removed() {
     let mut cluster = GrownCluster::new();
     cluster.nodes[3] = None;
     cluster.shell.ok("cp -a n3 copy");

@@ -22,7 +22,7 @@ fn assert_service_reads_data(shell: &Shell, data_dir: &str) {
 
 #[test]
 #[ignore = "needs root"]
-fn service_opens_data_that_root_restored_or_recovered() {
+fn service_user_can_open_data_restored_or_recovered_by_root() {
     if !require(&[Need::Root]) {
         return;
     }

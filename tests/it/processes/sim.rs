@@ -124,8 +124,9 @@ fn unknown_mutant_names_are_refused() {
     assert!(code == Some(64) && err.contains("at most one mutant"), "{code:?} {out} {err}");
 }
 
-/// The client history alone must reveal stale reads. Several seeds are tried, because the simulator
-/// stops at the first stale read, which the history does not always expose.
+/// The client history alone must reveal stale reads. The simulator stops at the first stale read,
+/// and the history up to that point may still be linearizable. The test therefore tries several
+/// seeds.
 #[cfg(feature = "mutants")]
 #[test]
 fn history_check_detects_stale_read_mutant() {

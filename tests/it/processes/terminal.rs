@@ -285,7 +285,7 @@ fn allow_list_rejects_unexpected_control_sequences() {
 }
 
 #[test]
-fn test_terminal_checks_output_against_allow_list() {
+fn terminal_harness_reports_forbidden_escape_sequence() {
     let terminal = Terminal::start_program(80, 24, "printf", &[r"hello \033]52;c;cm0gLXJm\007"]);
     terminal.until_shown("hello");
     let violation = until("the sequence to be reported", || terminal.take_violation());

@@ -20,7 +20,7 @@ fn wait_for_log_version(console: &mut Program, version: u16, waits_for: &Value) 
 }
 
 #[test]
-fn older_member_blocks_log_version_until_upgraded() {
+fn log_version_rises_only_after_oldest_member_is_upgraded() {
     let settings = tempfile::tempdir().expect("the temp dir should be created");
     let set = |id: u64, text: &str| {
         std::fs::write(settings.path().join(format!("{id}.toml")), text).expect("the file should be writable");

@@ -392,8 +392,8 @@ async fn consoles_agree_when_one_cannot_reach_a_node() {
     // The follower counts as up because the leader reaches it, although this console cannot.
     let seen = partial.until("the unreachable follower counts as up", is_up_but_unreachable).await;
     let view = connected.until("a healthy cluster", is_healthy).await;
-    // Both verdicts are good. One may be `ok` and the other `idle`, because the views differ in
-    // age.
+    // Compare node counts instead of verdicts. The views were taken at different times, so one
+    // verdict may be `ok` and the other `idle`.
     assert_eq!((count_up(&seen), spare_voters(&seen)), (count_up(&view), spare_voters(&view)));
     partial.finish().await;
     connected.finish().await;

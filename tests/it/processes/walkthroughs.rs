@@ -141,8 +141,8 @@ fn simulation_guide_time_travel_works_as_documented() {
     walkthrough.until_event("the clock stopped at a breakpoint");
     let key = walkthrough.keys().concat();
     for node in ["4", "5"].into_iter().cycle() {
-        // Two points in time can look the same. Also select another node, to see that the key was
-        // handled.
+        // The screen may look the same after `key` moves to another point in time. Also select a
+        // different node, so that the screen shows when the keys have been handled.
         walkthrough.terminal.press(&format!("{key}{node}"));
         walkthrough.terminal.until_shown(&format!("▶ n{node} "));
         walkthrough.terminal.until_shown("PAST");
@@ -157,7 +157,8 @@ fn simulation_guide_time_travel_works_as_documented() {
     walkthrough.until_event("n1 crashed");
     walkthrough.step(&[]);
     walkthrough.terminal.until("the branches side by side", |screen| {
-        // The row of each event depends on when the keys arrived, so only its column is checked.
+        // Each branch has its own column. Check only that each event is in the right one, because
+        // its row depends on the timing of the key presses.
         let column = |start| screen.lines().flat_map(|line| line.chars().skip(start).take(60)).collect::<String>();
         screen.contains("Since the branch point")
             && column(0).contains("n1 crashed")

@@ -41,7 +41,7 @@ impl Authority {
         self.dir.path().join(name)
     }
 
-    /// Issues a certificate and key for `node`, overwriting its files. `expiry` counts from 1970.
+    /// Issues a certificate and key for `node`, overwriting its files. `expiry` is a Unix time.
     pub fn sign(&self, node: NodeId, expiry: Duration) {
         let key = KeyPair::generate().unwrap();
         let certificate =

@@ -3,8 +3,8 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 
-/// Spawns a command, and forwards its standard error on a new thread. The test harness also
-/// captures the output of threads that a test starts.
+/// Spawns a command, and reprints its standard error from a new thread. The test harness captures
+/// that thread's output, so it is shown only if the test fails.
 #[expect(clippy::print_stderr, reason = "the test harness only captures the print macros")]
 pub fn spawn(command: &mut Command) -> Child {
     raft_tui::util::process::raise_open_file_limit();

@@ -33,7 +33,7 @@ use tokio::sync::{Notify, mpsc};
 use super::views;
 use super::wait::TIMEOUT;
 
-/// The size of the fake node's state, which fills three backup pieces and part of a fourth.
+/// The size of the fake node's state. A backup sends it as three full chunks and a partial one.
 pub const STATE_BYTES: usize = 800 << 10;
 
 /// A fake node that only records requests. It is n3 of three members, and follows n1 in term 8.

@@ -196,7 +196,7 @@ pub fn copy_dir(from: &Path, to: &Path) {
         let path = entry.path();
         let target = to.join(entry.file_name());
         if path.is_dir() {
-            copy(&path, &target);
+            copy_dir(&path, &target);
         } else {
             std::fs::copy(&path, &target).expect("the file should be copied");
         }

@@ -1,5 +1,5 @@
-//! The mutants that tests detect because the simulator cannot, such as bugs below its simulated
-//! disk.
+//! Lists the mutants (deliberate bugs) that the simulator cannot detect, each with a test that
+//! does. Examples are bugs in the storage code that the simulated disk replaces.
 
 #[cfg(feature = "mutants")]
 pub use raft_tui::util::mutants::VARIANT;
@@ -18,7 +18,8 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     ("execute_request_twice", "server::tests::control_port::request_resent_with_same_id_in_same_session_executes_once"),
     // A fault outlives the console that injected it.
     ("fault_outlives_console", "server::tests::leases::fault_lease_expires_when_its_session_goes_silent"),
-    // Faults are allowed even if only the cluster or only the node has opted in.
+    // Faults need an opt-in from both the cluster and the node. With this mutant, either one is
+    // enough.
     ("one_key_allows_faults", "server::tests::policy::faults_require_opt_in_by_both_cluster_and_node"),
     // A restarted voter forgets the lease that it granted to the leader.
     ("restart_forgets_lease", "raft::tests::leases::restarted_node_refuses_votes_until_leader_lease_expires"),
@@ -28,7 +29,8 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     ("lease_survives_transfer", "raft::tests::leases::leadership_transfer_voids_lease"),
     // A resumed node campaigns before it can receive its leader's heartbeat.
     ("campaign_on_resume", "raft::tests::leases::follower_does_not_campaign_right_after_process_suspension"),
-    // The vote file is changed again before the previous change has reached its second slot.
+    // The vote file stores each update in two slots. A new update starts before the previous one
+    // has reached the second slot.
     ("overwrite_unsynced_fence", "storage::tests::crash_points::term_and_vote_update_is_atomic_across_crashes"),
     // A vote is sent before the vote file is synced.
     ("vote_before_fence_sync", "storage::tests::crash_points::term_and_vote_update_is_atomic_across_crashes"),

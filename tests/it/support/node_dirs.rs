@@ -140,8 +140,9 @@ pub fn find(haystack: &[u8], needle: &[u8]) -> usize {
     find_in(haystack, needle).expect("the byte sequence should be present")
 }
 
-/// Asserts that a damaged store is quarantined with its vote and the first `kept` entries of `log`,
-/// accepts writes, stays quarantined across restarts, and is healthy after `end_quarantine`.
+/// Asserts that the damaged store in `dir` is quarantined, but keeps its vote and the first `kept`
+/// entries of `log`. The store must accept writes and stay quarantined across restarts. After
+/// `end_quarantine`, it must be healthy.
 pub fn assert_quarantined_then_healed(dir: &Path, log: &Log, kept: usize, expected_reason: &str) {
     let loaded = load_all(dir);
     let recovered = loaded.recovered;

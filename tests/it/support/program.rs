@@ -111,7 +111,8 @@ impl Program {
     pub fn transfer_with_retries(&mut self, line: &str) {
         for _ in 0..20 {
             let answer = self.request(line);
-            // An earlier transfer may have succeeded after its timeout.
+            // Accept "already the leader" too, because an attempt that timed out may still have
+            // succeeded.
             if answer["ok"] == true
                 || answer["text"].as_str().is_some_and(|text| text.contains("is already the leader"))
             {

@@ -1,7 +1,8 @@
-//! A relay in front of an etcd member's peer port, which can block one direction without root.
+//! A relay in front of an etcd member's peer port. It can block one direction of a link without
+//! root privileges.
 //!
 //! A cut applies to the direction in which bytes flow, regardless of which member opened the
-//! connection. The relay identifies that member by a header in etcd's requests.
+//! connection. The relay identifies the connecting member by a header in etcd's requests.
 
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};

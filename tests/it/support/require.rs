@@ -87,8 +87,9 @@ pub fn require(needs: &[Need]) -> bool {
     missing.is_empty()
 }
 
-/// Finds the server that `tests/servers.sh NAME` fetches, or else `program` on the PATH. If there
-/// is neither, the test is skipped, and must return.
+/// Returns the path of the server executable `program`. Looks first where `tests/servers.sh NAME`
+/// downloads it, and then on the PATH. If it is missing, marks the test as skipped and returns
+/// `None`. The test must then return.
 pub fn require_server(name: &str, program: &str) -> Option<PathBuf> {
     let fetched = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/servers").join(name).join(program);
     let found = if fetched.exists() { Some(fetched) } else { find_on_path(program) };
@@ -98,7 +99,8 @@ pub fn require_server(name: &str, program: &str) -> Option<PathBuf> {
     found
 }
 
-/// Reports that the current test is skipped. CI must run every test, so there it fails instead.
+/// Reports that the current test is skipped. In CI, where every test must run, fails the test
+/// instead.
 fn skip(reason: &str) {
     let test = std::thread::current().name().unwrap_or("a test").to_owned();
     assert!(std::env::var_os("CI").is_none(), "{test} cannot be skipped in CI: {reason}");
@@ -115,7 +117,8 @@ fn succeeds(program: &str, arguments: &[&str]) -> bool {
     Command::new(program).args(arguments).output().is_ok_and(|output| output.status.success())
 }
 
-/// Attaches strace to a sibling process, which Yama may forbid even if tracing a child works.
+/// Returns whether strace can attach to a process that it did not start. Linux's Yama module may
+/// forbid that, even if strace can trace its own children.
 fn can_attach_strace() -> bool {
     let target = ChildGuard(Command::new("cat").stdin(Stdio::piped()).spawn().expect("cat should start"));
     let pid = target.0.id().to_string();

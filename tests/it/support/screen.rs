@@ -55,7 +55,7 @@ impl Screen {
 
     pub fn event(&mut self, event: UiEvent) {
         let effects = update(&mut self.state, event);
-        // Ignore recording effects, which are not responses to keys.
+        // Leave out `Effect::Record`, which is not a response to a key press.
         self.effects.extend(effects.into_iter().filter(|effect| !matches!(effect, Effect::Record(_))));
     }
 

@@ -71,7 +71,8 @@ impl StateMachine for Ledger {
     }
 }
 
-/// Parses and formats ledger amounts as decimal numbers, with plain-text defaults for the rest.
+/// Parses and formats ledger amounts as decimal numbers. The other methods of `CommandSet` keep
+/// their plain-text defaults.
 struct LedgerCommands;
 
 impl CommandSet for LedgerCommands {
@@ -99,7 +100,8 @@ impl CommandSet for LedgerCommands {
     }
 }
 
-/// Returns the context for the command at `index`, in term 1 and with one second per index.
+/// Returns the context for applying the command at `index`. The term is 1, and the time is `index`
+/// seconds.
 pub fn at(index: u64) -> ApplyContext {
     ApplyContext::new(index, 1, Duration::from_secs(index))
 }
@@ -147,7 +149,8 @@ pub fn assert_machine_contract<M: StateMachine + Default>(commands: &[Bytes], qu
         assert_eq!((rebuilt.digest(), answers(&rebuilt)), (watched.digest(), answers(&watched)));
     }
     if let Some((frozen, digest, answered)) = at_half {
-        // The halfway snapshot must not reflect later commands, and must replace existing state.
+        // The snapshot taken halfway must not include later commands. Restoring it must replace the
+        // machine's existing state.
         let mut body = Vec::new();
         frozen(&mut body).expect("the snapshot should serialize");
         plain.restore(&mut body.as_slice()).expect("the snapshot should restore");

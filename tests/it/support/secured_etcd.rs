@@ -1,4 +1,4 @@
-//! Real etcd with client certificates and passwords.
+//! Runs a real etcd cluster that requires client certificates and passwords.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

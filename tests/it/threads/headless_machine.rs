@@ -36,7 +36,7 @@ fn load_arguments(line: &[&str]) -> LoadArguments {
     }
 }
 
-/// Repeats a short load, because on a busy machine it can end before its first write.
+/// Runs a short load until it succeeds. On a busy machine, a run can end before its first write.
 async fn assert_load_succeeds(connect: impl AsyncFn() -> (Session, Guard)) {
     let arguments = load_arguments(&["--duration", "300ms", "--json"]);
     retry_async(async || {
@@ -52,7 +52,7 @@ async fn assert_load_succeeds(connect: impl AsyncFn() -> (Session, Guard)) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn submit_and_ctl_parse_the_commands_of_the_clusters_machine() {
+async fn submit_and_ctl_parse_commands_of_custom_state_machine() {
     let mut out = Vec::new();
     let mut err = Vec::new();
     let (session, guard) = ledger().await;
@@ -85,7 +85,7 @@ async fn submit_and_ctl_parse_the_commands_of_the_clusters_machine() {
 
 /// An attached console knows only the name of the cluster's state machine.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_attached_console_submits_the_commands_of_any_machine() {
+async fn attached_console_submits_commands_to_custom_state_machine() {
     let dir = tempfile::tempdir().expect("the temporary directory should be created");
     let node = EmbeddedServer::start(dir.path().join("n1"), Ledger::default).await;
     let session = || attach(AttachSpec::new(Arc::new(Tcp), vec![node.control.clone()]));

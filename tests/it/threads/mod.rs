@@ -1,4 +1,4 @@
-//! Threads, temporary folders, tokio.
+//! Tests that use real threads, temporary directories and a tokio runtime.
 
 mod embed;
 mod embedded_server;

@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_cores_apply_the_proposals_of_a_turn_within_it_and_compact() -> anyhow::Result<()> {
+    fn each_library_applies_a_batch_in_one_turn_and_compacts_its_log() -> anyhow::Result<()> {
         let all: [&mut dyn Cores; 3] =
             [&mut ours::Group::new()?, &mut raft_rs::Group::new(false)?, &mut raft_rs::Group::new(true)?];
         for cores in all {

@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_most_nodes_have_synced_is_acknowledged() {
+    fn only_indexes_synced_by_a_majority_are_acknowledged() {
         assert_eq!(on_a_majority(&[9, 0, 0]), 0);
         assert_eq!(on_a_majority(&[2, 9, 5]), 5);
         assert_eq!(on_a_majority(&[9, 9, 3, 1, 1]), 3);

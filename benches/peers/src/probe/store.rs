@@ -10,7 +10,8 @@ use fjall::config::{BlockSizePolicy, CompressionPolicy, FilterPolicy};
 use fjall::{CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
 
 const MEMTABLE_BYTES: u64 = 16 << 20;
-/// The difference between the nodes' memtable sizes, which keeps them from flushing together.
+/// Each node's memtable size differs from the previous node's by this much, so that the nodes do
+/// not all flush at once.
 const MEMTABLE_STEP_BYTES: u64 = 2 << 20;
 const BLOCK_BYTES: u32 = 32 << 10;
 

@@ -22,8 +22,8 @@ use crate::util::text::sanitize_str;
 /// The limit on operations per key in a history, which keeps linearizability checks fast.
 pub const MAX_OPERATIONS_PER_KEY: u64 = 400;
 
-/// The size of the random padding pool, which is much larger than a file system's compression
-/// block.
+/// The size of the pool of random text that pads values. It is much larger than the blocks that a
+/// file system compresses, so reused padding does not compress.
 const PADDING_BYTES: usize = 2 << 20;
 
 #[derive(Clone, Copy)]
@@ -185,7 +185,8 @@ impl Picker {
         }
         let is_counter = match call_kind {
             CallKind::Incr => true,
-            // Reads are split between counters and text keys in the same ratio as writes.
+            // The share of reads that go to counter keys equals the share of writes that are
+            // increments.
             CallKind::Get => self.rng.below((set + cas + incr + del).max(1)) < incr,
             _ => false,
         };

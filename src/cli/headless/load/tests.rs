@@ -45,7 +45,8 @@ async fn history_is_linearizable_across_leader_crash() {
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }
             };
-            // The load may end first on a slow machine.
+            // Ignore a timeout. On a slow machine, the load may end before 20 more commands are
+            // applied.
             let _ = tokio::time::timeout(Duration::from_secs(2), applied).await;
             operator.request(operation, None).await.expect("the session should be open");
         }
@@ -107,8 +108,8 @@ async fn fixed_rate_sends_expected_number_of_operations() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn latency_is_measured_from_scheduled_start() {
-    // Stopping the clock blocks the only client. The operations that it sends late must count as
-    // slow.
+    // Stopping the cluster clock blocks the only client, so it sends its next operations behind
+    // schedule. That delay must count toward their latency.
     let (session, guard) = started(1, &["wait leader"]).await;
     let operator = session.clone();
     let arguments = arguments(&["--clients", "1", "--rate", "100/s", "--duration", "2s", "--json", "--mix", "set=1"]);

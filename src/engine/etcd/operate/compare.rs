@@ -28,8 +28,8 @@ async fn hash(member: &SurveyedMember, revision: i64) -> Option<(u64, Hash)> {
                 let revision = if revision == 0 { reply.header?.revision } else { revision };
                 return Some((member.id, Hash { range: (revision, reply.compact_revision), value: reply.hash }));
             }
-            // Older releases reject a compacted revision even if it is current. Retry with revision
-            // 0.
+            // Older etcd releases reject a compacted revision even if it is the current one. Retry
+            // with revision 0, which means the latest.
             Err(error) if error.message.contains("compacted") => {}
             Err(_) => break,
         }
@@ -65,7 +65,7 @@ impl Survey {
                 self.verified.insert(one.id);
             }
             for (other, theirs) in hashed() {
-                // Releases may hash the same data differently.
+                // Different etcd versions may compute different hashes for the same data.
                 let is_comparable =
                     own.range == theirs.range && (is_corrupt || one.status.version == other.status.version);
                 self.differences.extend((is_comparable && own.value != theirs.value).then_some((one.id, other.id)));

@@ -27,8 +27,8 @@ pub(super) struct Endpoints {
     responding: Vec<Endpoint>,
 }
 
-/// Each address gets its own login, so that a frozen or foreign member cannot block or replace the
-/// token of the others.
+/// Creates a client for `address` with its own login. With a shared login, a frozen member could
+/// block the other clients, and a member of another cluster could replace their token.
 fn connect(options: &EngineOptions, address: &str, login_addresses: Vec<String>) -> Api {
     Api::new(&Arc::new(Cluster::new(options.clone()).logging_in_at(login_addresses)), address)
 }
@@ -37,7 +37,8 @@ impl Endpoint {
     async fn sample(api: Api) -> Result<Self, String> {
         let list = || api.call::<MemberListResponse>("Cluster/MemberList", &(), READ_TIMEOUT);
         let first = list().await.map_err(|error| format!("{}: {}", api.member.address, error.message))?;
-        // Concurrent calls use separate connections.
+        // Concurrent calls use separate connections, so a load balancer may route them to different
+        // members.
         let replies = join_all((0..SAMPLES).map(|_| list())).await.into_iter().flatten().chain([first]);
         let lists = replies.map(|reply| {
             let header = reply.header.unwrap_or_default();
@@ -99,16 +100,16 @@ impl Endpoints {
                 && all.iter().all(|other| other.id == member.id || !addresses(other).contains(address))
         };
         let advertised: Vec<_> = addresses(member).into_iter().filter(is_own).collect();
-        // Only voters list the members, so every responding endpoint can log in on a learner's
-        // behalf.
+        // A learner refuses logins, so its client must log in at a voter. Every responding endpoint
+        // is a voter, because only voters answer `MemberList`.
         let voters: Vec<_> =
             self.responding.iter().filter(|_| member.is_learner).map(|it| it.api.member.address.clone()).collect();
         let api = |address| {
             given(address)
                 .map_or_else(|| connect(&through.cluster.options, address, voters.clone()), |it| it.api.clone())
         };
-        // An address that the member does not advertise comes last: it may be a tunnel, but also a
-        // sticky load balancer.
+        // Try the member's advertised addresses first. Another endpoint that reaches the member may
+        // be a tunnel, but it may also be a sticky load balancer.
         let unlisted = self.responding.iter().filter(|endpoint| {
             endpoint.lists.keys().eq([&(self.cluster_id, member.id)])
                 && !advertised.contains(&endpoint.api.member.address)

@@ -93,8 +93,9 @@ async fn add_learner(api: &Api, survey: &Survey, name: &str, peer_url: &str) -> 
 
 /// Compacts the history and waits until every voter has finished, as defragmentation requires.
 ///
-/// `physical` waits only for the member that receives the call, so the call is repeated on each
-/// voter. A repeated call fails, but only after that voter's compaction has finished.
+/// With the `physical` flag, a request waits for the compaction, but only on the member that
+/// receives it. The request is therefore sent to each voter. All but the first fail with "has been
+/// compacted", but they still wait.
 async fn compact(survey: &Survey, revision: i64) -> Result<String, EtcdError> {
     for api in survey.voters().filter_map(|member| member.api.as_ref()) {
         match api.call::<()>("KV/Compact", &CompactionRequest { revision, physical: true }, REWRITE_TIMEOUT).await {

@@ -21,7 +21,7 @@ use super::api::Api;
 use super::messages::Member;
 use crate::engine::EngineOptions;
 use crate::model::RefusalCode;
-use crate::model::exchange::{NodeReply, RequestError};
+use crate::model::exchange::{ControlReply, RequestError};
 use crate::raft::NodeId;
 use crate::session::member::{ReplyFuture, reply_with};
 use endpoints::Endpoints;
@@ -187,9 +187,9 @@ impl Api {
         };
         reply_with(async {
             match moved.await {
-                Ok(result) => Ok(NodeReply::Done(result.text)),
+                Ok(result) => Ok(ControlReply::Done(result.text)),
                 Err(EtcdError::Refused(reason) | EtcdError::Unreachable(reason)) => {
-                    Ok(NodeReply::Refused { code: RefusalCode::NotReady, message: reason })
+                    Ok(ControlReply::Refused { code: RefusalCode::NotReady, message: reason })
                 }
                 Err(error) => Err(RequestError { was_sent: true, message: error.to_string() }),
             }

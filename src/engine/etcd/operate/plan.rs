@@ -32,7 +32,7 @@ pub(super) enum Step {
 #[derive(Clone, Debug)]
 pub struct PlannedStep {
     pub text: String,
-    /// The equivalent command.
+    /// The `etcdctl` command that has the same effect as this step.
     pub etcdctl: String,
     pub(super) step: Step,
 }
@@ -64,8 +64,8 @@ fn can_be_saved(member: &SurveyedMember) -> bool {
     member.api.is_some() && !member.is_learner && !member.has_suspect_data()
 }
 
-/// Returns the voters to compact and defragment. Under NOSPACE, unreachable voters are skipped,
-/// because writes have already stopped.
+/// Returns the voters to compact and defragment. A NOSPACE alarm has already stopped all writes, so
+/// in that case maintenance goes ahead without the unreachable voters.
 fn maintained(survey: &Survey) -> impl Iterator<Item = &SurveyedMember> {
     survey.voters().filter(|voter| voter.api.is_some() || !survey.has_alarm("NOSPACE"))
 }
@@ -204,7 +204,8 @@ impl Step {
         matches!(self, Self::SaveSnapshot { .. } | Self::CheckStoredMembers(_))
     }
 
-    /// Whether the step must not run if this voter has failed since the plan.
+    /// Returns whether the step depends on `voter`. If that voter has failed since the plan was
+    /// made, the step must not run.
     pub(super) const fn relies_on(&self, voter: u64) -> bool {
         match self {
             Self::SaveSnapshot { from, .. } => *from == voter,

@@ -79,7 +79,8 @@ pub(super) fn contents(file: &File) -> io::Result<BackupContents> {
         };
         Some(())
     })?;
-    // A compaction may have removed the newest revision.
+    // A compaction may have removed the newest revision, so also consider the revision of the
+    // compaction itself.
     bolt::for_each(file, "meta", |name, value| {
         if name.ends_with(b"CompactRev") {
             revision = revision.max(number(value)?);

@@ -175,8 +175,8 @@ impl Survey {
     fn find_leader(&mut self) {
         let voters = self.voters().map(|it| it.id).collect::<Vec<_>>();
         let needed = self.majority().needed;
-        // A member started with --force-new-cluster keeps its cluster ID and member ID, so only its
-        // member list reveals it.
+        // A member started with `--force-new-cluster` forms a separate cluster, but keeps its
+        // cluster ID and member ID. Only its member list shows that it has split off.
         for member in self.members.iter_mut().filter(|it| it.is_healthy_voter()) {
             if member.reported_members.iter().filter(|it| voters.contains(&it.id)).count() < needed {
                 *member = SurveyedMember::absent(&member.listed, "it serves another cluster with the same id".into());
@@ -214,7 +214,8 @@ impl Survey {
         self.members.iter().flat_map(|member| &member.status.errors).any(|error| error.contains(name))
     }
 
-    /// Returns the unhealthy members. Failed reads are omitted if they result from a lost majority.
+    /// Returns the unhealthy members with their problems. A member whose read failed is omitted if
+    /// the cluster has lost its majority, because that explains the failure.
     pub(super) fn unhealthy(&self) -> impl Iterator<Item = (&SurveyedMember, &Problem)> {
         let is_explained = self.leadership.is_none() && self.voters().any(|voter| voter.api.is_none());
         let all = self.members.iter().filter_map(|member| Some((member, member.problem.as_ref()?)));

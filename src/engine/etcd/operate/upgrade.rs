@@ -1,7 +1,7 @@
-//! Finds members that etcd 3.6 would start with the wrong roles.
+//! Finds members that would load the wrong roles after an upgrade to etcd 3.6.
 //!
-//! Up to 3.5 a member loads the membership from its v2 store, and from 3.6 on from the bucket
-//! `members` of its database. Some releases of 3.5 did not update that bucket.
+//! Up to 3.5, a member loads the membership from its v2 store. From 3.6 on, it loads it from the
+//! `members` bucket of its database. Some 3.5 releases did not update that bucket.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -13,8 +13,8 @@ use super::survey::Survey;
 use crate::engine::etcd::bolt;
 use crate::model::narrate::safe;
 
-/// Each entry has a minor version, the lowest patch that can be upgraded, and the next minor
-/// version.
+/// The lowest etcd patch release from which each upgrade is supported. For example, `("3.5", 32,
+/// "3.6")` means that an upgrade to 3.6 needs at least 3.5.32.
 const LEAST_PATCH: [(&str, u32, &str); 2] = [("3.5", 32, "3.6"), ("3.6", 11, "3.7")];
 
 #[derive(Deserialize)]

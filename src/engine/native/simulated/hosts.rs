@@ -72,7 +72,7 @@ pub(super) struct Inner {
     pub(super) rules: BTreeMap<NodeId, Rules>,
     /// The seed-generated faults that have not been shown to the user yet, with their times.
     pub(super) planned: Vec<(u64, String)>,
-    /// The seed-generated link rules that were last applied to the probe network.
+    /// The link rules last applied to `probes` for the faults that the seed generates.
     pub(super) planned_links: Option<Rules>,
     /// A separate network for link probes, with the same rules as the simulated network.
     pub(super) probes: Mesh,

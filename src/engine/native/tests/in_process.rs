@@ -151,7 +151,8 @@ async fn slow_state_machine_does_not_delay_heartbeats() {
     cluster.request_all_ok(&["load 100/s 500ms", "submit SET a 1", "wait converged"]).await;
     let view = cluster.view();
     assert_eq!(leads(&view), led, "no election");
-    // Each follower should get five heartbeats per command, but only one if applying blocked Raft.
+    // Each follower should get five heartbeats while one command is applied. If applying blocked
+    // Raft, it would get only one.
     let commands =
         view.leader().and_then(|leader| leader.applied).expect("the leader should report its applied index").0;
     let sent = heartbeats_sent(&view) - sent;

@@ -65,7 +65,7 @@ pub struct SourceSpec {
 struct Slot {
     spec: SourceSpec,
     last: Option<Result<SourceReading, SourceError>>,
-    /// When the call that gave `last` began and ended.
+    /// The start and end times of the call whose result is in `last`.
     began_us: u64,
     ended_us: u64,
     /// When the pending call began.
@@ -89,7 +89,8 @@ impl Slot {
 pub enum Contact {
     /// The first calls are in progress.
     Connecting,
-    /// The member responds. The times are those of the call that returned its Raft state.
+    /// The member responds. The fields are the start and end times of the call that returned its
+    /// Raft state.
     Live {
         began_us: u64,
         ended_us: u64,
@@ -138,7 +139,8 @@ impl TrackerConfig {
     }
 }
 
-/// Compares versions such as `2.10.17-rc.1`. A version that is empty or redacted is not older.
+/// Returns whether `version`, such as `2.10.17-rc.1`, is the older of the two. Returns `false` if
+/// it is empty or redacted.
 pub(in crate::engine) fn is_older(version: &str, than: &str) -> bool {
     let numbers =
         |text: &str| -> Vec<u64> { text.split(['.', '-', '+']).map_while(|part| part.parse().ok()).collect() };
@@ -205,7 +207,7 @@ impl MemberTracker {
     pub fn election_timeout_us(&self) -> u64 {
         let reported = || self.first(|reading| reading.election_timeout_us);
         let us = self.spec.election_timeout_us.or_else(reported).unwrap_or(self.spec.default_election_timeout_us);
-        // Shorter times cannot be observed by polling.
+        // Use at least half the polling interval, because polling cannot observe anything shorter.
         us.max(self.spec.interval_us / 2)
     }
 
@@ -244,7 +246,8 @@ impl MemberTracker {
             None => {}
         }
         if let Contact::Lost(_) = self.contact() {
-            // Reset all durations, because the member's state is unknown while it is unreachable.
+            // The member's state is unknown while it is unreachable, so forget how long each state
+            // has lasted.
             let History { member, members, cluster, sizes, group, .. } = std::mem::take(&mut self.history);
             self.history = History { member, group, sizes, members, cluster, ..History::default() };
         }
@@ -273,7 +276,8 @@ impl MemberTracker {
             let commit = history.position.as_ref().and_then(|(_, position)| position.commit);
             history.members = Some((members, commit.unwrap_or(0)));
         }
-        // The member may have been restored since the last connection.
+        // Forget the revisions after a reconnect, because the member may have been restored from a
+        // backup.
         if reading.is_new_connection && reading.applied.is_some() {
             history.revisions.clear();
         }
@@ -305,18 +309,18 @@ impl MemberTracker {
         self.history.stuck = behind.map(|applied| (applied, since_us(applied)));
     }
 
-    /// Returns the higher of the applied indices in the status and the counters. Only the counters
-    /// may reflect an installed snapshot.
+    /// Returns the applied index from the status or from the counters, whichever is higher. After a
+    /// snapshot is installed, the status may still show the old index.
     fn applied(&self) -> Option<u64> {
         let counted = self.history.counters.as_ref().and_then(|counters| counters.last.applied);
         self.first(|reading| reading.applied).max(counted)
     }
 
-    /// Returns a hash that identifies the member's Raft group. It covers the member list, because
-    /// some engines report no cluster or group ID.
+    /// Returns a hash that identifies the member's Raft group. The member list is hashed too,
+    /// because some engines report no cluster or group ID.
     ///
-    /// A restarted member may have joined another cluster. Its hash is therefore unique until its
-    /// cluster ID and member list have been read again.
+    /// After a reconnect, the member may have restarted in another cluster. Its hash therefore
+    /// matches no other member's until its cluster ID and member list have been read again.
     fn group(&self) -> u64 {
         let History { member, cluster, group, members, cluster_read_us, members_read_us, .. } = &self.history;
         let is_outdated = (cluster.is_some() && *cluster_read_us < self.connected_us)
@@ -363,8 +367,9 @@ impl MemberTracker {
         }
     }
 
-    /// Returns the first source with an up-to-date Raft state. If the regular sources are failing,
-    /// another source qualifies only if it has responded since then.
+    /// Returns the index of the first source with an up-to-date Raft state. If a `Position` source
+    /// is failing, sources of other roles count only if they have responded since the failures
+    /// began.
     fn position_source(&self) -> Option<usize> {
         let failing_us = self.with_role(SourceRole::Position).filter_map(|slot| slot.failing_us).max();
         let has_position = |slot: &&Slot| {
@@ -388,8 +393,9 @@ impl MemberTracker {
         }
         let history = &mut self.history;
         let before = history.position.take();
-        // An HTTP proxy keeps the connection open across a restart. Without counters, treat a lower
-        // commit index as a restart.
+        // A restart normally shows as a new connection, but an HTTP proxy keeps the connection
+        // open. If the member has no counters to reveal a restart, assume one when its commit index
+        // goes down.
         let may_have_restarted =
             history.counters.is_none() && before.as_ref().is_some_and(|(_, before)| now.commit < before.commit);
         if is_new_connection || may_have_restarted || before.as_ref().is_none_or(|(former, _)| *former != source) {
@@ -448,8 +454,8 @@ impl MemberTracker {
             return Contact::Lost(error.clone());
         }
         let positions = || self.with_role(SourceRole::Position);
-        // Wait for the first result of these sources, so that the first report has names and the
-        // best available state.
+        // Wait until every `Position` and `Members` source has a result. The first report then has
+        // the member names and the best available Raft state.
         let is_early = positions().chain(self.with_role(SourceRole::Members)).any(|slot| slot.last.is_none());
         match self.position_source().map(|source| &self.slots[source]) {
             Some(slot) if !is_early && self.history.position.is_some() => {
@@ -515,7 +521,8 @@ pub(in crate::engine) fn cluster_name(engine: &str, id: u128) -> String {
 mod tests {
     use super::*;
 
-    /// Returns the track of a leader with one source for its position and one for its cluster id.
+    /// Returns a `Track` for a leader. One of its sources reports the Raft state, and the other the
+    /// cluster ID.
     fn leader(id: &str, directory: &mut Directory) -> MemberTracker {
         let sources =
             [SourceRole::Position, SourceRole::Members].map(|role| SourceSpec { name: "", provides: "", role });

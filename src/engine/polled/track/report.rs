@@ -168,8 +168,8 @@ impl MemberTracker {
         traffic: &[LinkTraffic],
         directory: &mut Directory,
     ) -> Option<Vec<FollowerProgress>> {
-        // Count silence only since this member became leader, because followers do not exchange
-        // messages.
+        // Count a peer's silence only from when this member became leader. Silence before that is
+        // normal, because followers do not message each other.
         let led_us =
             self.history.counters.as_ref().map_or(0, |it| it.last_us.saturating_sub(self.history.role_since_us));
         let mut followers = Vec::new();

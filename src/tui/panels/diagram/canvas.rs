@@ -1,7 +1,7 @@
-//! Everything between the cards: links as solid lines, the wall of a partition, and messages as
-//! words that move along the links.
+//! Draws everything between the node cards. Links are solid lines, a partition is a wall, and
+//! messages are labels that move along the links.
 //!
-//! A label covers a link, but never a card, the wall or another label.
+//! A label may cover a link, but never a card, the wall or another label.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ use crate::tui::theme::Slot;
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::text::width;
 
-/// The sides of a cell through which a line passes.
+/// Bit flags for the sides of a cell through which a line passes.
 const LEFT: usize = 1;
 const RIGHT: usize = 2;
 const UP: usize = 4;
@@ -121,8 +121,9 @@ impl Canvas<'_> {
             groups[within(y, area.y, area.height) * usize::from(area.width) + within(x, area.x, area.width)]
         };
         let is_wall = |cell: &Position| {
-            // Also compare with a card directly above, because there may be only one free row below
-            // it.
+            // A cell is part of the wall if the cell to its right or below it belongs to another
+            // group. Also check the cell above if it is on a card, because that card may have only
+            // one free row below it.
             let above = Some(Position { y: cell.y.saturating_sub(1), ..*cell }).filter(|above| self.is_on_card(*above));
             let mut around = [(cell.x + 1, cell.y), (cell.x, cell.y + 1)].into_iter().chain(above.map(Into::into));
             !self.is_on_card(*cell) && around.any(|(x, y)| group_at(x, y) != group_at(cell.x, cell.y))
@@ -152,8 +153,8 @@ impl Canvas<'_> {
             }
             let path = placement::path(*from, *to);
             trace(&placement::route(*from, *to), &mut sides);
-            // Put the cross near the receiver of a blocked direction, or in the middle if both
-            // directions are blocked.
+            // Mark a blocked link with a cross. Put it near the receiver if one direction is
+            // blocked, and in the middle if both are.
             let at = |quarters: usize| path.get(path.len() * quarters / 4).copied();
             let cross = at(2 + usize::from(there) - usize::from(back)).filter(|_| there || back);
             labels.extend(cross.map(|cell| (cell, context.glyphs.bad.to_owned(), Slot::Bad)));
@@ -216,7 +217,7 @@ impl Canvas<'_> {
     }
 }
 
-/// Notes the sides through which a path passes each of its cells.
+/// Records in `sides` where `path` enters and leaves each of its cells.
 fn trace(path: &[Position], sides: &mut BTreeMap<Position, usize>) {
     for pair in path.windows(2) {
         let (first, second) = (pair[0].min(pair[1]), pair[0].max(pair[1]));

@@ -70,7 +70,8 @@ fn title(context: &DrawContext<'_>, node: &NodeView, available: u16) -> String {
         .unwrap_or_else(|| format!("{} {}", node.id, context.glyphs.node(node)))
 }
 
-/// Returns the term and commit index, omitting each one that does not fit whole with its label.
+/// Returns `term T  commit C`, or only the term if both do not fit or `has_table` is set. Returns
+/// `None` if the term does not fit either.
 fn term_line(node: &NodeView, available: u16, has_table: bool) -> Option<String> {
     let term = format!("term {}", node.term?);
     let with_commit = node.commit.filter(|_| !has_table).map(|commit| format!("{term}  commit {commit}"));

@@ -88,7 +88,8 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     let frame =
         PaneFrame { title: "Cluster", note: if is_presenting { &[] } else { &note }, focused, boxed: areas.boxed };
     let inner = draw_frame(state, theme, areas.diagram, buf, &frame);
-    // Leave the diagram empty behind a pop-up, which would cut the cards in half.
+    // Leave the diagram empty while a pop-up is open, because the pop-up would cut the node cards
+    // in half.
     let is_below = matches!(state.mode, InputMode::Drills(_)) && state.drill.is_some() && has_table;
     if !is_below && !matches!(state.mode, InputMode::Browse | InputMode::Prompt(_)) {
         return;

@@ -61,7 +61,8 @@ pub enum Placement {
     Grid(Vec<Rect>),
     /// One-line tiles in rows. Tiles that do not fit are omitted.
     Tiles(Vec<Rect>),
-    /// One symbol per node, in rows that are multiples of ten. Nodes that do not fit are omitted.
+    /// One symbol per node. The length of a row is a multiple of ten. Nodes that do not fit are
+    /// omitted.
     Heat(Vec<Rect>),
 }
 
@@ -163,8 +164,8 @@ pub fn path(from: Rect, to: Rect) -> Vec<Position> {
     route(from, to).into_iter().filter(|cell| !from.contains(*cell) && !to.contains(*cell)).collect()
 }
 
-/// Returns the edge-adjacent cells that connect the centers of two cards. Both directions use the
-/// same cells.
+/// Returns a path of cells from the center of one card to the center of another. Each step is
+/// horizontal or vertical. Both directions use the same cells.
 #[must_use]
 pub fn route(from: Rect, to: Rect) -> Vec<Position> {
     if (to.x, to.y) < (from.x, from.y) {

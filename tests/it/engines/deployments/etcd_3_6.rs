@@ -1,5 +1,5 @@
-//! Replies of etcd 3.6.6, which no package provides. Its gRPC replies were recorded as JSON, and
-//! are encoded again here.
+//! Tests against recorded replies of etcd 3.6.6, because no package provides that release. The gRPC
+//! replies were recorded as JSON, and are converted back to protobuf here.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -130,7 +130,7 @@ impl Interceptor for Members {
 }
 
 #[tokio::test(start_paused = true)]
-async fn recorded_situations_are_diagnosed() {
+async fn recorded_etcd_3_6_replies_get_expected_diagnosis() {
     for (situation, exit, finding) in [
         ("healthy", 0, "writes idle\n"),
         ("follower-down", 1, "m2 does not respond"),

@@ -21,7 +21,7 @@ use crate::support::nodes::PROGRAM;
 use crate::support::require::{Need, require, require_server};
 use crate::support::wait::retry;
 
-/// Names the row in the child process.
+/// The environment variable that tells the child process which row of the deployment table to run.
 const ROW_VARIABLE: &str = "RAFT_TUI_TEST_ROW";
 
 const TOOLS: [&str; 9] = ["curl", "etcdctl", "haproxy", "jq", "mount", "nft", "openssl", "prlimit", "socat"];

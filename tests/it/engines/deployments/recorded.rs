@@ -1,4 +1,5 @@
-//! Checks every row against its recorded replies, without servers.
+//! Checks the diagnosis of every row in the deployment table (`tests/deployments`). Recorded
+//! replies take the place of real servers.
 
 use raft_tui::engine::attach;
 use raft_tui::engine::{EngineDescriptor, consul, etcd, nats, nomad, vault};
@@ -25,27 +26,27 @@ fn check_rows(engine: &'static EngineDescriptor) {
 }
 
 #[test]
-fn etcd_rows_are_diagnosed() {
+fn recorded_etcd_incidents_get_expected_diagnosis() {
     check_rows(&etcd::ENGINE);
 }
 
 #[test]
-fn nats_rows_are_diagnosed() {
+fn recorded_nats_incidents_get_expected_diagnosis() {
     check_rows(&nats::ENGINE);
 }
 
 #[test]
-fn vault_rows_are_diagnosed() {
+fn recorded_vault_incidents_get_expected_diagnosis() {
     check_rows(&vault::ENGINE);
 }
 
 #[test]
-fn nomad_rows_are_diagnosed() {
+fn recorded_nomad_incidents_get_expected_diagnosis() {
     check_rows(&nomad::ENGINE);
 }
 
 #[test]
-fn consul_rows_are_diagnosed() {
+fn recorded_consul_incidents_get_expected_diagnosis() {
     check_rows(&consul::ENGINE);
 }
 
@@ -70,7 +71,8 @@ fn the_documented_counts_match_the_table() {
     assert!(page.contains(&counts), "{counts}");
 }
 
-/// Replays a row after replacing text in its replies, to imitate a release that no package has.
+/// Replays the recorded test case `name`, with each `(old, new)` replacement in `edits` applied to
+/// its replies. This imitates server releases that cannot be installed for testing.
 fn replay_edited(name: &str, edits: &[(&str, &str)]) -> Diagnosis {
     let row = Row::named(name);
     let mut replies = Replies::load(&row).expect("the row should be recorded");
@@ -95,7 +97,7 @@ fn vault_without_heartbeat_fields_still_shows_a_lost_majority() {
 }
 
 #[test]
-fn old_server_warning_names_minimum_version() {
+fn warning_about_old_server_names_oldest_supported_release() {
     for (engine, field, oldest) in [
         ("nats", r#""version": ""#, "2.10.17"),
         ("vault", r#""version":""#, "1.19"),
@@ -134,7 +136,7 @@ async fn recording_preserves_liveness_reported_by_peers() {
 }
 
 #[test]
-fn a_restart_that_a_proxy_hides_is_not_a_safety_violation() {
+fn commit_index_drop_after_restart_behind_proxy_is_not_a_violation() {
     let row = Row::named("nomad/default/leader-killed");
     let mut replies = Replies::load(&row).unwrap();
     let first_replies = replies.calls.values_mut().filter_map(|calls| calls[0].outcome.as_mut()?.1.as_mut().ok());

@@ -26,13 +26,14 @@ use super::table::{Diagnosis, Row};
 /// longer.
 const MARGIN: Duration = Duration::from_millis(1_500);
 
-/// Everything that the replay of one row needs.
+/// The recorded server replies and the settings needed to replay one test case.
 #[derive(Serialize, Deserialize)]
 pub struct Replies {
     pub roles: Vec<String>,
     pub members: u64,
     pub settings: Settings,
-    /// The calls in their order, by `ADDRESS PATH`.
+    /// The recorded calls, oldest first. Each key is a server address and a request path, separated
+    /// by a space.
     pub calls: BTreeMap<String, Vec<Call>>,
 }
 
@@ -73,7 +74,8 @@ fn is_grpc(path: &str) -> bool {
 }
 
 impl StoredReply {
-    /// Leaves out the statistics of Go and gRPC, which are most of etcd's replies.
+    /// Converts a reply for storage. Go runtime and gRPC statistics are left out, because they take
+    /// up most of the space in etcd's replies.
     fn new(path: &str, reply: &Reply) -> Self {
         let text = String::from_utf8_lossy(&reply.body);
         let is_kept = |line: &&str| {
@@ -143,7 +145,8 @@ impl Tape {
         result
     }
 
-    /// Serves the next recorded call, skipping those that are long overdue. The last one repeats.
+    /// Returns the next recorded reply for `key`. If the replay has fallen more than a second
+    /// behind the recording, skips ahead. The last reply is repeated forever.
     async fn replay(&self, key: String, path: &str) -> Result<Reply, SourceError> {
         let call = lock(&self.calls).get_mut(&key).map(|calls| {
             while calls.len() > 1 && calls[1].began_ms + 1_000 < self.now_ms() {
@@ -213,7 +216,8 @@ impl Replies {
         diagnose(engine, self.options(), self.members).await
     }
 
-    /// Options whose calls get the recorded replies, starting now.
+    /// Returns options under which every call is answered from the recording. The replay starts
+    /// now.
     pub fn options(&self) -> EngineOptions {
         let settings = &self.settings;
         EngineOptions {

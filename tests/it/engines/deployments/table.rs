@@ -1,4 +1,5 @@
-//! Reads the table, and compares a diagnosis with a row.
+//! Reads the table of deployments and incidents in `tests/deployments`, and checks a diagnosis
+//! against what a row expects.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +8,8 @@ use serde::Deserialize;
 
 pub const TABLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/deployments");
 
-/// Parts of the messages that infer a cause.
+/// Phrases with which a message names the cause of an incident. `watch` must print only those that
+/// are true of the incident.
 const CAUSES: [&str; 12] = [
     "the disk of",
     "blocked",
@@ -41,7 +43,7 @@ pub struct Situation {
 }
 
 pub struct Row {
-    /// `ENGINE/DEPLOYMENT/SITUATION`.
+    /// The name of the test case, as `ENGINE/DEPLOYMENT/SITUATION`.
     pub name: String,
     pub engine: &'static EngineDescriptor,
     pub situation: Situation,
@@ -77,7 +79,8 @@ pub fn rows() -> Vec<Row> {
     rows
 }
 
-/// Replaces `$L`, `$F` and `$G` with the numbers of those members.
+/// Replaces the placeholders `$L`, `$F` and `$G` in `text` with the member numbers in `roles`, in
+/// that order.
 fn fill(text: &str, roles: &[String]) -> String {
     ["$L", "$F", "$G"].iter().zip(roles).fold(text.to_owned(), |text, (role, number)| text.replace(role, number))
 }
@@ -96,7 +99,8 @@ impl Row {
         forbidden.find(|part| text.contains(part)).map_or(Ok(()), |part| Err(format!("`{part}` is wrong in\n{text}")))
     }
 
-    /// `roles` has the numbers of the members `$L`, `$F` and `$G`.
+    /// Checks that `diagnosis` has the expected exit code, cause and next step. `roles` holds the
+    /// member numbers that replace `$L`, `$F` and `$G` in the expected texts.
     pub fn check(&self, diagnosis: &Diagnosis, roles: &[String]) -> Result<(), String> {
         self.check_forbidden(diagnosis)?;
         let Situation { exit, cause, step, .. } = &self.situation;

@@ -32,7 +32,8 @@ fn settings_paths_resolve_relative_to_file_or_home() {
             assert_eq!(output.contains_all(&["warning"]), path == "cwd", "{output:?}");
         }
     }
-    // An existing data directory relative to the working directory is still used, with a warning.
+    // If the relative `data-dir` already exists under the working directory, the node uses it and
+    // prints a warning.
     shell.write("etc/settings", files[0].replace('@', "etc"));
     shell.ok("raft-tui snapshot save - --endpoints lab:1 | raft-tui snapshot restore - -d cwd/data --cluster demo");
     shell.expect("cd cwd; raft-tui node --check --config ../etc/settings", 0, &["warning", "cwd/data"]);

@@ -207,8 +207,8 @@ impl Run {
         }
     }
 
-    /// Returns the milliseconds of real time until cluster time reaches `us`. If the clock is
-    /// stopped, returns one step, because a later operation may resume it.
+    /// Returns the milliseconds of real time until cluster time reaches `us`. Returns `STEP_MS`
+    /// while the clock is stopped, because a later operation may resume the clock.
     fn left_ms(&self, us: u64) -> u64 {
         let (now_us, is_stopped) = self.clock();
         match us.saturating_sub(now_us) {
@@ -279,7 +279,7 @@ impl Run {
         })
     }
 
-    /// Returns whether the seed's plan has finished without a violation.
+    /// Returns whether the scenario generated from the seed has finished without a violation.
     pub(super) fn is_over(&self) -> bool {
         lock(&self.shared.inner).world.is_over()
     }
