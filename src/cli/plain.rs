@@ -55,8 +55,8 @@ enum EndReason {
 
 /// Runs a session until the input ends, `quit` completes, the output closes or `end` completes.
 ///
-/// Returns [`Exit::Violation`] after a safety violation, [`Exit::Failed`] if a command failed or got
-/// no response, and [`Exit::Io`] if the output could not be written.
+/// Returns [`Exit::Violation`] after a safety violation, [`Exit::Failed`] if a command failed or
+/// got no response, and [`Exit::Io`] if the output could not be written.
 pub async fn run_plain<R, W>(
     session: Session,
     input: R,
@@ -262,7 +262,7 @@ impl Plain {
                 if let Some(PendingCommand { input_line, .. }) = self.pending.take() {
                     self.refuse(&input_line, "interrupted before the response arrived");
                 }
-                // If the cluster does not stop in time, it ends when the process exits.
+                // If the cluster does not stop in time, it stops when the process exits.
                 let _ = timeout(stop_timeout, self.stop()).await;
             }
             EndReason::ClusterGone => {

@@ -16,7 +16,7 @@ pub enum HaltReason {
     Locked,
     /// The store belongs to another cluster or node.
     WrongStore,
-    /// The store has a newer format than this program knows.
+    /// The store has a newer format than this version supports.
     Newer,
     /// The member list in the node's settings differs from the one saved in its store.
     Settings,

@@ -149,7 +149,8 @@ impl Session {
         self.latest()
     }
 
-    /// Like [`Self::settled`], but if any node follows a leader, also waits for that leader's report.
+    /// Like [`Self::settled`], but if any node follows a leader, also waits for that leader's
+    /// report.
     pub async fn settled_with_leader(&self, timeout: Duration) -> Arc<ClusterView> {
         let is_leader_missing = |view: &ClusterView| {
             view.leader().is_none() && view.nodes.iter().any(|node| node.is_running() && node.leader.is_some())

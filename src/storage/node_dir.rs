@@ -1,6 +1,6 @@
 //! The layout, lock and free space check of a node's directory.
 //!
-//! A directory that is in use or wasn't created by this program is never modified. At most one
+//! A directory that is in use or wasn't created by raft-tui is never modified. At most one
 //! store can be open in a directory, across all processes.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};

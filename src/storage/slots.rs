@@ -24,7 +24,7 @@ const CHECKSUM_BYTES: usize = 16;
 pub(super) struct FileFormat {
     /// The first bytes of each slot, which distinguish the file types.
     pub(super) magic: [u8; 8],
-    /// The format version that this program writes, and the newest that it can read.
+    /// The format version that this build writes, and the newest that it can read.
     pub(super) format: u32,
 }
 

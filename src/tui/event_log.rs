@@ -16,8 +16,8 @@ pub const MAX_EVENTS: usize = 4000;
 pub struct EventLine {
     /// The line's sequence number.
     pub serial: u64,
-    /// The cluster time in microseconds. If `earlier` is set, the time counts backward from the
-    /// session's start.
+    /// The cluster time in microseconds. If `is_from_journal` is set, the time counts backward from
+    /// the session's start.
     pub at_us: u64,
     /// The local wall-clock time in microseconds since the Unix epoch, if known.
     pub unix_us: Option<u64>,

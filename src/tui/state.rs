@@ -186,8 +186,8 @@ impl State {
     /// Returns whether an animation needs further frames.
     #[must_use]
     pub fn is_moving(&self) -> bool {
-        // Heartbeats (`is_quiet`) do not count. They advance only when a view arrives, so that a
-        // quiet cluster needs few frames.
+        // Heartbeats (`is_heartbeat`) do not count. They advance only when a view arrives, so that
+        // a quiet cluster needs few frames.
         self.display.is_animated()
             && self.shows_flights()
             && self.replay.is_none()

@@ -1,7 +1,7 @@
 //! Mutexes that stay usable after a panic.
 //!
 //! The standard library poisons a mutex if a thread panics while holding it, because the value may
-//! be half updated. In this program, locked values are consistent at every point that could panic,
+//! be half updated. In this crate, locked values are consistent at every point that could panic,
 //! so poisoning protects nothing and a second panic would only hide the first.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

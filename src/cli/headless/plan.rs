@@ -1,7 +1,8 @@
 //! Runs operations that an engine provides as a plan, for `ctl`, `snapshot save` and
 //! `upgrade-check`.
 //!
-//! The plan is printed first. Its steps run only if the command line has all required confirmations.
+//! The plan is printed first. Its steps run only if the command line has all required
+//! confirmations.
 
 use std::io::Write;
 

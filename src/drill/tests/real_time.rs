@@ -57,7 +57,7 @@ async fn leader_crash_drill_passes() {
     let step = &report.steps[0];
     let [forecast] = step.forecasts.as_slice() else { panic!("{step:?}") };
     // On a busy machine, the forecast may name the wrong election winner. Require only that it was
-    // judged.
+    // scored.
     assert!(forecast.result != ForecastResult::Undecided && forecast.fault == step.faults[0], "{forecast:?}");
     assert!(forecast.expected.contains("takes over") && forecast.actual.contains("took over"), "{forecast:?}");
     assert!(step.proof.as_ref().is_some_and(|proof| proof.verified), "{step:?}");

@@ -2,7 +2,7 @@
 //! port.
 //!
 //! A cluster has one Raft group for its metadata, and one for each replicated stream and consumer.
-//! A session follows one group, and [`connected_groups`] reads all of them.
+//! A session follows one group, and [`groups`] reads all of them.
 
 mod api;
 mod client;

@@ -54,7 +54,7 @@ pub enum NodeProblem {
     Diverged,
     /// Another cluster responds at the node's address.
     OtherCluster,
-    /// The node has entries to write, but has completed no sync for `for_us`.
+    /// The node has entries to write, but has completed no sync for `duration_us`.
     DiskStuck {
         duration_us: u64,
     },

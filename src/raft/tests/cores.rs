@@ -106,8 +106,8 @@ impl Cores {
         self.restart(id);
     }
 
-    /// Deletes a node's stored entries starting at `from`, and restarts the node. `is_detected` says
-    /// whether the store detects the loss.
+    /// Deletes a node's stored entries starting at `from`, and restarts the node. `is_detected`
+    /// says whether the store detects the loss.
     pub(crate) fn lose_from(&mut self, id: NodeId, from: Index, is_detected: bool) {
         self.crash(id);
         let disk = &mut self.node_mut(id).disk;

@@ -88,7 +88,7 @@ pub enum FaultDuration {
     /// Faults last for the given duration.
     Fixed(Duration),
     /// Faults are healed when the CLI command exits. They last no longer than they would with
-    /// `Usual`.
+    /// `Default`.
     UntilExit,
 }
 

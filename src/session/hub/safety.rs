@@ -34,7 +34,8 @@ impl SafetyMonitor {
         &self.checker
     }
 
-    /// Passes each node's latest report to the checker, including the final reports of stopped nodes.
+    /// Passes each node's latest report to the checker, including the final reports of stopped
+    /// nodes.
     pub(super) fn record_reports(&self, nodes: &Nodes, now_us: u64) {
         let mut checker = lock(&self.checker);
         checker.set_now(now_us);

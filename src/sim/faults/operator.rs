@@ -1,5 +1,5 @@
 //! A simulated operator who adds, promotes, demotes, removes and replaces members during the fault
-//! phase (paper §6). The operator also upgrades nodes that started with an older program version.
+//! phase (paper §6). The operator also upgrades nodes that started with an older version.
 //!
 //! In every configuration that may take effect, a majority of the voters has undamaged disks. The
 //! exception is a plan with `beyond_model` set.
@@ -108,7 +108,7 @@ fn draw_changes(
     changes
 }
 
-/// Schedules an upgrade at a random time for each node that runs an older program version.
+/// Schedules an upgrade at a random time for each node that runs an older version.
 pub(in crate::sim) fn schedule_upgrades(ctx: &mut Context<'_>, hosts: &Hosts) {
     let older = (0..hosts.len()).filter(|host| hosts[*host].options.reads < VERSION);
     for host in older {

@@ -236,7 +236,7 @@ impl FjallStorage {
         }
         // Keep the last acknowledged position up to date even during a quarantine. The Raft core
         // may end the quarantine and acknowledge these entries at any moment, and the node could
-        // crash before the store is told.
+        // crash before the store is notified.
         let record = self.mark.record();
         if self.mark.is_exact(false) && last > record.last {
             self.mark.set(MarkRecord { last, chain, ..record }, true, (self.now)())?;

@@ -204,9 +204,9 @@ impl Opening {
         Ok(StoreContents { log, hard_state })
     }
 
-    /// Undoes the quarantine that build 8ee281b imposed on intact databases of the first format.
+    /// Undoes the quarantine that version 0.1.1 imposed on intact databases of the first format.
     ///
-    /// Build 8ee281b read the placeholder at key 0 as a corrupt entry, renamed the database to
+    /// Version 0.1.1 read the placeholder at key 0 as a corrupt entry, renamed the database to
     /// `db.broken-N`, and started an empty log. The renamed database still has every entry.
     /// `docs/internals/quarantine.md` explains why it is safe to restore them.
     ///
@@ -445,7 +445,7 @@ fn is_snapshot_lost(error: &StorageError) -> bool {
     }
 }
 
-/// Build 8ee281b had a bug that quarantined intact databases as corrupt. The reason that it
+/// Version 0.1.1 had a bug that quarantined intact databases as corrupt. The reason that it
 /// recorded starts with this text.
 const FALSE_QUARANTINE_REASON: &str = "entry 0 is empty";
 /// This phrase appears in the quarantine reason if the log ended before the last acknowledged
@@ -453,7 +453,7 @@ const FALSE_QUARANTINE_REASON: &str = "entry 0 is empty";
 /// was not already quarantined.
 const COMPARED_WITH_MARK: &str = "it was promised up to";
 
-/// Returns whether a quarantine was a false alarm that can be undone. Build 8ee281b had a bug that
+/// Returns whether a quarantine was a false alarm that can be undone. Version 0.1.1 had a bug that
 /// quarantined intact databases. Undoing that requires a reliable record of the last acknowledged
 /// position, to prove that nothing was really lost.
 fn is_false_quarantine(reason: &str, is_mark_exact: bool) -> bool {

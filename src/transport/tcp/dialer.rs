@@ -180,7 +180,7 @@ fn handshake_failed(error: &HandshakeError, peer: NodeId, peer_address: &str) ->
     }
 }
 
-/// Connects at the first address that works, and uses the connection until it ends.
+/// Connects at the first address that works, and uses the connection until it closes.
 async fn connect(shared: &Arc<Shared>, local: &LocalNode, peer: &Peer) -> Disconnect {
     let mut connection = match dial_any(shared, local, peer).await {
         Ok(connection) => connection,

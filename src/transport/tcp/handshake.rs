@@ -28,7 +28,7 @@ use crate::util::text::is_safe;
 /// First bytes of a node's first frame.
 pub const MAGIC: [u8; 8] = *b"RAFTPEER";
 
-/// The oldest and the newest peer protocol version that this program supports.
+/// The oldest and the newest peer protocol version that this build supports.
 pub const VERSIONS: (u16, u16) = (1, PROBES_SINCE);
 
 /// The first peer protocol version with link probes. This version did not change the log format.

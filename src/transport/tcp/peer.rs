@@ -38,7 +38,7 @@ const ONE_WAY_DIALS: u32 = 5;
 const REFUSED_MAX: usize = 4;
 
 /// When a peer appears to have restarted, this node waits this long to see whether the old process
-/// is still alive. A live process pings every second, so it would be heard in time.
+/// is still alive. A live process pings every second, so a ping would arrive in time.
 const LIVENESS_TIMEOUT: Duration = Duration::from_millis(1_400);
 /// How long data from a process may keep arriving after that process has exited.
 const LATE_DATA_GRACE: Duration = Duration::from_millis(300);

@@ -228,7 +228,7 @@ fn peer_that_stops_reading_is_disconnected() {
     three.assert_in_order();
 }
 
-/// A range of protocol versions that are all newer than this program supports.
+/// A range of protocol versions that are all newer than this build supports.
 const NEWER: (u16, u16) = (VERSIONS.1 + 1, VERSIONS.1 + 7);
 
 /// Adds a host that dials node 1 with these protocol versions and, if accepted, sends one message.

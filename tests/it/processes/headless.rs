@@ -86,8 +86,8 @@ fn context_commands_manage_private_file() {
     let (code, _, err) = context(&["use", "prdo"]);
     assert_eq!(code, 64);
     assert!(err.contains("there is no context `prdo`") && err.contains("choose from lab, prod"), "{err}");
-    // The `--context` flag overrides the current context.
     assert_eq!(run(&file, &["--version"], "").0, 0);
+    // The `--context` flag overrides the current context.
     let (code, out, err) = run(&file, &["ctl", "wait", "leader", "--context", "lab"], "");
     assert_eq!((code, out.as_str()), (0, "= wait leader: n1 leads term 1\n"), "{err}");
     assert_eq!(context(&["delete", "prod"]).0, 0);

@@ -45,7 +45,7 @@ impl Screen {
         Self { state: self.state.clone(), theme: self.theme.clone(), effects: Vec::new() }
     }
 
-    /// Applies the sample events of [`views::story`].
+    /// Applies the sample events of [`views::failover_events`].
     pub fn with_sample_events(mut self) -> Self {
         for observation in views::failover_events() {
             self.observe(observation);

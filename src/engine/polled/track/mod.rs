@@ -521,8 +521,8 @@ pub(in crate::engine) fn cluster_name(engine: &str, id: u128) -> String {
 mod tests {
     use super::*;
 
-    /// Returns a `Track` for a leader. One of its sources reports the Raft state, and the other the
-    /// cluster ID.
+    /// Returns a `MemberTracker` for a leader. One of its sources reports the Raft state, and the
+    /// other the cluster ID.
     fn leader(id: &str, directory: &mut Directory) -> MemberTracker {
         let sources =
             [SourceRole::Position, SourceRole::Members].map(|role| SourceSpec { name: "", provides: "", role });
