@@ -40,7 +40,7 @@ const MISSED_NOTICE_US: u64 = 5_000_000;
 
 /// The parts of a node's report that the safety checks use.
 #[derive(Clone, Copy, Debug)]
-pub struct SafetyReport<'a> {
+pub(crate) struct SafetyReport<'a> {
     pub status: &'a Status,
     /// The hash chain of the node's log at selected entries.
     pub log_hashes: &'a [(LogPosition, Digest)],
@@ -100,7 +100,7 @@ pub(crate) enum OperationEnd<'a> {
 
 /// Describes which part of the cluster is currently reporting its status to the checker.
 #[derive(Clone, Debug, Default)]
-pub struct ReportCoverage {
+pub(crate) struct ReportCoverage {
     /// A short description of the missing reports, if any.
     pub missing: Option<String>,
     pub covered: usize,
@@ -109,7 +109,7 @@ pub struct ReportCoverage {
 
 /// Checks the safety rules on one running cluster.
 #[derive(Clone, Debug)]
-pub struct LiveChecker {
+pub(crate) struct LiveChecker {
     nodes: BTreeMap<NodeId, LastReport>,
     positions: BTreeMap<NodeId, PolledPosition>,
     elections: Elections,
@@ -174,7 +174,7 @@ impl LiveChecker {
 
     /// Checks a node's status report. A report that is not newer than the previous one is ignored,
     /// unless it shows that the cluster was recreated.
-    pub fn report(&mut self, report: &SafetyReport<'_>) {
+    pub(crate) fn report(&mut self, report: &SafetyReport<'_>) {
         let status = report.status;
         let id = status.id;
         if self.previous_reports.get(&id) == Some(&(status.epoch, report.at_us)) {
@@ -399,7 +399,7 @@ impl LiveChecker {
     }
 
     /// Checks an event reported by a node.
-    pub fn event(&mut self, node: NodeId, event: &Event) {
+    pub(crate) fn event(&mut self, node: NodeId, event: &Event) {
         match &event.kind {
             EventKind::BecameLeader => {
                 let result = self.elections.record_leader(&node, event.term);
@@ -499,8 +499,7 @@ impl LiveChecker {
     }
 
     /// Returns the results of all safety checks. `coverage` describes which members are reporting.
-    #[must_use]
-    pub fn view(&self, coverage: ReportCoverage) -> SafetyView {
+    pub(crate) fn view(&self, coverage: ReportCoverage) -> SafetyView {
         let ReportCoverage { missing, covered, members } = coverage;
         let is_recent = |at_us: &u64| self.now_us.saturating_sub(*at_us) < MISSED_NOTICE_US;
         let missed_notice = self.missed_at_us.filter(is_recent).map(|_| format!("{} events were missed", self.missed));

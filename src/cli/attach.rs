@@ -68,7 +68,7 @@ impl AttachArguments {
 }
 
 /// Attaches to the cluster and runs the dashboard until the user quits.
-pub fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
+pub(crate) fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
     let target = arguments.connect.resolve(&arguments.addresses, &Environment::from_process())?;
     let spec = arguments.spec(&target)?;
     let contexts = ContextsFile::path()

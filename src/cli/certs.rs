@@ -57,7 +57,7 @@ fn is_node_name(name: &str) -> bool {
 }
 
 /// Creates or renews the certificates, and prints the purpose of each file.
-pub fn run(arguments: &CertsArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn run(arguments: &CertsArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     if arguments.renew {
         return renew(&arguments.out, out);
     }

@@ -14,7 +14,7 @@ use super::target::{ClusterTarget, TokenChoice, check_cluster, split_endpoints};
 use super::{Exit, node};
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui config show > config.toml
   raft-tui config check config.toml
   raft-tui config check
@@ -80,7 +80,7 @@ fn check(path: &Path) -> anyhow::Result<&'static str> {
     Ok("")
 }
 
-pub fn run(arguments: &ConfigArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn run(arguments: &ConfigArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     match &arguments.action {
         ConfigAction::Show => write!(out, "{}", preferences::example())?,
         ConfigAction::Check { file: Some(path) } => writeln!(out, "{} is fine{}", path.display(), check(path)?)?,

@@ -110,7 +110,7 @@ impl ClusterContext {
 /// The contents of the contexts file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ContextsFile {
+pub(crate) struct ContextsFile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current: Option<String>,
     #[serde(default)]
@@ -216,14 +216,14 @@ fn context_hint(names: &[String]) -> String {
 
 impl ContextsFile {
     /// Returns the path of the contexts file, which may not exist.
-    pub fn path() -> Result<PathBuf, TargetError> {
+    pub(crate) fn path() -> Result<PathBuf, TargetError> {
         let set = |name: &str| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
         let file = || Some(crate::util::settings::config_dir(|name| env::var(name).ok())?.join("contexts.toml"));
         set("RAFT_TUI_CONFIG").or_else(file).ok_or(TargetError::NoConfigPath)
     }
 
     /// Reads the contexts file. A missing file is treated as empty.
-    pub fn load(path: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn load(path: &Path) -> anyhow::Result<Self> {
         let text = match input::read_text(path, input::SETTINGS) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
@@ -236,14 +236,14 @@ impl ContextsFile {
     }
 
     /// Saves the changed settings, and preserves the rest of the file.
-    pub fn save(&self, path: &Path) -> anyhow::Result<()> {
+    pub(crate) fn save(&self, path: &Path) -> anyhow::Result<()> {
         let old = toml::to_string(&Self::load(path)?)?;
         let new = toml::to_string(self)?;
         super::toml_file::update(path, &old, &new).with_context(|| format!("writing {}", path.display()))
     }
 
     /// Looks up a context by name. `path` is only used in the error.
-    pub fn get(&self, name: &str, path: &Path) -> Result<&ClusterContext, TargetError> {
+    pub(crate) fn get(&self, name: &str, path: &Path) -> Result<&ClusterContext, TargetError> {
         self.contexts.get(name).ok_or_else(|| TargetError::UnknownContext {
             name: name.to_owned(),
             file: path.display().to_string(),
@@ -253,7 +253,7 @@ impl ContextsFile {
 }
 
 /// Checks the name of a context.
-pub fn check_name(name: &str) -> Result<(), TargetError> {
+pub(crate) fn check_name(name: &str) -> Result<(), TargetError> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     let is_valid = (1..=64).contains(&name.len()) && name.bytes().all(is_allowed);
     if is_valid { Ok(()) } else { Err(TargetError::Name(name.to_owned())) }

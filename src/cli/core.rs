@@ -12,7 +12,7 @@ use crate::cores::json::Interpreter;
 use crate::util::input::{self, COMMAND_LINE};
 
 /// Runs commands until the input ends or the output is closed.
-pub fn run(mut input: impl BufRead, mut output: impl Write) -> anyhow::Result<Exit> {
+pub(crate) fn run(mut input: impl BufRead, mut output: impl Write) -> anyhow::Result<Exit> {
     let mut interpreter = Interpreter::default();
     let mut exit = Exit::Success;
     let mut line = Vec::new();

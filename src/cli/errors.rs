@@ -5,12 +5,11 @@ use std::path::PathBuf;
 /// No node responded.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct UnreachableError(pub String);
+pub(crate) struct UnreachableError(pub String);
 
 impl UnreachableError {
     /// Returns the error for a timeout.
-    #[must_use]
-    pub fn timed_out() -> Self {
+    pub(crate) fn timed_out() -> Self {
         Self("no node responded in time; check that the nodes are running and the control addresses are correct".into())
     }
 }
@@ -23,7 +22,7 @@ pub struct NotAllowed(pub String);
 /// The command line is invalid.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct UsageError(pub String);
+pub(crate) struct UsageError(pub String);
 
 /// An error in a settings file or in the flags of a node.
 #[derive(Debug, thiserror::Error)]
@@ -53,8 +52,7 @@ pub enum ConfigError {
 
 impl ConfigError {
     /// An error about the value of a flag.
-    #[must_use]
-    pub const fn flag(key: &'static str, message: String) -> Self {
+    pub(crate) const fn flag(key: &'static str, message: String) -> Self {
         Self::Value { location: String::new(), key, message }
     }
 }

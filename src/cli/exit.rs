@@ -69,8 +69,7 @@ impl Exit {
     pub const UNKNOWN: Self = Self::Degraded;
 
     /// Returns the exit code for the first recognized cause in an error's chain.
-    #[must_use]
-    pub fn from_error(error: &anyhow::Error) -> Self {
+    pub(crate) fn from_error(error: &anyhow::Error) -> Self {
         let exit = |cause: &(dyn std::error::Error + 'static)| {
             let cluster = cause.downcast_ref::<ClusterError>().map(Self::from_cluster_error);
             let screen = || cause.downcast_ref::<TuiError>().map(Self::from_tui_error);
@@ -98,8 +97,7 @@ impl Exit {
     }
 
     /// Returns the exit code for a node that has halted.
-    #[must_use]
-    pub const fn from_halt_reason(halt_reason: HaltReason) -> Self {
+    pub(crate) const fn from_halt_reason(halt_reason: HaltReason) -> Self {
         match halt_reason {
             HaltReason::Disk => Self::Io,
             HaltReason::NoSpace => Self::NoSpace,

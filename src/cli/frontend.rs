@@ -69,8 +69,7 @@ pub struct AppearanceArguments {
 
 impl AppearanceArguments {
     /// Converts the flags into dashboard options.
-    #[must_use]
-    pub fn tui_options(&self) -> TuiOptions {
+    pub(crate) fn tui_options(&self) -> TuiOptions {
         let depth = match self.color {
             Color::Auto => None,
             Color::Truecolor => Some(Depth::True),
@@ -208,7 +207,7 @@ impl FrontendArguments {
 
     /// Starts a session and runs the front end until it exits. `data_dir` determines the default
     /// log file. `finish` runs afterwards, and may report another error.
-    pub fn run(
+    pub(crate) fn run(
         &self,
         data_dir: Option<&Path>,
         start: impl Future<Output = anyhow::Result<(Session, Guard)>>,

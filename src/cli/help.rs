@@ -135,8 +135,7 @@ fn arrange(mut command: Command, path: &str) -> Command {
 }
 
 /// Adds help headings and examples to the whole command line.
-#[must_use]
-pub fn with_help_layout(command: Command) -> Command {
+pub(crate) fn with_help_layout(command: Command) -> Command {
     arrange(command, "")
 }
 

@@ -93,7 +93,7 @@ fn add_audit_rows(file: &Path, rows: &mut Vec<Row>) -> anyhow::Result<bool> {
     Ok(audit::verify(&text).inspect_err(broken).is_ok())
 }
 
-pub fn run(arguments: &JournalArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn run(arguments: &JournalArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let directory = &arguments.data_dir;
     directory.read_dir().with_context(|| format!("cannot read {}", directory.display()))?;
     let files = audit::files(directory);

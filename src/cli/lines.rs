@@ -34,7 +34,7 @@ const COMMAND_CELLS: usize = 400;
 
 /// The format of output lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LineFormat {
+pub(crate) enum LineFormat {
     Text,
     /// Text for terminals without Unicode. Values stored in the cluster are not transliterated.
     AsciiText,
@@ -43,7 +43,7 @@ pub enum LineFormat {
 
 /// One line of input with its line number.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct InputLine {
+pub(crate) struct InputLine {
     /// Line of the input, counted from 1.
     pub line: u64,
     pub text: String,
@@ -51,21 +51,18 @@ pub struct InputLine {
 
 impl LineFormat {
     /// Returns the text format that the locale and the terminal support.
-    #[must_use]
-    pub fn text_for_locale() -> Self {
+    pub(crate) fn text_for_locale() -> Self {
         let has_unicode = glyphs::has_unicode(|name| std::env::var(name).ok());
         if has_unicode { Self::Text } else { Self::AsciiText }
     }
 
     /// Replaces the Unicode symbols in a message if this format is limited to ASCII.
-    #[must_use]
-    pub fn transliterate(self, text: &str) -> Cow<'_, str> {
+    pub(crate) fn transliterate(self, text: &str) -> Cow<'_, str> {
         Glyphs::of(self == Self::AsciiText).transliterate(text)
     }
 
     /// Formats the first line of output, which describes the cluster.
-    #[must_use]
-    pub fn start(self, view: &ClusterView) -> String {
+    pub(crate) fn start(self, view: &ClusterView) -> String {
         let program = env!("CARGO_PKG_VERSION");
         let name = safe(&view.name);
         let data = safe(&view.data_dir);
@@ -93,8 +90,7 @@ impl LineFormat {
 
     /// Formats an event, or returns `None` if the event is not shown. `before` is the node's
     /// previous run state, and `unix_us` is the wall-clock time.
-    #[must_use]
-    pub fn event(
+    pub(crate) fn event(
         self,
         cluster_event: &ClusterEvent,
         before: Option<&RunState>,
@@ -143,14 +139,12 @@ impl LineFormat {
     }
 
     /// Formats the response to a command. `commands` formats the replies of the state machine.
-    #[must_use]
-    pub fn response(self, input: &InputLine, answer: &Answer, commands: &'static dyn CommandSet) -> String {
+    pub(crate) fn response(self, input: &InputLine, answer: &Answer, commands: &'static dyn CommandSet) -> String {
         self.response_with_forecast(None, input, answer, commands)
     }
 
     /// Formats the response to a command, and includes the forecast in JSON output.
-    #[must_use]
-    pub fn response_with_forecast(
+    pub(crate) fn response_with_forecast(
         self,
         forecast: Option<ForecastDocument>,
         input: &InputLine,
@@ -198,8 +192,7 @@ impl LineFormat {
 
     /// Formats the error for an invalid or rejected input line. The message must already be
     /// sanitized.
-    #[must_use]
-    pub fn rejection(self, input: &InputLine, message: &str) -> String {
+    pub(crate) fn rejection(self, input: &InputLine, message: &str) -> String {
         match self {
             Self::Text | Self::AsciiText => {
                 format!("! {}: {message}", clip(&safe(input.text.trim()), COMMAND_CELLS))
@@ -214,8 +207,7 @@ impl LineFormat {
 
     /// Formats the help for the command `about`, or for all commands if `about` is empty. Returns
     /// `None` if there is no such command.
-    #[must_use]
-    pub fn help(self, input: &InputLine, grammar: Grammar, about: &str) -> Option<String> {
+    pub(crate) fn help(self, input: &InputLine, grammar: Grammar, about: &str) -> Option<String> {
         let matches_topic = |usage: &str| about.is_empty() || usage.split_whitespace().next() == Some(about);
         let all = || {
             let built_in = [("help", "show this list; `help COMMAND` shows details".into())];
@@ -236,8 +228,7 @@ impl LineFormat {
     }
 
     /// Formats the notice that events were dropped because the output was read too slowly.
-    #[must_use]
-    pub fn missed(self, count: u64) -> String {
+    pub(crate) fn missed(self, count: u64) -> String {
         match self {
             Self::Text | Self::AsciiText => {
                 format!("({count} events were dropped: the output is read too slowly)")

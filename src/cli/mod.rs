@@ -234,7 +234,7 @@ fn pace(text: &str) -> Result<Pace, values::ValueError> {
 impl Arguments {
     /// Parses a command line that starts with the program name. On `Err`, the help or the error
     /// message has already been printed.
-    pub fn read(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<Self, Exit> {
+    pub(crate) fn read(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<Self, Exit> {
         Self::read_with(line, &Preferences::default())
     }
 
@@ -278,8 +278,7 @@ impl Arguments {
     }
 
     /// Returns the initial speed of cluster time.
-    #[must_use]
-    pub fn pace(&self) -> Pace {
+    pub(crate) fn pace(&self) -> Pace {
         self.pace.unwrap_or(Pace::INTERACTIVE)
     }
 
@@ -289,8 +288,7 @@ impl Arguments {
     }
 
     /// Returns the configuration of the cluster to start.
-    #[must_use]
-    pub fn spec(&self) -> Spec {
+    pub(crate) fn spec(&self) -> Spec {
         let pace = self.pace();
         // In slow motion, an artificial delay makes messages visible in the dashboard.
         let link_delay_us = if pace == Pace::REAL { 0 } else { LINK_DELAY_US };

@@ -9,7 +9,7 @@ use crate::util::input;
 use crate::util::text::sanitize_str;
 
 /// Parses a node ID, written as `n2` or `2`.
-pub fn node_id(text: &str) -> Result<NodeId, String> {
+pub(crate) fn node_id(text: &str) -> Result<NodeId, String> {
     let text = text.trim();
     let digits = text.strip_prefix(['n', 'N']).unwrap_or(text);
     match digits.parse::<u64>() {
@@ -19,7 +19,7 @@ pub fn node_id(text: &str) -> Result<NodeId, String> {
 }
 
 /// Trims and validates a `host:port` address.
-pub fn address(text: &str) -> Result<String, String> {
+pub(crate) fn address(text: &str) -> Result<String, String> {
     let text = text.trim();
     address::check(text, Purpose::Listen).map(|()| text.to_owned()).map_err(|error| error.to_string())
 }
@@ -30,6 +30,6 @@ pub(super) fn read_settings_file(path: &Path) -> Result<String, ConfigError> {
 }
 
 /// Splits a list at commas and whitespace, and skips empty items.
-pub fn list_parts(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn list_parts(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| c == ',' || c.is_whitespace()).filter(|part| !part.is_empty())
 }

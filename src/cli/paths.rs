@@ -45,7 +45,7 @@ pub enum PathRole {
 
 /// The role of each path argument, by subcommand (`*` for any) and argument ID. The first match
 /// wins.
-pub const PATHS: &[(&str, &str, PathRole)] = &[
+const PATHS: &[(&str, &str, PathRole)] = &[
     ("export", "html", Output(&["<!doctype html>", ": a recording</title>"])),
     ("export", "md", Output(&["\n\n- Recorded from "])),
     ("export", "svg", Output(&["<svg ", "ui-monospace, 'DejaVu Sans Mono'"])),
@@ -110,7 +110,7 @@ struct NamedPath {
 
 /// The paths of one command.
 #[derive(Clone, Debug, Default)]
-pub struct CommandPaths(Vec<NamedPath>);
+pub(crate) struct CommandPaths(Vec<NamedPath>);
 
 impl CommandPaths {
     /// Collects the paths of a parsed command line.

@@ -57,7 +57,7 @@ enum EndReason {
 ///
 /// Returns [`Exit::Violation`] after a safety violation, [`Exit::Failed`] if a command failed or
 /// got no response, and [`Exit::Io`] if the output could not be written.
-pub async fn run_plain<R, W>(
+pub(crate) async fn run_plain<R, W>(
     session: Session,
     input: R,
     output: W,

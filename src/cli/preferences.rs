@@ -33,7 +33,7 @@ const FLAGS: [(&str, &str); 10] = [
 
 /// The user's dashboard preferences.
 #[derive(Debug, Default)]
-pub struct Preferences {
+pub(crate) struct Preferences {
     /// Flags and their values, as on the command line.
     flags: Vec<(&'static str, String)>,
     pub keymap: Keymap,
@@ -53,7 +53,7 @@ pub(super) fn default_paths() -> Vec<PathBuf> {
 
 impl Preferences {
     /// Loads the preferences from the default paths, and skips missing files.
-    pub fn load() -> Result<Self, ConfigError> {
+    pub(crate) fn load() -> Result<Self, ConfigError> {
         let mut all = Self::default();
         for path in default_paths().into_iter().filter(|path| path.is_file()) {
             let Self { flags, keymap, problems } = Self::parse(&path, &read_settings_file(&path)?)?;
@@ -71,7 +71,7 @@ impl Preferences {
     }
 
     /// Parses `text`, the contents of the preference file at `path`.
-    pub fn parse(path: &Path, text: &str) -> Result<Self, ConfigError> {
+    pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, ConfigError> {
         let invalid = |name: &str, message: String| {
             let is_match =
                 |line: &str| line.split_once('=').is_some_and(|(known, _)| known.trim().trim_matches('"') == name);

@@ -44,20 +44,19 @@ impl Series {
 
 /// Formats events as lines, and collapses repetitions.
 #[derive(Debug)]
-pub struct EventCollapser {
+pub(crate) struct EventCollapser {
     form: LineFormat,
     run_states: BTreeMap<NodeId, RunState>,
     series: BTreeMap<(NodeId, ElectionRetry), Series>,
 }
 
 impl EventCollapser {
-    #[must_use]
-    pub const fn new(form: LineFormat) -> Self {
+    pub(crate) const fn new(form: LineFormat) -> Self {
         Self { form, run_states: BTreeMap::new(), series: BTreeMap::new() }
     }
 
     /// Returns the lines to print for an event. `unix_us` is the wall-clock time, if known.
-    pub fn lines(&mut self, event: &ClusterEvent, unix_us: Option<u64>) -> Vec<String> {
+    pub(crate) fn lines(&mut self, event: &ClusterEvent, unix_us: Option<u64>) -> Vec<String> {
         let before = match &event.kind {
             ClusterEventKind::RunState { node, run_state } => self.run_states.insert(*node, run_state.clone()),
             _ => None,
@@ -89,7 +88,7 @@ impl EventCollapser {
 
     /// Stops tracking all repeating events, and returns a line for each final count that has not
     /// been printed yet.
-    pub fn finish(&mut self) -> Vec<String> {
+    pub(crate) fn finish(&mut self) -> Vec<String> {
         self.end(None)
     }
 

@@ -23,7 +23,7 @@ use crate::util::text::sanitize_str;
 use crate::util::units::clock;
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui --record demo.rtd
   raft-tui replay demo.rtd
   raft-tui replay demo.rtd --at 90s -o json | jq .cluster.leader
@@ -132,7 +132,7 @@ pub(super) fn seek_to(replay: &mut Replay, at: Seek) {
     replay.seek(at);
 }
 
-pub fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let recording = match &arguments.file {
         Some(file) => open(file)?,
         None => recording_from_traces(&arguments.trace)?,

@@ -23,7 +23,7 @@ use crate::util::text::{nearest, sanitize_str};
 use crate::util::units::counted;
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui --present                       all scenes, one after another
   raft-tui --present lose-leader heal
   raft-tui scene animate partition heal > partition.svg
@@ -91,7 +91,7 @@ fn parse(path: &Path, text: &str) -> Result<Scene, ConfigError> {
 
 /// Loads scenes by name or path, or all built-in scenes if the list is empty. If a built-in scene
 /// continues the previous one, both are loaded.
-pub fn find(requested: &[String]) -> anyhow::Result<Vec<Scene>> {
+pub(crate) fn find(requested: &[String]) -> anyhow::Result<Vec<Scene>> {
     let built_in = |(name, text): &(&str, &str)| parse(Path::new(name), text);
     if requested.is_empty() {
         return Ok(catalog::SCENES.iter().map(built_in).collect::<Result<_, _>>()?);
@@ -122,7 +122,7 @@ pub fn find(requested: &[String]) -> anyhow::Result<Vec<Scene>> {
     Ok(found)
 }
 
-pub fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     match &arguments.action {
         SceneAction::List => {
             for (name, text) in catalog::SCENES {
@@ -190,7 +190,7 @@ fn follow(file: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
 }
 
 /// Plays the scenes on one simulated cluster. The inner error identifies a step that got stuck.
-pub fn play(
+pub(crate) fn play(
     scenes: &Arc<Vec<Scene>>,
     seed: u64,
 ) -> anyhow::Result<Result<(), crate::drill::scene::rehearsal::RehearsalError>> {

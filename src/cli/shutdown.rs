@@ -32,20 +32,18 @@ impl ShutdownSignal {
     }
 
     /// Returns a sender that triggers the shutdown, and the signal itself.
-    #[must_use]
-    pub fn new() -> (watch::Sender<bool>, Self) {
+    pub(crate) fn new() -> (watch::Sender<bool>, Self) {
         let (trigger, requested) = watch::channel(false);
         (trigger, Self(Some(requested)))
     }
 
     /// Returns whether shutdown was requested.
-    #[must_use]
-    pub fn is_requested(&self) -> bool {
+    pub(crate) fn is_requested(&self) -> bool {
         self.0.as_ref().is_some_and(|requested| *requested.borrow())
     }
 
     /// Waits until shutdown is requested.
-    pub async fn requested(&self) {
+    pub(crate) async fn requested(&self) {
         let mut requested = self.0.clone();
         let is_requested = match &mut requested {
             Some(requested) => requested.wait_for(|requested| *requested).await.is_ok(),

@@ -206,7 +206,7 @@ impl SimArguments {
 }
 
 /// Runs the simulations. Results go to `out`, and progress to `err` if it is a terminal.
-pub fn run(arguments: &SimArguments, out: &mut (dyn Write + Send), err: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn run(arguments: &SimArguments, out: &mut (dyn Write + Send), err: &mut dyn Write) -> anyhow::Result<Exit> {
     let is_recorded = arguments.trace.is_some() || arguments.history.is_some();
     let mutant_ids = arguments.mutants.as_deref();
     if is_recorded && (arguments.seeds > 1 || arguments.shrink || mutant_ids.is_some_and(|names| names.len() != 1)) {
@@ -577,7 +577,7 @@ fn print_totals(
 const DEFAULT_DASHBOARD_NODES: u64 = 5;
 
 /// Shows one simulated cluster in the dashboard, and then prints the command that replays the run.
-pub fn run_dashboard(arguments: &SimArguments) -> anyhow::Result<Exit> {
+pub(crate) fn run_dashboard(arguments: &SimArguments) -> anyhow::Result<Exit> {
     let spec = Spec::new(arguments.nodes.unwrap_or(DEFAULT_DASHBOARD_NODES));
     choose(arguments.mutants.as_ref().and_then(|names| names.first()));
     let new = || match arguments.seed_plan() {

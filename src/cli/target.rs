@@ -76,7 +76,7 @@ pub struct Masking {
 
 /// A parser that first trims whitespace, which is easy to overlook in environment files.
 #[derive(Clone, Debug)]
-pub struct Trimmed<P>(pub P);
+pub(crate) struct Trimmed<P>(pub P);
 
 impl<P: TypedValueParser> TypedValueParser for Trimmed<P> {
     type Value = P::Value;
@@ -92,7 +92,7 @@ impl<P: TypedValueParser> TypedValueParser for Trimmed<P> {
 }
 
 /// Parses the name of a console.
-pub fn name(text: &str) -> Result<String, String> {
+pub(crate) fn name(text: &str) -> Result<String, String> {
     let text = text.trim();
     if is_valid_name(text) {
         Ok(text.to_owned())
@@ -112,8 +112,7 @@ pub struct Environment {
 
 impl Environment {
     /// Reads the variables of this process.
-    #[must_use]
-    pub fn from_process() -> Self {
+    pub(crate) fn from_process() -> Self {
         let variable = |name: &str| env::var_os(name).map(|value| value.to_string_lossy().trim().to_owned());
         let text = |name: &str| variable(name).filter(|value| !value.is_empty());
         let endpoints = text("RAFT_TUI_ENDPOINTS").unwrap_or_default();
@@ -136,7 +135,7 @@ pub struct ClusterTarget {
 
 /// Which token of a file to use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TokenChoice {
+pub(crate) enum TokenChoice {
     /// The least privileged token that grants the given access level.
     For(Access),
     /// The token with the highest access level.
@@ -193,8 +192,7 @@ impl ConnectArgs {
 
 impl ClusterTarget {
     /// Returns whether the cluster runs an engine other than raft-tui's.
-    #[must_use]
-    pub fn is_foreign(&self) -> bool {
+    pub(crate) fn is_foreign(&self) -> bool {
         self.engine().is_some()
     }
 
@@ -204,8 +202,7 @@ impl ClusterTarget {
     }
 
     /// Returns `N` if the endpoint is `lab:N`, which stands for a new in-process cluster.
-    #[must_use]
-    pub fn lab(&self) -> Option<u64> {
+    pub(crate) fn lab(&self) -> Option<u64> {
         let [one] = self.cluster.endpoints.as_slice() else { return None };
         one.strip_prefix("lab:")?.parse().ok()
     }
@@ -242,7 +239,7 @@ impl ClusterTarget {
     }
 
     /// Builds the settings for attaching. Fails if a file is invalid or no token grants the access.
-    pub fn spec(&self, choice: TokenChoice) -> anyhow::Result<AttachSpec> {
+    pub(crate) fn spec(&self, choice: TokenChoice) -> anyhow::Result<AttachSpec> {
         let ClusterContext { endpoints, token_file, tls_ca, access: access_limit, name, .. } = &self.cluster;
         if let Some((scheme, addresses)) = engine_args::parse_endpoints(endpoints)? {
             let access = self.engine_access(choice)?;
@@ -289,7 +286,7 @@ impl ClusterTarget {
 }
 
 /// Checks that the endpoints are valid, and that the other settings fit their engine.
-pub fn check_cluster(cluster: &ClusterContext) -> Result<(), TargetError> {
+pub(crate) fn check_cluster(cluster: &ClusterContext) -> Result<(), TargetError> {
     let engine = engine_args::parse_endpoints(&cluster.endpoints)?.map(|(scheme, _)| scheme.engine);
     engine_args::check_flags(cluster, engine)?;
     if engine.is_some() {
@@ -299,7 +296,7 @@ pub fn check_cluster(cluster: &ClusterContext) -> Result<(), TargetError> {
 }
 
 /// Checks a control address, or `lab:N`.
-pub fn check_endpoint(endpoint: &str) -> Result<(), TargetError> {
+fn check_endpoint(endpoint: &str) -> Result<(), TargetError> {
     match endpoint.strip_prefix("lab:") {
         Some(nodes) if nodes.parse().is_ok_and(|nodes: u64| (1..=25).contains(&nodes)) => Ok(()),
         Some(_) => Err(TargetError::InvalidLab(endpoint.to_owned())),

@@ -16,7 +16,7 @@ use std::time::Duration;
 use rustix::process::{Pid, geteuid, test_kill_process};
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
-use tracing_appender::non_blocking::{ErrorCounter, NonBlockingBuilder, WorkerGuard};
+use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
@@ -30,14 +30,14 @@ use crate::util::durable;
 use crate::util::text::{is_safe, sanitize_str};
 
 /// The default value of `--log-level`.
-pub const DEFAULT_LEVEL: &str = "info,fjall=warn,lsm_tree=warn";
+pub(crate) const DEFAULT_LEVEL: &str = "info,fjall=warn,lsm_tree=warn";
 
 /// The capacity of the log queue, in lines. Further lines are dropped and counted.
 const QUEUE_CAPACITY: usize = 16_384;
 
 /// An error while setting up logging.
 #[derive(Debug, thiserror::Error)]
-pub enum TelemetryError {
+pub(crate) enum TelemetryError {
     /// The file cannot be opened.
     #[error("opening the log file {path}; choose another with --log-file")]
     Open {
@@ -132,33 +132,31 @@ impl io::Write for SharedSink {
 
 /// A handle to the logger. Closing or dropping the handle flushes the queued lines.
 #[derive(Debug)]
-pub struct Telemetry {
+pub(crate) struct Telemetry {
     sink: SharedSink,
-    errors: ErrorCounter,
     guard: WorkerGuard,
 }
 
 impl Telemetry {
     /// Installs the global logger. Lines are buffered in memory until [`Telemetry::open`] is
     /// called.
-    pub fn start(level: &Targets) -> Result<Self, TelemetryError> {
+    pub(crate) fn start(level: &Targets) -> Result<Self, TelemetryError> {
         let sink = SharedSink(Arc::new(Mutex::new(Sink::Buffer(Vec::new()))));
         let (writer, guard) = NonBlockingBuilder::default()
             .lossy(true)
             .buffered_lines_limit(QUEUE_CAPACITY)
             .thread_name("log")
             .finish(sink.clone());
-        let errors = writer.error_counter();
         let lines =
             tracing_subscriber::fmt::layer().with_ansi(false).event_format(SingleLineFormat).with_writer(writer);
         let listening = tracing_subscriber::registry().with(level.clone()).with(DatabaseErrors).with(lines).try_init();
         listening.map_err(|_| TelemetryError::AlreadyStarted)?;
-        Ok(Self { sink, errors, guard })
+        Ok(Self { sink, guard })
     }
 
     /// Appends the buffered lines and all later lines to `file`. This is a separate step because a
     /// data directory must be validated before a log is created in it.
-    pub fn open(&self, file: &Path) -> Result<(), TelemetryError> {
+    pub(crate) fn open(&self, file: &Path) -> Result<(), TelemetryError> {
         let failed = |source| TelemetryError::Open { path: file.to_owned(), source };
         // The log may contain client values, so only its owner may read it.
         let mut options = OpenOptions::new();
@@ -185,7 +183,7 @@ impl Telemetry {
     }
 
     /// Flushes the log. After a successful run, the temporary log file is removed.
-    pub fn close(self, succeeded: bool) {
+    pub(crate) fn close(self, succeeded: bool) {
         let Self { sink, guard, .. } = self;
         drop(guard);
         let is_open = matches!(&*sink.lock(), Sink::File(_));
@@ -193,12 +191,6 @@ impl Telemetry {
             // The temporary file does not exist if another log file was used.
             let _ = std::fs::remove_file(default_file(None));
         }
-    }
-
-    /// Returns the number of log lines that were dropped because the disk could not keep up.
-    #[must_use]
-    pub fn dropped_lines(&self) -> usize {
-        self.errors.dropped_lines()
     }
 }
 
@@ -208,7 +200,7 @@ pub(super) fn is_stderr(file: &Path) -> bool {
 }
 
 /// Parses a log filter such as `info` or `warn,raft_tui::node=debug`.
-pub fn parse_level(text: &str) -> Result<Targets, TelemetryError> {
+pub(crate) fn parse_level(text: &str) -> Result<Targets, TelemetryError> {
     let invalid = || TelemetryError::Level { text: sanitize_str(text) };
     let text = text.replace(' ', "");
     // Reject unknown words, which `Targets` would treat as module names to log in full.
@@ -221,8 +213,7 @@ pub fn parse_level(text: &str) -> Result<Targets, TelemetryError> {
 }
 
 /// Returns the default log path: `raft-tui.log` in the data directory, or else a temporary file.
-#[must_use]
-pub fn default_file(data_dir: Option<&Path>) -> PathBuf {
+pub(crate) fn default_file(data_dir: Option<&Path>) -> PathBuf {
     match data_dir {
         Some(dir) => dir.join(DEFAULT_NAME),
         None => temporary_file(&durable::temp_dir(), geteuid().as_raw()),
@@ -247,7 +238,7 @@ fn pid_of_temporary_file(name: &str, uid: u32) -> Option<i32> {
 const RETENTION: Duration = Duration::from_hours(24);
 
 /// Removes this user's old temporary logs whose processes have exited.
-pub fn remove_stale_logs(dir: &Path) {
+pub(crate) fn remove_stale_logs(dir: &Path) {
     for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
         let name = entry.file_name();
         let id = name.to_str().and_then(|name| pid_of_temporary_file(name, geteuid().as_raw()));

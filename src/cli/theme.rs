@@ -12,7 +12,7 @@ use crate::tui::theme::preview::preview;
 use crate::tui::theme::{self, BUILT_IN, Depth, Theme};
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui theme preview nord
   raft-tui --theme nord
   raft-tui theme show nord > ~/.config/raft-tui/themes/mine.toml
@@ -51,7 +51,7 @@ enum ThemeAction {
     },
 }
 
-pub fn run(arguments: &ThemeArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn run(arguments: &ThemeArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let dirs = theme::default_dirs(|name| std::env::var(name).ok());
     let dirs: Vec<&Path> = dirs.iter().map(AsRef::as_ref).collect();
     match &arguments.action {

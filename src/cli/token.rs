@@ -13,7 +13,7 @@ use super::target::name;
 use crate::server::control::tokens::{Holder, Token, Tokens};
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui token chaos ann --file cluster.token
   (umask 077; raft-tui token viewer probe > probe.token)
 
@@ -35,7 +35,7 @@ pub struct TokenArguments {
     pub file: Option<PathBuf>,
 }
 
-pub fn run(arguments: &TokenArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn run(arguments: &TokenArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let holder = Holder { access: arguments.access.into(), name: arguments.name.clone(), token: Token::random() };
     match arguments.file.as_ref().filter(|file| !crate::util::output::is_stdout(file)) {
         None => writeln!(out, "{}", holder.line())?,

@@ -16,7 +16,7 @@ use crate::util::input::{self, TRACE_LINE};
 use crate::util::text::sanitize_str;
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Example:
+pub(crate) const EXAMPLE: &str = "Example:
   raft-tui --processes --trace traces/run   writes traces/run.n1 and so on
   raft-tui trace check traces";
 
@@ -118,7 +118,7 @@ fn read(checker: &mut TraceChecker, path: &Path, out: &mut dyn Write) -> anyhow:
 }
 
 /// Checks the traces and prints the result.
-pub fn run(arguments: &TraceArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn run(arguments: &TraceArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let TraceCommand::Check { paths } = &arguments.command;
     let mut checker = TraceChecker::default();
     for path in files(paths)? {

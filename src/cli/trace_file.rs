@@ -28,7 +28,7 @@ const START_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// An open trace.
 #[derive(Debug)]
-pub struct TraceFile {
+pub(crate) struct TraceFile {
     sink: TraceSink,
     done: Arc<AtomicBool>,
     started: StartSignal,
@@ -38,11 +38,11 @@ pub struct TraceFile {
 
 /// Signals the writer thread that the nodes have started.
 #[derive(Clone, Debug, Default)]
-pub struct StartSignal(Arc<AtomicBool>);
+pub(crate) struct StartSignal(Arc<AtomicBool>);
 
 impl StartSignal {
     /// Lets the writer truncate the file and start writing.
-    pub fn begin(&self) {
+    pub(crate) fn begin(&self) {
         self.0.store(true, Ordering::Release);
     }
 
@@ -54,7 +54,7 @@ impl StartSignal {
 impl TraceFile {
     /// Opens `path` without truncating it. Lines are queued until [`StartSignal::begin`] is called.
     /// `messages` selects whether Raft messages are traced.
-    pub fn open(path: &Path, messages: bool) -> anyhow::Result<Self> {
+    pub(crate) fn open(path: &Path, messages: bool) -> anyhow::Result<Self> {
         let name = path.display().to_string();
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(path);
         let file = file.with_context(|| format!("opening the trace {name}"))?;
@@ -87,19 +87,17 @@ impl TraceFile {
     }
 
     /// Returns the sink to which nodes send their trace lines.
-    #[must_use]
-    pub fn sink(&self) -> TraceSink {
+    pub(crate) fn sink(&self) -> TraceSink {
         self.sink.clone()
     }
 
     /// Returns the signal to trigger once the nodes have started.
-    #[must_use]
-    pub fn start_signal(&self) -> StartSignal {
+    pub(crate) fn start_signal(&self) -> StartSignal {
         self.started.clone()
     }
 
     /// Writes the remaining lines, and returns any write error.
-    pub fn finish(self) -> anyhow::Result<()> {
+    pub(crate) fn finish(self) -> anyhow::Result<()> {
         self.done.store(true, Ordering::Release);
         let ended = self.thread.join().unwrap_or_else(|_| Err(io::Error::other("the writer thread failed")));
         ended.with_context(|| format!("writing the trace {}", self.name))

@@ -17,8 +17,9 @@ pub mod verify;
 pub(crate) mod workload;
 
 pub use report::verdict::DrillVerdict;
-pub use report::{DrillReport, SuiteReport};
-pub use runner::{DrillSettings, Interrupt, command, needed_access, progress, run, uses_hooks};
-pub use spec::file::DrillFileError;
+pub(crate) use report::{DrillReport, SuiteReport};
+pub(crate) use runner::{DrillSettings, needed_access, run, uses_hooks};
+pub use runner::{Interrupt, command, progress};
+pub(crate) use spec::file::DrillFileError;
 pub use spec::{Drill, catalog, fault, file, names};
 pub use verify::watch;

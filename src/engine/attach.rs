@@ -95,7 +95,7 @@ impl AttachSpec {
 
     /// Resolves the host names, and returns when the first lookup completes. The other lookups
     /// continue.
-    pub async fn resolve_hosts(&self) {
+    pub(crate) async fn resolve_hosts(&self) {
         if !self.addresses.is_empty() {
             futures_util::future::select_all(self.addresses.iter().map(|address| self.net.look_up(address))).await;
         }

@@ -55,7 +55,7 @@ pub struct EngineDescriptor {
 
 impl EngineDescriptor {
     /// Describes a read-only engine without any optional features.
-    pub const fn new(
+    pub(crate) const fn new(
         scheme: &'static str,
         name: &'static str,
         default_port: u16,
@@ -82,11 +82,11 @@ impl EngineDescriptor {
     }
 
     /// Returns the registered engines that satisfy a predicate.
-    pub fn matching(predicate: impl Fn(&Self) -> bool) -> impl Iterator<Item = &'static Self> {
+    pub(crate) fn matching(predicate: impl Fn(&Self) -> bool) -> impl Iterator<Item = &'static Self> {
         ENGINES.iter().copied().filter(move |engine| predicate(engine))
     }
 
-    pub fn accepts_flag(&self, flag: &str) -> bool {
+    pub(crate) fn accepts_flag(&self, flag: &str) -> bool {
         COMMON_FLAGS.contains(&flag) || self.flags.contains(&flag)
     }
 
@@ -163,12 +163,12 @@ pub struct Preset {
 
 impl Preset {
     /// Returns the presets of all engines.
-    pub fn all() -> impl Iterator<Item = &'static Self> {
+    pub(crate) fn all() -> impl Iterator<Item = &'static Self> {
         ENGINES.iter().flat_map(|engine| engine.presets)
     }
 
     /// Returns the paths of the CA, the client certificate and the client key.
-    pub fn tls_paths(&self) -> [PathBuf; 3] {
+    pub(crate) fn tls_paths(&self) -> [PathBuf; 3] {
         self.tls_files.map(|file| Path::new(self.tls_dir).join(file))
     }
 }
@@ -182,7 +182,7 @@ pub struct Scheme {
 
 impl Scheme {
     /// Parses the part of an endpoint before `://`.
-    pub fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let text = text.to_ascii_lowercase();
         let (name, tls) = text.strip_suffix("+tls").map_or((text.as_str(), false), |name| (name, true));
         let engine = ENGINES.iter().find(|engine| engine.scheme == name)?;

@@ -173,7 +173,10 @@ impl LocalSpec {
 
 /// Starts the members, and also returns their client addresses. Must be called within a tokio
 /// runtime.
-pub fn start(server: &'static dyn LocalServer, spec: LocalSpec) -> Result<(Session, Guard, Vec<String>), ClusterError> {
+pub(crate) fn start(
+    server: &'static dyn LocalServer,
+    spec: LocalSpec,
+) -> Result<(Session, Guard, Vec<String>), ClusterError> {
     if spec.nodes > MEMBERS_MAX {
         return Err(ClusterError::InvalidNodeCount { nodes: spec.nodes, max: MEMBERS_MAX });
     }

@@ -101,8 +101,7 @@ pub struct EngineOptions {
 impl EngineOptions {
     /// Returns the first line of `text` if it is a single word. This check prevents a raft-tui
     /// token file from being sent to another engine.
-    #[must_use]
-    pub fn parse_token(text: &str) -> Option<&str> {
+    pub(crate) fn parse_token(text: &str) -> Option<&str> {
         let token = text.trim_start_matches('\u{feff}').trim().lines().next()?.trim();
         token.bytes().all(|byte| byte.is_ascii_graphic()).then_some(token)
     }

@@ -50,8 +50,7 @@ pub enum Presence {
 
 impl Presence {
     /// Returns the name used in text and JSON output.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Up => "up",
             Self::Silent { .. } => "silent",
@@ -375,8 +374,7 @@ pub fn presence(view: &ClusterView, node: &NodeView) -> Presence {
 }
 
 /// Whether anything is known about the present state of the cluster.
-#[must_use]
-pub fn is_known(view: &ClusterView) -> bool {
+pub(crate) fn is_known(view: &ClusterView) -> bool {
     Evidence::of(view).is_known()
 }
 
@@ -390,8 +388,7 @@ pub fn count_up(view: &ClusterView) -> Option<usize> {
 
 /// Returns the number of further node failures tolerated, or `None` if the reports are
 /// insufficient.
-#[must_use]
-pub fn tolerated_failures(view: &ClusterView) -> Option<usize> {
+pub(crate) fn tolerated_failures(view: &ClusterView) -> Option<usize> {
     (view.knows_voters() && count_up(view).is_some()).then(|| spare_voters(view))
 }
 
@@ -460,8 +457,7 @@ pub(super) fn unreachable_problem(node: &NodeView, silent_us: Option<u64>) -> Op
 }
 
 /// Whether a member is out of this console's reach, but is up according to its peers.
-#[must_use]
-pub fn is_up_by_peers(view: &ClusterView, node: &NodeView) -> bool {
+pub(crate) fn is_up_by_peers(view: &ClusterView, node: &NodeView) -> bool {
     node.indirect().is_out_of_reach && Evidence::of(view).presence(node) == Presence::Up
 }
 

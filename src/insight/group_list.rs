@@ -19,7 +19,7 @@ const NAMED_MAX: usize = 3;
 /// The health of a Raft group. The most severe state sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum GroupState {
+pub(crate) enum GroupState {
     Critical,
     Warning,
     Ok,
@@ -27,7 +27,7 @@ pub enum GroupState {
 
 /// One group, as `raft-tui groups -o json` prints it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct GroupHealth {
+pub(crate) struct GroupHealth {
     /// The name accepted by `--group`. It comes from a server and is not sanitized.
     pub name: String,
     pub state: GroupState,
@@ -83,10 +83,9 @@ fn cause(view: &ClusterView, node: &NodeView) -> Option<String> {
 }
 
 impl GroupHealth {
-    pub const HEADING: [&str; 8] = ["GROUP", "STATE", "LEADER", "TERM", "COMMIT", "UP", "LAG", "CAUSE"];
+    pub(crate) const HEADING: [&str; 8] = ["GROUP", "STATE", "LEADER", "TERM", "COMMIT", "UP", "LAG", "CAUSE"];
 
-    #[must_use]
-    pub fn of(view: &ClusterView) -> Self {
+    pub(crate) fn of(view: &ClusterView) -> Self {
         let writes = verdict(view);
         let leader = view.known_leader();
         let mut causes: Vec<_> = view.nodes.iter().filter_map(|node| cause(view, node)).collect();
@@ -122,8 +121,7 @@ impl GroupHealth {
     }
 
     /// Returns the table row for this group, in the order of [`Self::HEADING`].
-    #[must_use]
-    pub fn cells(&self) -> [String; 8] {
+    pub(crate) fn cells(&self) -> [String; 8] {
         let number = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
         let state = match self.state {
             GroupState::Critical => "critical",
@@ -147,11 +145,10 @@ impl GroupHealth {
 
 /// All groups of a cluster, the worst first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct GroupList(Vec<GroupHealth>);
+pub(crate) struct GroupList(Vec<GroupHealth>);
 
 impl GroupList {
-    #[must_use]
-    pub fn new(mut groups: Vec<GroupHealth>) -> Self {
+    pub(crate) fn new(mut groups: Vec<GroupHealth>) -> Self {
         // A lag of a few entries is normal, and must not reorder the list.
         let badness = |group: &GroupHealth| (group.causes.len(), (group.lag.unwrap_or(0) / 100).checked_ilog10());
         groups.sort_by(|one, other| {
@@ -160,35 +157,30 @@ impl GroupList {
         Self(groups)
     }
 
-    #[must_use]
-    pub fn groups(&self) -> &[GroupHealth] {
+    pub(crate) fn groups(&self) -> &[GroupHealth] {
         &self.0
     }
 
-    #[must_use]
-    pub fn with_state(&self, state: GroupState) -> &[GroupHealth] {
+    fn with_state(&self, state: GroupState) -> &[GroupHealth] {
         &self.0
             [self.0.partition_point(|group| group.state < state)..self.0.partition_point(|group| group.state <= state)]
     }
 
     /// Formats a summary such as `1000 groups: 2 critical, 0 warning, 998 ok`.
-    #[must_use]
-    pub fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         let [critical, warning, ok] =
             [GroupState::Critical, GroupState::Warning, GroupState::Ok].map(|state| self.with_state(state).len());
         format!("{}: {critical} critical, {warning} warning, {ok} ok", counted(self.0.len(), "group", "groups"))
     }
 
     /// Names the critical groups, if there are any.
-    #[must_use]
-    pub fn stalled(&self) -> Option<String> {
+    pub(crate) fn stalled(&self) -> Option<String> {
         let stalled = self.with_state(GroupState::Critical);
         (!stalled.is_empty()).then(|| format!("writes are stalled in {}", Self::names(stalled.iter())))
     }
 
     /// Returns each distinct problem with the affected groups, most widespread first.
-    #[must_use]
-    pub fn causes(&self) -> Vec<(&str, String)> {
+    pub(crate) fn causes(&self) -> Vec<(&str, String)> {
         let mut affected: BTreeMap<&str, Vec<_>> = BTreeMap::new();
         for (cause, group) in self.0.iter().flat_map(|group| group.causes.iter().map(move |cause| (cause, group))) {
             affected.entry(cause).or_default().push(group);
@@ -199,8 +191,7 @@ impl GroupList {
     }
 
     /// Formats a list of groups, such as `5 groups (A B C ...)`.
-    #[must_use]
-    pub fn names<'a>(groups: impl ExactSizeIterator<Item = &'a GroupHealth>) -> String {
+    pub(crate) fn names<'a>(groups: impl ExactSizeIterator<Item = &'a GroupHealth>) -> String {
         let count = groups.len();
         let names: Vec<_> = groups.take(NAMED_MAX).map(|group| safe(&group.name)).collect();
         format!(

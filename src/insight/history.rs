@@ -57,7 +57,7 @@ enum Mark {
 
 /// Accumulates the history of a cluster during a session.
 #[derive(Clone, Debug, Default)]
-pub struct HistoryTracker {
+pub(crate) struct HistoryTracker {
     past: Arc<ClusterHistory>,
     marks: VecDeque<(u64, Mark)>,
     committed_us: u64,
@@ -72,7 +72,7 @@ fn push_bounded<T>(list: &mut Vec<T>, item: T, max: usize) {
 
 impl HistoryTracker {
     /// Records the times of election and commit events.
-    pub fn record_event(&mut self, event: &ClusterEvent) {
+    pub(crate) fn record_event(&mut self, event: &ClusterEvent) {
         let ClusterEventKind::Node { event: raft_event, .. } = &event.kind else { return };
         let mark = match raft_event.kind {
             EventKind::BecamePreCandidate { .. } | EventKind::BecameCandidate => Mark::Campaigned,
@@ -94,7 +94,7 @@ impl HistoryTracker {
     }
 
     /// Records a view and attaches the history to it. Returns the outage that just ended, if any.
-    pub fn record_view(&mut self, view: &mut ClusterView) -> Option<OutagePhases> {
+    pub(crate) fn record_view(&mut self, view: &mut ClusterView) -> Option<OutagePhases> {
         self.record_leader(view);
         self.record_lags(view);
         let ended = self.record_writes(view);
@@ -239,7 +239,7 @@ impl HistoryTracker {
     ///
     /// Clocks differ between machines, so the journal includes its machine's current time, which is
     /// used to convert its timestamps to the local clock.
-    pub fn add_journal(&mut self, node: NodeId, part: JournalPart, now_unix_us: u64, began_unix_us: u64) {
+    pub(crate) fn add_journal(&mut self, node: NodeId, part: JournalPart, now_unix_us: u64, began_unix_us: u64) {
         let JournalPart { now_unix_us: of_node, entries, missing } = part;
         let before = self.before();
         before.known.push(node);
@@ -259,7 +259,7 @@ impl HistoryTracker {
     }
 
     /// Records that a node keeps no journal, or runs a version without journals.
-    pub fn mark_journal_missing(&mut self, node: NodeId) {
+    pub(crate) fn mark_journal_missing(&mut self, node: NodeId) {
         self.before().unknown.push(node);
     }
 
@@ -312,7 +312,7 @@ fn sample(view: &ClusterView) -> TimelineSample {
 
 /// Recent write statistics across all clients.
 #[derive(Clone, Debug, PartialEq)]
-pub struct WriteStats {
+pub(crate) struct WriteStats {
     /// The average number of commands applied per second.
     pub per_second: f32,
     /// The median of the per-second p50 latencies, and the maximum of the per-second p99 latencies.
@@ -322,8 +322,7 @@ pub struct WriteStats {
 }
 
 /// Returns write statistics for the last minute of cluster time, or `None` if there were no writes.
-#[must_use]
-pub fn recent_write_stats(view: &ClusterView) -> Option<WriteStats> {
+pub(crate) fn recent_write_stats(view: &ClusterView) -> Option<WriteStats> {
     let from_us = view.now_us.saturating_sub(RECENT_WINDOW_US);
     let samples = view.history.samples.iter().rev().take_while(|sample| sample.at_us >= from_us);
     let mut samples: Vec<_> = view.history.current_sample.iter().chain(samples).collect();

@@ -11,7 +11,7 @@ const READABLE_PER_SECOND: f32 = 20.0;
 
 /// The state of one log entry on one node. The payload is the entry's term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cell {
+pub(crate) enum Cell {
     Unknown,
     Missing,
     Snapshot,
@@ -25,8 +25,7 @@ pub enum Cell {
 impl Cell {
     /// Formats the entry's label or term in brackets that show its state. Returns `None` if the log
     /// does not have the entry.
-    #[must_use]
-    pub fn marked(self, label: Option<String>) -> Option<String> {
+    pub(crate) fn marked(self, label: Option<String>) -> Option<String> {
         let (open, term, close) = match self {
             Self::Unknown | Self::Missing | Self::Snapshot => return None,
             Self::Conflict(term) => ('!', term, '!'),
@@ -48,8 +47,7 @@ fn followed_leader<'a>(node: &NodeView, leader: Option<&'a NodeView>) -> Option<
 }
 
 /// Returns the state of the entry at `index` on a node.
-#[must_use]
-pub fn cell(node: &NodeView, leader: Option<&NodeView>, index: Index) -> Cell {
+pub(crate) fn cell(node: &NodeView, leader: Option<&NodeView>, index: Index) -> Cell {
     let Some(status) = node.status() else { return Cell::Unknown };
     let Some(term) = node.term_at(index) else {
         return if index < status.first_index { Cell::Snapshot } else { Cell::Missing };
@@ -79,7 +77,7 @@ pub fn cell(node: &NodeView, leader: Option<&NodeView>, index: Index) -> Cell {
 
 /// A range of entries on one node that are conflicting, missing or uncommitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LogAnomaly {
+pub(crate) struct LogAnomaly {
     pub from: u64,
     pub to: u64,
     pub node: NodeId,
@@ -114,8 +112,7 @@ fn conflicts(node: &NodeView, leader: &NodeView) -> Vec<(u64, u64)> {
 }
 
 /// Returns all ranges of conflicting, missing or uncommitted entries, sorted by index.
-#[must_use]
-pub fn find_anomalies(view: &ClusterView) -> Vec<LogAnomaly> {
+pub(crate) fn find_anomalies(view: &ClusterView) -> Vec<LogAnomaly> {
     let leader = view.leader();
     let mut all = Vec::new();
     for node in &view.nodes {
@@ -147,8 +144,7 @@ pub fn find_anomalies(view: &ClusterView) -> Vec<LogAnomaly> {
 
 /// Whether log cells show each entry's value instead of its term. Under load, values scroll by too
 /// fast to read, so the narrower terms are shown.
-#[must_use]
-pub fn shows_values(view: &ClusterView) -> bool {
+pub(crate) fn shows_values(view: &ClusterView) -> bool {
     let mut ends = view.nodes.iter().filter_map(|node| node.last).map(|last| last.index.0);
     ends.all(|end| end == 0)
         || (view.nodes.iter().any(|node| !node.tail.is_empty())
@@ -162,8 +158,7 @@ fn leader_of(view: &ClusterView, term: Term) -> Option<NodeId> {
 
 /// Returns a short label for an entry: its value, or else its term. Internal entries begin with
 /// `*`.
-#[must_use]
-pub fn label(view: &ClusterView, node: &NodeView, index: Index) -> Option<String> {
+pub(crate) fn label(view: &ClusterView, node: &NodeView, index: Index) -> Option<String> {
     let term = node.term_at(index)?;
     Some(match node.content_at(index) {
         Some(EntryContent::Command { label, .. }) => label.clone(),
@@ -177,8 +172,7 @@ pub fn label(view: &ClusterView, node: &NodeView, index: Index) -> Option<String
 }
 
 /// Returns the value of the first write that the leader will overwrite, and the nodes that hold it.
-#[must_use]
-pub fn conflicting_write(view: &ClusterView) -> Option<(&str, Vec<NodeId>)> {
+pub(crate) fn conflicting_write(view: &ClusterView) -> Option<(&str, Vec<NodeId>)> {
     let conflicts = find_anomalies(view).into_iter().filter(|one| one.is_conflict);
     let mut writes = conflicts.filter_map(|one| {
         let mut entries = view.node(one.node)?.tail.iter().filter(|entry| entry.position.index.0 >= one.from);

@@ -10,7 +10,7 @@ use crate::util::units::{age, duration, percent, size};
 
 /// The thresholds for maintenance warnings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MaintenanceLimits {
+pub(crate) struct MaintenanceLimits {
     /// The minimum remaining validity of a certificate, in days. If `None`, the node's own expiry
     /// alarm is used. That alarm's threshold scales with the certificate's lifetime.
     pub certificate_days: Option<i64>,
@@ -30,7 +30,7 @@ impl Default for MaintenanceLimits {
 
 /// The maintenance metrics of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MaintenanceMetrics {
+pub(crate) struct MaintenanceMetrics {
     pub node: NodeId,
     /// The days until the first of the node's certificates expires.
     pub certificate_days: Option<i64>,
@@ -48,8 +48,7 @@ pub struct MaintenanceMetrics {
 }
 
 /// Returns the maintenance metrics of all reporting nodes.
-#[must_use]
-pub fn maintenance_metrics(view: &ClusterView) -> Vec<MaintenanceMetrics> {
+pub(crate) fn maintenance_metrics(view: &ClusterView) -> Vec<MaintenanceMetrics> {
     let evidence = Evidence::of(view);
     let reporting: Vec<&NodeView> = view.nodes.iter().filter(|node| evidence.is_reporting(node)).collect();
     let clock = |node: NodeId| {
@@ -84,8 +83,7 @@ pub fn maintenance_metrics(view: &ClusterView) -> Vec<MaintenanceMetrics> {
 
 impl MaintenanceMetrics {
     /// Returns a warning for each metric that violates its limit.
-    #[must_use]
-    pub fn warnings(&self, limits: &MaintenanceLimits) -> Vec<String> {
+    pub(crate) fn warnings(&self, limits: &MaintenanceLimits) -> Vec<String> {
         let node = self.node;
         let is_due =
             |days: &i64| limits.certificate_days.map_or(self.is_renewal_due || *days < 0, |least| *days < least);
@@ -133,8 +131,7 @@ pub(super) fn is_fragmented(database: &DatabaseSize) -> bool {
 }
 
 /// Describes a database's size, as in `is 1.7 GB of a quota of 2.1 GB (80%), 1.1 GB in use`.
-#[must_use]
-pub fn describe_database(database: &DatabaseSize) -> String {
+pub(crate) fn describe_database(database: &DatabaseSize) -> String {
     let quota = database.quota_bytes.map_or_else(
         // An engine that does not report `in_use_bytes` has no quota, so do not say "quota unknown"
         // for it.
@@ -162,15 +159,13 @@ fn time_left(us: u64) -> String {
 }
 
 /// A warning if a cluster has enough members to tolerate a failure, but too few of them vote.
-#[must_use]
-pub fn too_few_voters(view: &ClusterView) -> Option<String> {
+pub(crate) fn too_few_voters(view: &ClusterView) -> Option<String> {
     let is_fragile = !view.members.learners().is_empty() && view.members.voters().len() < 3 && view.nodes.len() >= 3;
     is_fragile.then(|| format!("{}: cannot tolerate a voter failure", super::describe_membership(view)))
 }
 
 /// Returns a warning if polled members run different versions. Native nodes raise their own alarm.
-#[must_use]
-pub fn mixed_versions(view: &ClusterView) -> Option<String> {
+pub(crate) fn mixed_versions(view: &ClusterView) -> Option<String> {
     let polled = view.nodes.iter().filter(|node| node.is_running() && node.vitals.polling.is_some());
     let versions: Vec<_> = polled.filter_map(|node| Some((node.id, &node.connection.as_ref()?.version))).collect();
     let versions: Vec<_> = versions.into_iter().filter(|(_, version)| !version.is_empty()).collect();
@@ -181,8 +176,7 @@ pub fn mixed_versions(view: &ClusterView) -> Option<String> {
 
 /// Returns a line for each API call that fails on a running member. Members with the same failure
 /// share a line. The engine's warnings come last.
-#[must_use]
-pub fn missing_sources(view: &ClusterView) -> Vec<String> {
+pub(crate) fn missing_sources(view: &ClusterView) -> Vec<String> {
     let mut found: Vec<(&SourceStatus, Vec<NodeId>)> = Vec::new();
     for node in view.nodes.iter().filter(|node| node.is_running()) {
         for source in node.missing_sources() {
@@ -206,8 +200,7 @@ pub fn missing_sources(view: &ClusterView) -> Vec<String> {
 }
 
 /// Returns the engine's distinct warnings about responsive members.
-#[must_use]
-pub fn engine_warnings(view: &ClusterView) -> std::collections::BTreeSet<String> {
+pub(crate) fn engine_warnings(view: &ClusterView) -> std::collections::BTreeSet<String> {
     let responding =
         view.nodes.iter().filter(|node| node.is_running() || node.run_state == crate::model::RunState::Sealed);
     responding

@@ -17,26 +17,32 @@ mod tests;
 mod text;
 mod verdict;
 
-pub use diagnose::elections::flapping;
-pub use diagnose::integrity::{endpoints_disagree, second_clusters};
-pub use diagnose::links::{MeasuredLink, Reachability, broken_links, connected_groups, link};
+pub(crate) use diagnose::elections::flapping;
+pub(crate) use diagnose::integrity::{endpoints_disagree, second_clusters};
+pub(crate) use diagnose::links::{MeasuredLink, Reachability, broken_links, connected_groups, link};
 pub use diagnose::next_step::NextStep;
+pub(crate) use diagnose::node_warnings;
 pub use diagnose::reason::{NodeProblem, Reason, VoterSet};
-pub use diagnose::watch_time::{time_to_count_members, time_to_diagnose};
-pub use diagnose::{Explanation, diagnose_topic, explain, node_warnings};
-pub use evidence::{Presence, count_up, is_known, is_up_by_peers, presence, spare_voters, tolerated_failures};
-pub use forecast::forecast;
-pub use forecast::score::{ForecastTracker, evaluate_forecast};
-pub use history::{HistoryTracker, WriteStats, recent_write_stats};
-pub use maintenance::{
+pub(crate) use diagnose::watch_time::{time_to_count_members, time_to_diagnose};
+pub use diagnose::{Explanation, diagnose_topic, explain};
+pub use evidence::{Presence, count_up, presence, spare_voters};
+pub(crate) use evidence::{is_known, is_up_by_peers, tolerated_failures};
+pub(crate) use forecast::forecast;
+pub(crate) use forecast::score::ForecastTracker;
+#[cfg(test)]
+pub(crate) use forecast::score::evaluate_forecast;
+pub(crate) use history::{HistoryTracker, recent_write_stats};
+pub(crate) use maintenance::{
     MaintenanceLimits, MaintenanceMetrics, describe_database, engine_warnings, maintenance_metrics, missing_sources,
     mixed_versions, too_few_voters,
 };
-pub use problem_tracker::ProblemTracker;
-pub use text::forecast::{
+pub(crate) use problem_tracker::ProblemTracker;
+pub(crate) use text::forecast::{
     brief_forecast, describe_expected_effect, describe_forecast, describe_forecast_result, describe_past_forecast,
     describe_score, forecast_without_times,
 };
-pub use text::reason::describe_step_down;
-pub use text::{describe_membership, describe_writes, safety_scope, stable_summary, summary};
-pub use verdict::{Verdict, as_running, is_electing, is_idle, is_quiet, verdict, waiting_us};
+pub(crate) use text::reason::describe_step_down;
+pub(crate) use text::{describe_membership, safety_scope, stable_summary};
+pub use text::{describe_writes, summary};
+pub use verdict::{Verdict, is_electing, is_idle, verdict};
+pub(crate) use verdict::{as_running, is_quiet, waiting_us};

@@ -15,7 +15,7 @@ type Notes = Vec<(NodeId, String)>;
 
 /// Tracks the problems and membership already logged, so that only changes are reported.
 #[derive(Debug, Default)]
-pub struct ProblemTracker {
+pub(crate) struct ProblemTracker {
     problems: Vec<(NodeId, NodeProblem)>,
     /// The members whose database needs attention.
     databases: BTreeSet<NodeId>,
@@ -37,7 +37,7 @@ fn note(prefix: &str, finding: &(NodeId, NodeProblem)) -> (NodeId, String) {
 
 impl ProblemTracker {
     /// Returns a message for each change since the previous view.
-    pub fn update(&mut self, view: &ClusterView) -> Notes {
+    pub(crate) fn update(&mut self, view: &ClusterView) -> Notes {
         let evidence = view.is_polled().then(|| Evidence::of(view));
         let Some(evidence) = evidence.filter(Evidence::is_known) else { return Vec::new() };
         [self.diff_members(view), self.diff_problems(&evidence), self.diff_databases(&evidence)].concat()

@@ -67,8 +67,7 @@ pub enum Verdict {
 
 impl Verdict {
     /// Returns the variant without its fields.
-    #[must_use]
-    pub const fn kind(self) -> VerdictKind {
+    pub(crate) const fn kind(self) -> VerdictKind {
         match self {
             Self::Unknown { .. } => VerdictKind::Unknown,
             Self::Stalled { .. } => VerdictKind::Stalled,
@@ -85,8 +84,7 @@ impl Verdict {
     }
 
     /// Returns how long writes have been unhealthy, unless that is unknown or negligible.
-    #[must_use]
-    pub fn for_us(self) -> Option<u64> {
+    pub(crate) fn for_us(self) -> Option<u64> {
         let for_us = match self {
             Self::Unknown { for_us } | Self::Stalled { for_us } => for_us,
             Self::Slow { for_us } => Some(for_us),
@@ -169,8 +167,7 @@ pub fn verdict(view: &ClusterView) -> Verdict {
 
 /// Returns the view as if the cluster's clock were running. Otherwise the dashboard would show a
 /// stopped clock as an outage.
-#[must_use]
-pub fn as_running(view: &ClusterView) -> Cow<'_, ClusterView> {
+pub(crate) fn as_running(view: &ClusterView) -> Cow<'_, ClusterView> {
     if !view.stopped {
         return Cow::Borrowed(view);
     }
@@ -281,8 +278,7 @@ impl Evidence<'_> {
 }
 
 /// Returns how long writes have been unhealthy, from node reports or else from the session history.
-#[must_use]
-pub fn waiting_us(view: &ClusterView) -> Option<u64> {
+pub(crate) fn waiting_us(view: &ClusterView) -> Option<u64> {
     let status = verdict(view);
     let open = view.history.interruptions.last().filter(|last| last.ended_us.is_none() && !status.is_healthy());
     status.for_us().or_else(|| open.map(|open| view.now_us.saturating_sub(open.began_us)))
@@ -295,8 +291,7 @@ pub fn is_idle(view: &ClusterView) -> bool {
 }
 
 /// Whether the cluster is healthy and inactive, so that only timers and heartbeat counts change.
-#[must_use]
-pub fn is_quiet(view: &ClusterView) -> bool {
+pub(crate) fn is_quiet(view: &ClusterView) -> bool {
     let applied = view.leader().and_then(|leader| leader.applied);
     view.faults.is_empty()
         && view.load.is_none()

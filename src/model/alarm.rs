@@ -23,8 +23,7 @@ pub struct Alarm {
 impl Alarm {
     /// Returns the display prefix that names the reporting node. `Diverged` and `Endpoint` alarms
     /// have no prefix. The console raises them itself, and the node that they name may be healthy.
-    #[must_use]
-    pub fn prefix(&self) -> String {
+    pub(crate) fn prefix(&self) -> String {
         match self.kind {
             AlarmKind::Diverged { .. } | AlarmKind::Endpoint { .. } => String::new(),
             AlarmKind::Reported(_) => format!("{}: ", self.node),
@@ -39,8 +38,7 @@ impl Alarm {
     }
 
     /// An alarm about the node that reports it.
-    #[must_use]
-    pub const fn of_kind(node: NodeId, kind: AlarmKind, text: String) -> Self {
+    pub(crate) const fn of_kind(node: NodeId, kind: AlarmKind, text: String) -> Self {
         Self { node, kind, about: node, text, number: 0, since_us: 0 }
     }
 }

@@ -38,8 +38,7 @@ pub enum Answer {
 impl Answer {
     /// Whether the operation succeeded, including in the state machine. A failed compare-and-swap
     /// and a rejected command are failures.
-    #[must_use]
-    pub fn is_success(&self, commands: &dyn CommandSet) -> bool {
+    pub(crate) fn is_success(&self, commands: &dyn CommandSet) -> bool {
         let was_done = match self {
             Self::Client { outcome: ClientOutcome::Applied { reply, .. }, .. } => {
                 commands.swapped(reply) != Some(false) && !matches!(commands.reply_value(reply), ReplyValue::Refused(_))
@@ -62,8 +61,7 @@ impl Answer {
     }
 
     /// Whether the command's outcome is unknown. It may have been applied, or may be applied later.
-    #[must_use]
-    pub const fn is_uncertain(&self) -> bool {
+    pub(crate) const fn is_uncertain(&self) -> bool {
         matches!(self, Self::Client { outcome: ClientOutcome::Unknown { .. } | ClientOutcome::SessionExpired, .. })
     }
 }

@@ -56,8 +56,7 @@ pub enum Hosting {
 
 impl Hosting {
     /// Returns the name used in text and JSON output.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::InProcess => "in-process",
             Self::Processes => "processes",
@@ -89,8 +88,7 @@ pub enum SessionMode {
 
 impl SessionMode {
     /// Returns the name used in text and JSON output.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
+    pub(crate) const fn name(&self) -> &'static str {
         match self {
             Self::Owner => "own",
             Self::Observe => "observe",
@@ -100,8 +98,7 @@ impl SessionMode {
     }
 
     /// Whether the session may currently perform operations that require the `needed` access level.
-    #[must_use]
-    pub fn allows(&self, needed: operation::Access) -> bool {
+    pub(crate) fn allows(&self, needed: operation::Access) -> bool {
         match self {
             Self::Owner => true,
             Self::Observe => needed == operation::Access::Viewer,
@@ -223,8 +220,7 @@ pub struct SessionView {
 
 impl SessionView {
     /// Returns an error message if the session cannot be armed for `access`.
-    #[must_use]
-    pub fn arm_error(&self, access: operation::Access) -> Option<String> {
+    pub(crate) fn arm_error(&self, access: operation::Access) -> Option<String> {
         if access == operation::Access::Chaos && !self.chaos {
             return Some(
                 "fault injection is off: it requires --chaos at bootstrap and nodes with --enable-chaos".into(),
@@ -282,8 +278,7 @@ impl Default for ClusterView {
 
 impl ClusterView {
     /// Converts a cluster time to the local Unix time.
-    #[must_use]
-    pub fn unix_us_at(&self, at_us: u64) -> Option<u64> {
+    pub(crate) fn unix_us_at(&self, at_us: u64) -> Option<u64> {
         // The cluster's clock may have stopped or changed speed since `at_us`. Extrapolate from the
         // last sample before that time.
         let samples = &self.history.samples;
@@ -302,8 +297,7 @@ impl ClusterView {
 
     /// Running nodes that claim to be leader, newest term first. More than one is possible for
     /// a while: the older ones are stale and cannot commit.
-    #[must_use]
-    pub fn self_declared_leaders(&self) -> Vec<&NodeView> {
+    pub(crate) fn self_declared_leaders(&self) -> Vec<&NodeView> {
         let mut leaders: Vec<_> = self.nodes.iter().filter(|node| node.is_leader()).collect();
         leaders.sort_by_key(|node| std::cmp::Reverse(node.term));
         leaders
@@ -317,8 +311,7 @@ impl ClusterView {
 
     /// The leader and its term, as its followers report them, when the console cannot reach the
     /// leader itself.
-    #[must_use]
-    pub fn unreachable_leader(&self) -> Option<(NodeId, Option<Term>)> {
+    pub(crate) fn unreachable_leader(&self) -> Option<(NodeId, Option<Term>)> {
         let followed = |node: &NodeView| {
             let leader = self.node(node.leader?)?;
             let is_unreachable = match leader.run_state {
@@ -332,26 +325,22 @@ impl ClusterView {
     }
 
     /// The leader and its term, from its own report or else from its followers.
-    #[must_use]
-    pub fn known_leader(&self) -> Option<(NodeId, Option<Term>)> {
+    pub(crate) fn known_leader(&self) -> Option<(NodeId, Option<Term>)> {
         self.leader().map(|leader| (leader.id, leader.term)).or_else(|| self.unreachable_leader())
     }
 
     /// Whether the members are polled through an API, which exposes no entries, messages or timers.
-    #[must_use]
-    pub fn is_polled(&self) -> bool {
+    pub(crate) fn is_polled(&self) -> bool {
         self.nodes.iter().any(|node| node.vitals.polling.is_some())
     }
 
     /// Whether it is known which members vote.
-    #[must_use]
-    pub fn knows_voters(&self) -> bool {
+    pub(crate) fn knows_voters(&self) -> bool {
         !self.members.voters().is_empty()
     }
 
     /// Replaces member names and engine IDs in a command line with numeric node IDs for the parser.
-    #[must_use]
-    pub fn with_node_numbers(&self, line: &str) -> String {
+    pub(crate) fn with_node_numbers(&self, line: &str) -> String {
         let is_separator = |c: char| c.is_whitespace() || ",/>".contains(c);
         let number = |word: &str| {
             let is_named = |node: &&NodeView| {
@@ -373,16 +362,14 @@ impl ClusterView {
     }
 
     /// Returns the most specific alarm about diverged or corrupt data.
-    #[must_use]
-    pub fn data_alarm(&self) -> Option<&Alarm> {
+    pub(crate) fn data_alarm(&self) -> Option<&Alarm> {
         let kinds =
             [AlarmKind::Diverged { is_outlier: true }, AlarmKind::Diverged { is_outlier: false }, AlarmKind::Corrupt];
         kinds.iter().find_map(|kind| self.alarms.iter().find(|alarm| alarm.kind == *kind))
     }
 
     /// Returns one alarm per cause, because several nodes often report the same problem.
-    #[must_use]
-    pub fn distinct_alarms(&self) -> Vec<&Alarm> {
+    pub(crate) fn distinct_alarms(&self) -> Vec<&Alarm> {
         let mut distinct: Vec<&Alarm> = Vec::new();
         for alarm in &self.alarms {
             let is_shared = alarm.kind.excludes_node() || alarm.about != alarm.node;
@@ -397,8 +384,7 @@ impl ClusterView {
     }
 
     /// Counts the running nodes that recognize `leader` in its term, including the leader itself.
-    #[must_use]
-    pub fn supporter_count(&self, leader: &NodeView) -> usize {
+    pub(crate) fn supporter_count(&self, leader: &NodeView) -> usize {
         let follows = |node: &&NodeView| {
             node.is_running()
                 && node.leader == Some(leader.id)
@@ -409,8 +395,7 @@ impl ClusterView {
 
     /// Returns the number of committed entries that a node has not applied. Returns `None` without
     /// current information about both the node and a leader.
-    #[must_use]
-    pub fn lag(&self, node: &NodeView) -> Option<u64> {
+    pub(crate) fn lag(&self, node: &NodeView) -> Option<u64> {
         let leader = self.leader().filter(|leader| !leader.is_stale())?;
         let is_current = match node.run_state {
             RunState::Running => !node.is_stale(),
@@ -428,16 +413,15 @@ impl ClusterView {
     }
 
     /// Returns the quorum size. In a joint configuration, this is the quorum of the new voters.
-    #[must_use]
-    pub fn quorum(&self) -> usize {
+    pub(crate) fn quorum(&self) -> usize {
         self.members.majority()
     }
 
     /// Returns the fault rules that apply to messages from `from` to `to`.
-    pub fn rules_on(&self, from: NodeId, to: NodeId) -> impl Iterator<Item = LinkRule> + '_ {
+    pub(crate) fn rules_on(&self, from: NodeId, to: NodeId) -> impl Iterator<Item = LinkRule> + '_ {
         self.links.iter().filter(move |link| link.links.covers(from, to)).map(|link| link.rule)
     }
 }
 
 /// The maximum number of members that a console monitors.
-pub const MEMBERS_MAX: usize = 64;
+pub(crate) const MEMBERS_MAX: usize = 64;

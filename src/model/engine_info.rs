@@ -68,13 +68,11 @@ pub struct EngineInfo {
 
 impl Procedure {
     /// Creates instructions for a problem that no single command fixes.
-    #[must_use]
-    pub fn fix(cause: Cause, steps: &str) -> Self {
+    pub(crate) fn fix(cause: Cause, steps: &str) -> Self {
         Self::new(Repair::Fix(cause), steps, None)
     }
 
-    #[must_use]
-    pub fn new(repair: Repair, steps: &str, command: Option<&str>) -> Self {
+    pub(crate) fn new(repair: Repair, steps: &str, command: Option<&str>) -> Self {
         Self { repair, steps: steps.to_owned(), command: command.map(str::to_owned) }
     }
 }
@@ -104,8 +102,7 @@ impl EngineInfo {
         Self { name: env!("CARGO_PKG_NAME").to_owned(), procedures }
     }
 
-    #[must_use]
-    pub fn procedure(&self, repair: Repair) -> Option<&Procedure> {
+    pub(crate) fn procedure(&self, repair: Repair) -> Option<&Procedure> {
         self.procedures.iter().find(|procedure| procedure.repair == repair)
     }
 }

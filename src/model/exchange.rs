@@ -35,14 +35,12 @@ pub enum ConnectionState {
 
 impl ConnectionState {
     /// Returns the error of the last connection attempt, if it failed.
-    #[must_use]
-    pub const fn failure(&self) -> Option<ConnectFailure> {
+    pub(crate) const fn failure(&self) -> Option<ConnectFailure> {
         if let Self::Lost { failure, .. } = self { *failure } else { None }
     }
 
     /// Whether the last connection attempt failed. A node that is still starting does not count.
-    #[must_use]
-    pub const fn has_failed(&self) -> bool {
+    pub(crate) const fn has_failed(&self) -> bool {
         self.failure().is_some()
     }
 }
@@ -93,8 +91,7 @@ pub struct Precondition {
 impl Precondition {
     /// Whether the precondition is still met: the node has not restarted, and its leadership is
     /// unchanged. The term matters only for a leader.
-    #[must_use]
-    pub fn holds(self, now: Self) -> bool {
+    pub(crate) fn holds(self, now: Self) -> bool {
         let led = |state: Self| (state.role == Role::Leader).then_some(state.term);
         (self.epoch, led(self)) == (now.epoch, led(now))
     }

@@ -260,8 +260,7 @@ impl Rules {
     }
 
     /// Whether the link from `from` to `to` drops every message.
-    #[must_use]
-    pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
+    pub(crate) fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
         self.links.get(&(from, to)).is_some_and(|link| link.cut || link.loss.max(link.corrupt) >= ALWAYS)
     }
 
@@ -309,7 +308,7 @@ pub struct ClockRate {
 
 impl ClockRate {
     /// The rate of a clock that follows cluster time exactly.
-    pub const NORMAL: Self = Self { node: 1, cluster: 1 };
+    pub(crate) const NORMAL: Self = Self { node: 1, cluster: 1 };
 
     pub(crate) const fn is_normal(self) -> bool {
         self.node == self.cluster

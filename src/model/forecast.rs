@@ -18,8 +18,7 @@ pub enum ExpectedWrites {
 
 impl ExpectedWrites {
     /// Returns the name used in JSON output.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Continue => "go-on",
             Self::Wait { .. } => "wait",
@@ -105,8 +104,7 @@ pub enum ForecastEvaluation {
 
 impl ForecastEvaluation {
     /// Returns the name used in text and JSON output.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
+    pub(crate) const fn name(&self) -> &'static str {
         match self {
             Self::Correct { .. } => "right",
             Self::Wrong { .. } => "wrong",

@@ -21,8 +21,7 @@ pub enum VerdictKind {
 
 impl VerdictKind {
     /// Returns the name used in text and JSON output.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Ok => "ok",
             Self::Idle => "idle",
@@ -53,8 +52,7 @@ pub struct TimelineSample {
 
 impl TimelineSample {
     /// Merges a later sample into this one.
-    #[must_use]
-    pub fn merge(self, later: &Self) -> Self {
+    pub(crate) fn merge(self, later: &Self) -> Self {
         let is_as_good = |status: VerdictKind| status <= VerdictKind::Idle;
         let writes = if is_as_good(self.writes) && is_as_good(later.writes) {
             later.writes.min(self.writes)
@@ -148,8 +146,7 @@ pub struct ClusterHistory {
 
 impl ClusterHistory {
     /// Returns the history as it was known at `now_us`.
-    #[must_use]
-    pub fn until(&self, now_us: u64) -> Self {
+    pub(crate) fn until(&self, now_us: u64) -> Self {
         let is_over = |at_us: &u64| *at_us <= now_us;
         let known = |began_us: u64| began_us <= now_us;
         let interruption = |item: &Interruption| Interruption {
@@ -189,8 +186,7 @@ pub struct Interruption {
 impl Interruption {
     /// Returns the duration of the outage and its phases. An ongoing outage is measured up to
     /// `now_us`.
-    #[must_use]
-    pub fn outage(&self, now_us: u64) -> OutagePhases {
+    pub(crate) fn outage(&self, now_us: u64) -> OutagePhases {
         let until = |to: Option<u64>, from: Option<u64>| Some(to?.saturating_sub(from?));
         OutagePhases {
             duration_us: self.ended_us.unwrap_or(now_us).saturating_sub(self.began_us),

@@ -14,7 +14,7 @@ use crate::raft::{Configuration, NodeId, TICK_US, Ticks, format_node_ids};
 use crate::util::units::or_dash;
 
 /// The rule that drops all messages on a link.
-pub const CUT: LinkRule = LinkRule::Cut { kind: None };
+pub(crate) const CUT: LinkRule = LinkRule::Cut { kind: None };
 
 /// The shortest election timeout assumed if no node reports one.
 const TIMEOUT_TICKS: u64 = 15;
@@ -40,16 +40,14 @@ pub struct Impact {
 
 impl Impact {
     /// Whether neither the leader nor the quorum would be lost.
-    #[must_use]
-    pub const fn is_mild(&self) -> bool {
+    pub(crate) const fn is_mild(&self) -> bool {
         !self.loses_leader && !self.loses_quorum
     }
 }
 
 /// Replaces `Target::Leader` with the current leader's ID. The operation then affects the node that
 /// the user confirmed, even if the leader changes.
-#[must_use]
-pub fn resolve(view: &ClusterView, mut operation: Operation) -> Operation {
+pub(crate) fn resolve(view: &ClusterView, mut operation: Operation) -> Operation {
     if let Operation::Crash(target)
     | Operation::Pause(target)
     | Operation::Isolate(target)
@@ -113,8 +111,7 @@ pub(super) fn target_nodes(view: &ClusterView, target: Target) -> Vec<NodeId> {
 }
 
 /// The shortest election timeout that any node reports, in ticks.
-#[must_use]
-pub fn shortest_election_timeout(nodes: &[NodeView]) -> Ticks {
+pub(crate) fn shortest_election_timeout(nodes: &[NodeView]) -> Ticks {
     let timeouts = nodes.iter().filter_map(|node| Some(node.vitals.election_timeout_us? / TICK_US));
     timeouts.min().unwrap_or(TIMEOUT_TICKS)
 }
@@ -200,8 +197,7 @@ pub(super) fn new_rules(view: &ClusterView, operation: &Operation) -> Vec<(Links
 
 /// Whether the operation's effect on an attached cluster ends when the session closes. This is true
 /// of link, disk and clock faults, and of a load without a duration.
-#[must_use]
-pub const fn ends_with_session(operation: &Operation) -> bool {
+pub(crate) const fn ends_with_session(operation: &Operation) -> bool {
     match operation {
         Operation::Isolate(_) | Operation::Partition(_) | Operation::FillDisk(_) => true,
         Operation::Link { rule, .. } => !rule.is_noop(),
@@ -235,8 +231,7 @@ pub const fn ends_with_session(operation: &Operation) -> bool {
 }
 
 /// Whether the operation injects a fault.
-#[must_use]
-pub const fn is_fault(operation: &Operation) -> bool {
+pub(crate) const fn is_fault(operation: &Operation) -> bool {
     matches!(
         operation,
         Operation::Crash(_)
@@ -253,8 +248,7 @@ pub const fn is_fault(operation: &Operation) -> bool {
 }
 
 /// Returns the operation that undoes a fault.
-#[must_use]
-pub const fn undo(operation: &Operation) -> Operation {
+pub(crate) const fn undo(operation: &Operation) -> Operation {
     match operation {
         Operation::Crash(target) | Operation::FailDisk(target) => Operation::Restart(*target),
         Operation::FlipByte { node, .. } => Operation::Restart(Target::Node(*node)),
@@ -264,15 +258,13 @@ pub const fn undo(operation: &Operation) -> Operation {
 }
 
 /// Returns the full sequence of operations that undoes a fault.
-#[must_use]
-pub fn undo_all(operation: &Operation) -> Vec<Operation> {
+pub(crate) fn undo_all(operation: &Operation) -> Vec<Operation> {
     let restart = if let Operation::FillDisk(target) = operation { Some(Operation::Restart(*target)) } else { None };
     [undo(operation)].into_iter().chain(restart).collect()
 }
 
 /// Returns operations that undo one fault while leaving other faults active where possible.
-#[must_use]
-pub fn undo_only(operation: &Operation) -> Vec<Operation> {
+pub(crate) fn undo_only(operation: &Operation) -> Vec<Operation> {
     match operation {
         Operation::Link { links, .. } => vec![Operation::HealLinks(*links)],
         Operation::Isolate(Target::Node(node)) => vec![Operation::HealLinks(Links::Of(*node))],
@@ -284,8 +276,7 @@ pub fn undo_only(operation: &Operation) -> Vec<Operation> {
 
 /// Estimates the impact of a fault or a forced membership change. Returns `None` for other
 /// operations.
-#[must_use]
-pub fn estimate(view: &ClusterView, operation: &Operation) -> Option<Impact> {
+pub(crate) fn estimate(view: &ClusterView, operation: &Operation) -> Option<Impact> {
     if let Operation::Members(change) = operation {
         return of_members(view, operation, change);
     }
@@ -374,8 +365,7 @@ fn links(projected: &Topology<'_>) -> String {
 
 /// Whether adding the `new` rules to the `active` ones leaves no voter with two-way connections to
 /// a majority.
-#[must_use]
-pub fn leaves_no_majority(members: &Configuration, active: &[LinkState], new: &[(Links, LinkRule)]) -> bool {
+pub(crate) fn leaves_no_majority(members: &Configuration, active: &[LinkState], new: &[(Links, LinkRule)]) -> bool {
     let mut rules = Rules::new(members.members(), 0);
     let active = active.iter().map(|state| (state.links, state.rule));
     for (links, rule) in active.chain(new.iter().copied()) {
@@ -387,8 +377,7 @@ pub fn leaves_no_majority(members: &Configuration, active: &[LinkState], new: &[
 
 impl ClusterView {
     /// Whether an injected fault drops all messages from `from` to `to`.
-    #[must_use]
-    pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
+    pub(crate) fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
         self.rules_on(from, to).any(LinkRule::stops_all)
     }
 

@@ -33,8 +33,7 @@ pub struct JournalPart {
 
 /// Whether an event belongs in the journal, which keeps only rare events that help explain
 /// incidents.
-#[must_use]
-pub const fn is_milestone(kind: &ClusterEventKind) -> bool {
+pub(crate) const fn is_milestone(kind: &ClusterEventKind) -> bool {
     match kind {
         ClusterEventKind::Node { event, .. } => is_raft_milestone(&event.kind),
         ClusterEventKind::RunState { run_state, .. } => {
@@ -54,8 +53,7 @@ pub const fn is_milestone(kind: &ClusterEventKind) -> bool {
 }
 
 /// Whether a Raft protocol event belongs in the journal.
-#[must_use]
-pub const fn is_raft_milestone(kind: &EventKind) -> bool {
+pub(crate) const fn is_raft_milestone(kind: &EventKind) -> bool {
     matches!(
         kind,
         EventKind::Started { .. }

@@ -39,8 +39,7 @@ pub enum EntryContent {
 
 impl LogEntry {
     /// Describes an entry in text that is safe to show.
-    #[must_use]
-    pub fn describe(entry: &Entry, commands: &dyn CommandSet) -> Self {
+    pub(crate) fn describe(entry: &Entry, commands: &dyn CommandSet) -> Self {
         let command = |bytes: &[u8]| EntryContent::Command {
             label: commands.label_command(bytes),
             text: commands.describe_command(bytes),
@@ -59,7 +58,7 @@ impl LogEntry {
     }
 
     /// Truncates and sanitizes the texts of entries that came from a node or a file.
-    pub fn sanitize_all(entries: &mut Arc<[Self]>) {
+    pub(crate) fn sanitize_all(entries: &mut Arc<[Self]>) {
         // Copy the entries only if one needs sanitizing, because a recording has millions of
         // entries.
         let is_clean = |text: &str, cells| {
@@ -82,14 +81,12 @@ impl LogEntry {
 
 impl EntryContent {
     /// The label of a client's command.
-    #[must_use]
-    pub fn value(&self) -> Option<&str> {
+    pub(crate) fn value(&self) -> Option<&str> {
         if let Self::Command { label, .. } = self { Some(label) } else { None }
     }
 
     /// The command, or the reason why Raft wrote the entry.
-    #[must_use]
-    pub fn text(&self) -> &str {
+    pub(crate) fn text(&self) -> &str {
         match self {
             Self::Elected => "internal entry: every leader begins its term with an empty entry",
             Self::Members => "internal entry: a new cluster configuration",

@@ -8,7 +8,7 @@ use crate::raft::{ChangeRefusal, Configuration, MemberChange, NodeId};
 
 /// The steps and the result of a membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemberPlan {
+pub(crate) struct MemberPlan {
     /// The configuration changes, each of which starts after the previous one commits. The list is
     /// empty if the membership is already as requested.
     pub steps: Vec<Vec<MemberChange>>,
@@ -25,7 +25,7 @@ pub struct MemberPlan {
 impl MemberPlan {
     /// Plans a membership change. Fails if the change is invalid or too few voters would be
     /// running.
-    pub fn of(view: &ClusterView, operation: &MemberOperation) -> Result<Self, Refused> {
+    pub(crate) fn of(view: &ClusterView, operation: &MemberOperation) -> Result<Self, Refused> {
         let plan = Self::unchecked(view, operation)?;
         if !matches!(operation, MemberOperation::Forced(_)) {
             plan.check(view, operation)?;
@@ -83,8 +83,7 @@ impl MemberPlan {
     }
 
     /// Whether a voter is running or will be started by this change.
-    #[must_use]
-    pub fn runs(&self, view: &ClusterView, voter: NodeId) -> bool {
+    pub(crate) fn runs(&self, view: &ClusterView, voter: NodeId) -> bool {
         self.added == Some(voter) || view.node(voter).is_some_and(NodeView::is_running)
     }
 
@@ -108,8 +107,7 @@ impl MemberPlan {
     }
 
     /// Describes the resulting fault tolerance, as in `4 voters tolerate 1 failure, as 3 did`.
-    #[must_use]
-    pub fn tolerance(&self) -> String {
+    pub(crate) fn tolerance(&self) -> String {
         let tolerated = |members: &Configuration| members.voters().len() - members.majority();
         let before = self.before.voters().len();
         let voters = self.after.voters().len();

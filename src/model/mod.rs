@@ -54,19 +54,22 @@ pub use history::{
     VerdictKind,
 };
 pub use log_entry::{EntryContent, LogEntry};
-pub use member_plan::MemberPlan;
+pub(crate) use member_plan::MemberPlan;
 pub use metrics::{ClockOffset, Dropped, Latency, LinkMeasurements, LogFacts, Metrics, ProbeCounts, ProbeLoss};
 pub use native_report::{DiskSpace, NativeReport, NodeEnvironment, PeerTraffic, RunState, Traffic};
+pub(crate) use node_view::STALE_US;
 pub use node_view::{
     Backlog, ConnectFailure, ConnectionInfo, DatabaseSize, FollowerProgress, IndirectEvidence, LinkTraffic,
-    MemberLabel, NodeReport, NodeView, PeerContact, Polling, ReadProbe, STALE_US, SourceStatus, Vitals,
+    MemberLabel, NodeReport, NodeView, PeerContact, Polling, ReadProbe, SourceStatus, Vitals,
 };
+pub(crate) use operation::STALLED_US;
 pub use operation::{
     Access, Capabilities, ClockRate, Condition, LinkRule, Links, MemberOperation, Operation, OperationId, Pace,
-    ReadLevel, Request, STALLED_US, StoredFile, Supported, Target,
+    ReadLevel, Request, StoredFile, Supported, Target,
 };
 pub use recent::{LedTerm, RecentActivity, RefusedVote, ReplacedRun};
-pub use refusal::{NO_LEADER, RefusalCode, Refused};
+pub(crate) use refusal::NO_LEADER;
+pub use refusal::{RefusalCode, Refused};
 pub use safety::{RuleView, SafetyRule, SafetyVerdict, SafetyView};
 pub use sent::SentMessage;
 pub use simulation::{Breakpoint, Release, SimulationOperation};

@@ -19,7 +19,7 @@ const QUOTE_MAX: usize = 100;
 
 /// The importance of an event to the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Severity {
+pub(crate) enum Severity {
     /// Routine protocol activity.
     Info,
     /// A leader change, a node state change or an operator action.
@@ -31,8 +31,7 @@ pub enum Severity {
 }
 
 impl Severity {
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Info => "info",
             Self::Notice => "notice",
@@ -42,8 +41,7 @@ impl Severity {
     }
 }
 
-#[must_use]
-pub fn severity(cluster_event: &ClusterEvent) -> Severity {
+pub(crate) fn severity(cluster_event: &ClusterEvent) -> Severity {
     match &cluster_event.kind {
         ClusterEventKind::Node { event, .. } => event_severity(&event.kind),
         ClusterEventKind::RunState { run_state: RunState::Halted { .. }, .. } => Severity::Error,
@@ -93,8 +91,7 @@ fn event_severity(kind: &EventKind) -> Severity {
 }
 
 /// Describes an event without a timestamp. Returns `None` for events that are not displayed.
-#[must_use]
-pub fn describe_event(cluster_event: &ClusterEvent) -> Option<String> {
+pub(crate) fn describe_event(cluster_event: &ClusterEvent) -> Option<String> {
     match &cluster_event.kind {
         ClusterEventKind::Node { node, event } => is_displayed(event).then(|| describe_raft_event(*node, event)),
         ClusterEventKind::RunState { node, run_state } => match run_state {
@@ -139,8 +136,7 @@ pub fn describe_event(cluster_event: &ClusterEvent) -> Option<String> {
 }
 
 /// Whether a Raft event is displayed to the user.
-#[must_use]
-pub const fn is_displayed(event: &Event) -> bool {
+pub(crate) const fn is_displayed(event: &Event) -> bool {
     match &event.kind {
         // Hide this event if a vote request caused it. The vote or refusal that follows is
         // displayed instead.
@@ -180,8 +176,7 @@ pub enum ElectionRetry {
 }
 
 /// Classifies an event as a step of a failing election, so that repeats can be collapsed.
-#[must_use]
-pub fn election_retry(cluster_event: &ClusterEvent) -> Option<(NodeId, Term, ElectionRetry)> {
+pub(crate) fn election_retry(cluster_event: &ClusterEvent) -> Option<(NodeId, Term, ElectionRetry)> {
     let ClusterEventKind::Node { node, event } = &cluster_event.kind else { return None };
     let step = match &event.kind {
         EventKind::ElectionTimeout { .. } => ElectionRetry::Timeout,
@@ -195,8 +190,7 @@ pub fn election_retry(cluster_event: &ClusterEvent) -> Option<(NodeId, Term, Ele
 
 /// Describes a node that is running again after being unreachable, sealed or paused. No Raft event
 /// reports this, because the node did not restart.
-#[must_use]
-pub fn describe_return(node: NodeId, before: &RunState, now: &RunState) -> Option<String> {
+pub(crate) fn describe_return(node: NodeId, before: &RunState, now: &RunState) -> Option<String> {
     match (before, now) {
         (RunState::Unreachable { .. }, RunState::Running) => Some(format!("{node} is reachable again")),
         (RunState::Sealed, RunState::Running) => Some(format!("{node} is unsealed")),
@@ -206,14 +200,12 @@ pub fn describe_return(node: NodeId, before: &RunState, now: &RunState) -> Optio
 }
 
 /// Formats an operation's result for the default state machine.
-#[must_use]
-pub fn describe_answer(answer: &Answer) -> String {
+pub(crate) fn describe_answer(answer: &Answer) -> String {
     describe_answer_with(answer, machine::default_commands())
 }
 
 /// Formats an operation's result as one line, using `commands` to describe state machine replies.
-#[must_use]
-pub fn describe_answer_with(answer: &Answer, commands: &dyn CommandSet) -> String {
+pub(crate) fn describe_answer_with(answer: &Answer, commands: &dyn CommandSet) -> String {
     match answer {
         Answer::Done(text) => safe(text),
         Answer::Client { outcome, node, elapsed_us } => client_outcome(outcome, *node, *elapsed_us, commands),
@@ -224,8 +216,7 @@ pub fn describe_answer_with(answer: &Answer, commands: &dyn CommandSet) -> Strin
 }
 
 /// Describes the current leader according to the nodes' reports.
-#[must_use]
-pub fn describe_leader(view: &ClusterView) -> String {
+pub(crate) fn describe_leader(view: &ClusterView) -> String {
     let leads = |leader: NodeId, term: Option<Term>| match term {
         Some(term) => format!("{leader} leads term {term}"),
         None => format!("{leader} leads"),
@@ -239,19 +230,18 @@ pub fn describe_leader(view: &ClusterView) -> String {
 
 /// The event text for `stop`. `CLOCK_RUNS` is the text for `resume`, and `CLOCK_PACE` begins the
 /// text for `pace`.
-pub const CLOCK_STOPPED: &str = "the cluster's clock is stopped";
-pub const CLOCK_RUNS: &str = "the cluster's clock runs";
-pub const CLOCK_PACE: &str = "cluster time runs at";
+pub(crate) const CLOCK_STOPPED: &str = "the cluster's clock is stopped";
+pub(crate) const CLOCK_RUNS: &str = "the cluster's clock runs";
+pub(crate) const CLOCK_PACE: &str = "cluster time runs at";
 
 /// Whether a clock event only reports `stop`, `resume` or `pace`. This matches on the text, because
 /// recordings store nothing else about the event.
-#[must_use]
-pub fn is_clock_setting(text: &str) -> bool {
+pub(crate) fn is_clock_setting(text: &str) -> bool {
     [CLOCK_STOPPED, CLOCK_RUNS, CLOCK_PACE].iter().any(|start| text.starts_with(start))
 }
 
 /// The message for a command whose client session has expired.
-pub const SESSION_EXPIRED: &str =
+pub(crate) const SESSION_EXPIRED: &str =
     "the client's session has expired; the command may have been applied: read to find out";
 
 /// Describes the outcome of a client command or query.

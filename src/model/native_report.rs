@@ -41,8 +41,7 @@ pub enum RunState {
 
 impl RunState {
     /// Returns the name used in text and JSON output.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
+    pub(crate) const fn name(&self) -> &'static str {
         match self {
             Self::Connecting => "connecting",
             Self::Starting => "starting",

@@ -16,7 +16,7 @@ use crate::raft::status::{PeerStatus, Status};
 use crate::raft::{Configuration, Epoch, Index, LogPosition, NodeId, Role, TICK_US, Term};
 
 /// The real-time age at which a node's report is stale.
-pub const STALE_US: u64 = 2_000_000;
+pub(crate) const STALE_US: u64 = 2_000_000;
 
 /// The Raft state that a member reports about itself.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -142,8 +142,7 @@ pub struct DatabaseSize {
 impl DatabaseSize {
     /// Microseconds until the quota is reached at the present growth; `None` if the database is not
     /// growing.
-    #[must_use]
-    pub fn time_to_quota_us(&self) -> Option<u64> {
+    pub(crate) fn time_to_quota_us(&self) -> Option<u64> {
         let (grown, within_us) = self.growth.filter(|(grown, _)| *grown > 0)?;
         let free = self.quota_bytes?.saturating_sub(self.bytes);
         u64::try_from(u128::from(free) * u128::from(within_us) / u128::from(grown)).ok()
@@ -214,8 +213,7 @@ pub enum ConnectFailure {
 
 impl ConnectFailure {
     /// Returns the name used in JSON output.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Refused => "refused",
             Self::Timeout => "timeout",
@@ -274,8 +272,7 @@ pub enum PeerContact {
 
 impl PeerContact {
     /// Adds `by_us` to the age of the last contact.
-    #[must_use]
-    pub const fn aged(self, by_us: u64) -> Self {
+    pub(crate) const fn aged(self, by_us: u64) -> Self {
         if let Self::Within(us) = self { Self::Within(us.saturating_add(by_us)) } else { self }
     }
 }
@@ -367,8 +364,7 @@ impl From<&NativeReport> for NodeReport {
 
 impl NodeView {
     /// Creates the view of a member from its latest report.
-    #[must_use]
-    pub fn from_report(id: NodeId, run_state: RunState, report: NodeReport) -> Self {
+    pub(crate) fn from_report(id: NodeId, run_state: RunState, report: NodeReport) -> Self {
         Self {
             id,
             label: None,
@@ -401,27 +397,23 @@ impl NodeView {
     }
 
     /// Returns the name of the node's role, which is `learner` for a non-voting follower.
-    #[must_use]
-    pub fn role_name(&self) -> Option<&'static str> {
+    pub(crate) fn role_name(&self) -> Option<&'static str> {
         let role = self.role?;
         Some(if self.is_learner && role == Role::Follower { "learner" } else { role.name() })
     }
 
     /// Whether the node is believed to be running but its last report is too old to trust.
-    #[must_use]
-    pub fn is_stale(&self) -> bool {
+    pub(crate) fn is_stale(&self) -> bool {
         self.is_running()
             && self.connection.as_ref().and_then(|connection| connection.age_us).is_some_and(|age| age >= STALE_US)
     }
 
     /// Returns the connection error if this console cannot reach the node.
-    #[must_use]
-    pub fn failure(&self) -> Option<ConnectFailure> {
+    pub(crate) fn failure(&self) -> Option<ConnectFailure> {
         self.connection.as_ref()?.failure
     }
 
-    #[must_use]
-    pub fn indirect(&self) -> IndirectEvidence {
+    pub(crate) fn indirect(&self) -> IndirectEvidence {
         self.connection.as_ref().map(|connection| connection.indirect).unwrap_or_default()
     }
 
@@ -431,8 +423,7 @@ impl NodeView {
     }
 
     /// Whether the node is running and claims to be the leader.
-    #[must_use]
-    pub fn is_leader(&self) -> bool {
+    pub(crate) fn is_leader(&self) -> bool {
         self.is_running() && self.role == Some(Role::Leader)
     }
 
@@ -449,31 +440,27 @@ impl NodeView {
     }
 
     /// Returns this leader's replication progress for a follower.
-    #[must_use]
-    pub fn follower(&self, id: NodeId) -> Option<&FollowerProgress> {
+    pub(crate) fn follower(&self, id: NodeId) -> Option<&FollowerProgress> {
         self.followers.iter().flatten().find(|follower| follower.id == id)
     }
 
     /// Returns the node's traffic counters for a peer.
-    #[must_use]
-    pub fn traffic_with(&self, peer: NodeId) -> Option<&LinkTraffic> {
+    pub(crate) fn traffic_with(&self, peer: NodeId) -> Option<&LinkTraffic> {
         self.vitals.traffic.iter().find(|traffic| traffic.peer == peer)
     }
 
     /// Returns the API calls that yield no data for this member.
-    pub fn missing_sources(&self) -> impl Iterator<Item = &SourceStatus> {
+    pub(crate) fn missing_sources(&self) -> impl Iterator<Item = &SourceStatus> {
         self.vitals.polling.iter().flat_map(|polling| &polling.sources).filter(|source| source.missing.is_some())
     }
 
     /// Returns the content of the entry at `index`, if the node has reported it.
-    #[must_use]
-    pub fn content_at(&self, index: Index) -> Option<&EntryContent> {
+    pub(crate) fn content_at(&self, index: Index) -> Option<&EntryContent> {
         self.tail.iter().find(|entry| entry.position.index == index).map(|entry| &entry.content)
     }
 
     /// Returns the term of the entry at `index`, if the node's log contains that entry.
-    #[must_use]
-    pub fn term_at(&self, index: Index) -> Option<Term> {
+    pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         term_at(self.status()?, index)
     }
 }

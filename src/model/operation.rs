@@ -13,7 +13,7 @@ use crate::raft::{Index, NodeId};
 pub use super::faults::{ClockRate, LinkRule, Links};
 
 /// The disk delay value that blocks writes indefinitely.
-pub const STALLED_US: u64 = u64::MAX;
+pub(crate) const STALLED_US: u64 = u64::MAX;
 
 /// Matches a response to its request within a session.
 pub type OperationId = u64;
@@ -52,8 +52,7 @@ pub enum ReadLevel {
 
 impl ReadLevel {
     /// Returns the keyword used in commands.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Linearizable => "linearizable",
             Self::Local => "local",
@@ -113,8 +112,7 @@ pub enum StoredFile {
 
 impl StoredFile {
     /// Returns the keyword used in commands.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Log => "log",
             Self::Snapshot => "snapshot",
@@ -308,8 +306,7 @@ pub enum Access {
 
 impl Access {
     /// Returns the name used in token files, on the command line and on screen.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Viewer => "viewer",
             Self::Operator => "operator",
@@ -333,8 +330,7 @@ pub enum Supported {
 }
 
 impl Supported {
-    #[must_use]
-    pub const fn is_yes(self) -> bool {
+    pub(crate) const fn is_yes(self) -> bool {
         matches!(self, Self::Yes)
     }
 }

@@ -12,14 +12,14 @@ use super::simulation::SimulationOperation;
 use crate::util::text::sanitize_str;
 
 /// Longest time for which a session can be armed, in milliseconds.
-pub const ARM_MS_MAX: u64 = 60 * 60 * 1_000;
+pub(crate) const ARM_MS_MAX: u64 = 60 * 60 * 1_000;
 
 /// The maximum length of the reason given for arming a session.
-pub const REASON_BYTES_MAX: usize = 256;
+pub(crate) const REASON_BYTES_MAX: usize = 256;
 
 /// The permissions that an operation requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Policy {
+pub(crate) struct Policy {
     /// The access level that the session's token must grant.
     pub access: Access,
     /// Whether the session must also be armed.
@@ -33,22 +33,19 @@ impl Policy {
     const HEAL: Self = Self { access: Access::Chaos, armed: false };
 
     /// Whether the session currently has the required permissions.
-    #[must_use]
-    pub fn is_met(self, session: &SessionView) -> bool {
+    pub(crate) fn is_met(self, session: &SessionView) -> bool {
         let has_access = session.mode == SessionMode::Owner || session.max_access >= self.access;
         has_access && session.mode.allows(self.armed_for())
     }
 
     /// Returns the access level for which the session must be armed, or `Viewer` if it need not be.
-    #[must_use]
-    pub const fn armed_for(self) -> Access {
+    pub(crate) const fn armed_for(self) -> Access {
         if self.armed { self.access } else { Access::Viewer }
     }
 }
 
 /// Returns the permissions that an operation requires.
-#[must_use]
-pub const fn required_for(operation: &Operation) -> Policy {
+pub(crate) const fn required_for(operation: &Operation) -> Policy {
     match operation {
         Operation::Read { .. }
         | Operation::LoadStop
@@ -135,14 +132,13 @@ pub struct ChaosFlags {
 }
 
 impl ChaosFlags {
-    #[must_use]
-    pub const fn is_enabled(self) -> bool {
+    pub(crate) const fn is_enabled(self) -> bool {
         self.cluster && self.node
     }
 }
 
 /// Validates a request to arm a session. `access` must not exceed the connection's access level.
-pub fn arm(
+pub(crate) fn arm(
     access: Access,
     duration_ms: u64,
     reason: &str,
@@ -170,7 +166,7 @@ pub fn arm(
 
 /// The reason why a request is not permitted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Forbidden {
+pub(crate) enum Forbidden {
     /// The connection's access level is too low.
     #[error("this requires {needed} access, but the connection has {has}: attach with a token for {needed}")]
     Access {
@@ -194,8 +190,7 @@ pub enum Forbidden {
 
 impl Forbidden {
     /// Returns the machine-readable error code.
-    #[must_use]
-    pub const fn code(&self) -> RefusalCode {
+    pub(crate) const fn code(&self) -> RefusalCode {
         match self {
             Self::Access { .. } => RefusalCode::AccessDenied,
             Self::ChaosDisabled => RefusalCode::ChaosDisabled,

@@ -13,8 +13,7 @@ use crate::raft::{NodeId, Role};
 
 /// Returns the cluster's state directly after an operation. Returns `None` if the operation affects
 /// no node, link or member, or would be refused.
-#[must_use]
-pub fn project(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
+pub(crate) fn project(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
     let mut projected = apply(view, operation)?;
     if let Operation::Restart(target) | Operation::Unpause(target) = operation {
         forget_probes(&mut projected, &impact::target_nodes(view, *target));

@@ -10,7 +10,7 @@ use super::client_outcome::ClientOutcome;
 use crate::raft::TransferError;
 
 /// The message for an operation that fails because there is no leader.
-pub const NO_LEADER: &str = "there is no leader; use `wait leader` to wait for one";
+pub(crate) const NO_LEADER: &str = "there is no leader; use `wait leader` to wait for one";
 
 /// The kind of a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -57,7 +57,8 @@ pub enum RefusalCode {
 
 impl RefusalCode {
     /// All codes, in the order in which they are documented.
-    pub const ALL: [Self; 20] = [
+    #[cfg(test)]
+    pub(crate) const ALL: [Self; 20] = [
         Self::UnknownNode,
         Self::NotRunning,
         Self::AlreadyRunning,
@@ -81,8 +82,7 @@ impl RefusalCode {
     ];
 
     /// Returns the name used in JSON output.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::UnknownNode => "unknown_node",
             Self::NotRunning => "not_running",
@@ -110,8 +110,8 @@ impl RefusalCode {
 
 impl RefusalCode {
     /// Returns the description for the table in `docs/reference/formats.md`.
-    #[must_use]
-    pub const fn description(self) -> &'static str {
+    #[cfg(test)]
+    pub(crate) const fn description(self) -> &'static str {
         match self {
             Self::UnknownNode => "no member has this id",
             Self::NotRunning => "the node is not running",
@@ -139,8 +139,7 @@ impl RefusalCode {
 
 impl RefusalCode {
     /// Returns the code for a failed client request, or `None` if the request succeeded.
-    #[must_use]
-    pub const fn from_outcome(outcome: &ClientOutcome) -> Option<Self> {
+    pub(crate) const fn from_outcome(outcome: &ClientOutcome) -> Option<Self> {
         match outcome {
             ClientOutcome::Applied { .. } | ClientOutcome::Value { .. } => None,
             ClientOutcome::Unknown { .. } | ClientOutcome::SessionExpired => Some(Self::Unknown),
@@ -186,21 +185,18 @@ impl From<TransferError> for Refused {
 }
 
 impl Refused {
-    #[must_use]
-    pub fn new(code: RefusalCode, message: impl Into<String>) -> Self {
+    pub(crate) fn new(code: RefusalCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }
 
     /// Creates the error for an unconfirmed operation, which may or may not take effect.
-    #[must_use]
-    pub fn unknown(message: impl Into<String>) -> Self {
+    pub(crate) fn unknown(message: impl Into<String>) -> Self {
         Self::new(RefusalCode::TimedOut, message)
     }
 
     /// Whether the operation may still take effect. Such an outcome must never be shown as
     /// "refused".
-    #[must_use]
-    pub const fn may_take_effect(&self) -> bool {
+    pub(crate) const fn may_take_effect(&self) -> bool {
         matches!(self.code, RefusalCode::Unknown | RefusalCode::TimedOut)
     }
 }

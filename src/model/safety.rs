@@ -43,8 +43,7 @@ impl SafetyRule {
     ];
 
     /// Returns the rule's name, as used in both human-readable and machine-readable output.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::ElectionSafety => "election safety",
             Self::LeaderAppendOnly => "leader append-only",
@@ -107,8 +106,7 @@ pub enum SafetyVerdict {
 
 impl SafetyVerdict {
     /// Returns the verdict's name, as used in both human-readable and machine-readable output.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
+    pub(crate) const fn name(&self) -> &'static str {
         match self {
             Self::Ok => "ok",
             Self::Violated { .. } => "violated",
@@ -146,8 +144,7 @@ pub struct SafetyView {
 impl SafetyView {
     /// Returns the worst verdict across all rules. Rules that have nothing to check yet, such as
     /// linearizability before the first write, are ignored.
-    #[must_use]
-    pub fn verdict(&self) -> SafetyVerdict {
+    pub(crate) fn verdict(&self) -> SafetyVerdict {
         let violated = self.violations().next().map(|rule| rule.verdict.clone());
         let unknown = || {
             let reason = self
@@ -160,7 +157,7 @@ impl SafetyView {
     }
 
     /// Returns the rules that were violated.
-    pub fn violations(&self) -> impl Iterator<Item = &RuleView> {
+    pub(crate) fn violations(&self) -> impl Iterator<Item = &RuleView> {
         self.rules.iter().filter(|rule| matches!(rule.verdict, SafetyVerdict::Violated { .. }))
     }
 

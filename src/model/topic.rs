@@ -41,7 +41,7 @@ const KEYWORDS: [(&str, Topic); 5] = [
 
 impl Topic {
     /// Parses the argument of `why`, which is empty, a node, a link, `entry INDEX` or a keyword.
-    pub fn parse(text: &str) -> Result<Self, ValueError> {
+    pub(crate) fn parse(text: &str) -> Result<Self, ValueError> {
         let (first, rest) = split_first_word(text);
         let invalid = || {
             let words = KEYWORDS.map(|(word, _)| word).join(", ");

@@ -15,7 +15,7 @@ pub const DURATION_MAX_US: u64 = 24 * 60 * 60 * 1_000_000;
 pub const RATE_MAX: u32 = 1_000_000;
 
 /// The highest accepted clock speed. The lowest is its reciprocal.
-pub const PACE_MAX: u32 = 1_000;
+pub(crate) const PACE_MAX: u32 = 1_000;
 
 /// An invalid argument, with a sanitized message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -27,16 +27,14 @@ fn invalid(read: &str, expected: &str) -> ValueError {
 }
 
 /// The first word of `text` and the rest, both without the white space around them.
-#[must_use]
-pub fn split_first_word(text: &str) -> (&str, &str) {
+pub(crate) fn split_first_word(text: &str) -> (&str, &str) {
     let text = text.trim();
     let cut = text.find(char::is_whitespace).and_then(|at| text.split_at_checked(at));
     cut.map_or((text, ""), |(word, rest)| (word, rest.trim_start()))
 }
 
 /// Returns the candidate that is closest to a misspelled `word`.
-#[must_use]
-pub fn did_you_mean<'a>(word: &str, candidates: &[&'a str]) -> Option<&'a str> {
+pub(crate) fn did_you_mean<'a>(word: &str, candidates: &[&'a str]) -> Option<&'a str> {
     nearest(word, candidates)
 }
 
@@ -144,7 +142,7 @@ pub fn size(word: &str) -> Result<u64, ValueError> {
 }
 
 /// Parses a bandwidth such as `100kB/s` into bytes per second.
-pub fn bandwidth(word: &str) -> Result<u64, ValueError> {
+pub(crate) fn bandwidth(word: &str) -> Result<u64, ValueError> {
     let read = word.to_ascii_lowercase().strip_suffix("/s").and_then(|bytes| size(bytes).ok());
     read.ok_or_else(|| {
         invalid(word, "not a bandwidth: write a whole number of bytes per second, as in 100kB/s, with B, kB, MB or GB")
@@ -160,7 +158,7 @@ pub fn print_size(bytes: u64) -> String {
 }
 
 /// Parses a percentage such as `20%` or `0.5%` into parts per million.
-pub fn percent(word: &str) -> Result<u32, ValueError> {
+pub(crate) fn percent(word: &str) -> Result<u32, ValueError> {
     let read = word.strip_suffix('%').and_then(|number| decimal(number.trim(), 4));
     match read.map(u32::try_from) {
         Some(Ok(ppm)) if ppm <= 1_000_000 => Ok(ppm),
@@ -171,7 +169,7 @@ pub fn percent(word: &str) -> Result<u32, ValueError> {
 
 /// Parses a clock speed such as `1/10`, `0.5`, `2x` or `real` into a reduced (numerator,
 /// denominator) pair, from 1/[`PACE_MAX`] to [`PACE_MAX`].
-pub fn pace(word: &str) -> Result<(u32, u32), ValueError> {
+pub(crate) fn pace(word: &str) -> Result<(u32, u32), ValueError> {
     let lower = word.to_lowercase();
     if lower == "real" {
         return Ok((1, 1));
@@ -207,7 +205,7 @@ pub fn pace(word: &str) -> Result<(u32, u32), ValueError> {
 }
 
 /// Parses a node such as `n2` or `2`.
-pub fn node(word: &str) -> Result<NodeId, ValueError> {
+pub(crate) fn node(word: &str) -> Result<NodeId, ValueError> {
     if let Some(id) = crate::util::labels::find(word) {
         return Ok(NodeId(id));
     }
@@ -215,14 +213,14 @@ pub fn node(word: &str) -> Result<NodeId, ValueError> {
 }
 
 /// Parses a list of distinct nodes such as `1,2` or `n1,n2`, preserving the order.
-pub fn nodes(word: &str) -> Result<Vec<NodeId>, ValueError> {
+pub(crate) fn nodes(word: &str) -> Result<Vec<NodeId>, ValueError> {
     let mut all = Vec::new();
     list(word, word, &mut all)?;
     Ok(all)
 }
 
 /// Parses partition groups such as `1,2/3,4,5`. Each node may appear only once.
-pub fn groups(word: &str) -> Result<Vec<Vec<NodeId>>, ValueError> {
+pub(crate) fn groups(word: &str) -> Result<Vec<Vec<NodeId>>, ValueError> {
     let mut all = Vec::new();
     let mut group = |part| {
         let from = all.len();
@@ -233,7 +231,7 @@ pub fn groups(word: &str) -> Result<Vec<Vec<NodeId>>, ValueError> {
 }
 
 /// Parses a link such as `n3>n2` into its sender and receiver.
-pub fn link(word: &str) -> Result<(NodeId, NodeId), ValueError> {
+pub(crate) fn link(word: &str) -> Result<(NodeId, NodeId), ValueError> {
     let Some((from, to)) = word.split_once('>') else {
         return Err(invalid(word, "not a link: write n3>n2, from the sender to the receiver"));
     };
@@ -264,8 +262,7 @@ fn list(word: &str, part: &str, all: &mut Vec<NodeId>) -> Result<(), ValueError>
 }
 
 /// Formats parts per million as a percentage such as `20%` or `0.5%`.
-#[must_use]
-pub fn print_percent(per_million: u32) -> String {
+pub(crate) fn print_percent(per_million: u32) -> String {
     let mut text = format!("{}", per_million / 10_000);
     let rest = per_million % 10_000;
     if rest > 0 {

@@ -15,7 +15,7 @@ use crate::util::{durable, input, output};
 
 /// The file format version. Increase it when the encoding of a record changes. The test that reads
 /// `tests/golden/recording.rtd` detects such a change.
-pub const FORMAT: u16 = 2;
+pub(crate) const FORMAT: u16 = 2;
 
 const MAGIC: &[u8] = b"raft-tui recording\n";
 
@@ -75,7 +75,7 @@ impl Recording {
     }
 
     /// Saves the recording to a file that only its owner can read, replacing any existing file.
-    pub fn save(&self, path: &Path) -> Result<(), RecordingError> {
+    pub(crate) fn save(&self, path: &Path) -> Result<(), RecordingError> {
         let write = || {
             if output::is_stream(path) {
                 return self.write_to(&mut output::create(path)?);

@@ -211,7 +211,7 @@ impl SessionRecorder {
 
     /// Records an unchanged view only if it directly precedes or follows another kind of record. A
     /// replay can then show the cluster before and after each event.
-    pub fn record_idle(&mut self, at_ms: u64, view: &ClusterView) {
+    pub(crate) fn record_idle(&mut self, at_ms: u64, view: &ClusterView) {
         let record = Record::View(Box::new(view.clone()));
         if self.ends_with_view {
             self.skipped = Some(TimedRecord { at_ms, record });
@@ -221,7 +221,7 @@ impl SessionRecorder {
     }
 
     /// Discards the records after the cluster time `now_us`.
-    pub fn truncate_after(&mut self, now_us: u64) {
+    pub(crate) fn truncate_after(&mut self, now_us: u64) {
         self.skipped = None;
         self.close();
         let mut from = None;
@@ -253,8 +253,7 @@ impl SessionRecorder {
     }
 
     /// A message for the user if the oldest records were dropped.
-    #[must_use]
-    pub fn truncation_note(&self) -> Option<String> {
+    pub(crate) fn truncation_note(&self) -> Option<String> {
         let first_ms = self.blocks.front().filter(|_| self.is_truncated)?.first_ms;
         let limit = units::exact_size(self.max_bytes as u64);
         let lost = units::seconds(first_ms * 1_000);

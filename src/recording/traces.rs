@@ -31,7 +31,7 @@ fn key(message: &ReadMessage, from: NodeId, to: NodeId) -> String {
 
 /// The parsed trace lines of one cluster.
 #[derive(Debug, Default)]
-pub struct Traces {
+pub(crate) struct Traces {
     /// The trace lines, each with the safety violation that it caused, if any.
     lines: Vec<(ReadLine, Option<String>)>,
 }
@@ -45,7 +45,7 @@ struct TracedNode {
 
 impl Traces {
     /// Parses and adds a trace line. Returns an error message if the line is invalid.
-    pub fn add_line(&mut self, text: &str) -> Result<(), String> {
+    pub(crate) fn add_line(&mut self, text: &str) -> Result<(), String> {
         let line: ReadLine = serde_json::from_str(text).map_err(|error| {
 if error.is_data() { String::from("a field is missing or has the wrong type; a line looks like {\"ev\":\"boot\",\"node\":\"n1\",\"at_us\":0}") } else { crate::util::codec::describe_json_error(&error) }
 })?;
@@ -57,15 +57,14 @@ if error.is_data() { String::from("a field is missing or has the wrong type; a l
     }
 
     /// Attaches a safety violation to the most recently added line.
-    pub fn mark_violation(&mut self, evidence: String) {
+    pub(crate) fn mark_violation(&mut self, evidence: String) {
         if let Some((_, violation)) = self.lines.last_mut() {
             violation.get_or_insert(evidence);
         }
     }
 
     /// Converts the collected trace lines into a recording.
-    #[must_use]
-    pub fn into_recording(mut self) -> Recording {
+    pub(crate) fn into_recording(mut self) -> Recording {
         // The sort must be stable to preserve the order of a node's lines with equal timestamps.
         self.lines.sort_by_key(|(line, _)| line.at_us);
         let has_messages = self.lines.iter().any(|(line, _)| line.m.is_some());

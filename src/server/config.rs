@@ -186,7 +186,7 @@ impl Timing {
     pub(crate) const PAPER: Self = Self { election_timeout_ticks: 15, heartbeat_ticks: 5, lease_reads: false };
     /// An election timeout of 300 to 600 ms, with heartbeats every 50 ms. A leader whose process
     /// gets no CPU for 200 ms stays the leader.
-    pub const PROCESS: Self = Self { election_timeout_ticks: 30, heartbeat_ticks: 5, lease_reads: false };
+    pub(crate) const PROCESS: Self = Self { election_timeout_ticks: 30, heartbeat_ticks: 5, lease_reads: false };
 
     /// Overrides the election timeout or the heartbeat interval, given in microseconds, and
     /// validates the result.

@@ -12,7 +12,7 @@ use crate::transport::net::BoxFuture;
 use crate::transport::time::{ClusterDuration, ClusterTime};
 
 /// The clocks of a session.
-pub trait SessionClock: Send + Sync + 'static {
+pub(crate) trait SessionClock: Send + Sync + 'static {
     /// Returns the current real time.
     fn now(&self) -> Instant;
 

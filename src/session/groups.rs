@@ -23,10 +23,10 @@ pub trait SurveyGroups: Send {
 }
 
 /// The latest list of Raft groups, or an error message.
-pub type SurveyResult = Result<Arc<GroupList>, String>;
+pub(crate) type SurveyResult = Result<Arc<GroupList>, String>;
 
 /// Reads the health of all Raft groups once.
-pub async fn list(source: &mut dyn SurveyGroups) -> SurveyResult {
+pub(crate) async fn list(source: &mut dyn SurveyGroups) -> SurveyResult {
     let mut groups = Vec::new();
     source.survey(&mut |view| groups.push(GroupHealth::of(&view))).await?;
     Ok(Arc::new(GroupList::new(groups)))
@@ -34,8 +34,7 @@ pub async fn list(source: &mut dyn SurveyGroups) -> SurveyResult {
 
 /// Reads the health of all Raft groups periodically, until the last receiver is dropped. Must be
 /// called within a tokio runtime.
-#[must_use]
-pub fn follow(mut source: Box<dyn SurveyGroups>) -> watch::Receiver<SurveyResult> {
+pub(crate) fn follow(mut source: Box<dyn SurveyGroups>) -> watch::Receiver<SurveyResult> {
     let (sender, receiver) = watch::channel(Err("reading the groups".to_owned()));
     tokio::spawn(async move {
         while !sender.is_closed() {

@@ -88,14 +88,14 @@ impl Session {
     }
 
     /// Creates a session that has no cluster, so that every request fails.
-    pub fn closed(capabilities: Capabilities) -> Self {
+    pub(crate) fn closed(capabilities: Capabilities) -> Self {
         let channels = Channels { requests: mpsc::channel(1).0, observations: mpsc::channel(1).1 };
         Self::new(channels, watch::channel(Arc::default()).1, capabilities, default_commands())
     }
 
     /// Subscribes to the cluster's events. If nothing has used the session yet, this includes all
     /// earlier events. A slow subscriber misses events, and sees a gap in their numbers.
-    pub fn subscribe(&self) -> mpsc::Receiver<Arc<ClusterEvent>> {
+    pub(crate) fn subscribe(&self) -> mpsc::Receiver<Arc<ClusterEvent>> {
         self.router.subscribe()
     }
 
@@ -151,7 +151,7 @@ impl Session {
 
     /// Like [`Self::settled`], but if any node follows a leader, also waits for that leader's
     /// report.
-    pub async fn settled_with_leader(&self, timeout: Duration) -> Arc<ClusterView> {
+    pub(crate) async fn settled_with_leader(&self, timeout: Duration) -> Arc<ClusterView> {
         let is_leader_missing = |view: &ClusterView| {
             view.leader().is_none() && view.nodes.iter().any(|node| node.is_running() && node.leader.is_some())
         };
@@ -171,7 +171,13 @@ impl Session {
 
     /// Unlocks changes with [`Self::arm`] if necessary, and then sends the operation. If no node is
     /// reachable, this retries until the timeout, which covers both steps.
-    pub async fn request_armed(&self, operation: Operation, access: Access, reason: &str, timeout: Duration) -> Reply {
+    pub(crate) async fn request_armed(
+        &self,
+        operation: Operation,
+        access: Access,
+        reason: &str,
+        timeout: Duration,
+    ) -> Reply {
         let deadline = Instant::now() + timeout;
         let remaining = || deadline.saturating_duration_since(Instant::now());
         loop {
@@ -211,7 +217,7 @@ impl Session {
         }
     }
 
-    pub async fn wait_until_closed(&self) {
+    pub(crate) async fn wait_until_closed(&self) {
         let mut view = self.view.clone();
         while view.changed().await.is_ok() {}
     }
@@ -225,8 +231,7 @@ fn warm_up(view: &ClusterView) -> Duration {
 }
 
 /// Returns whether every node has reported or is known to be unreachable.
-#[must_use]
-pub fn is_settled(view: &ClusterView) -> bool {
+pub(crate) fn is_settled(view: &ClusterView) -> bool {
     let known = |node: &crate::model::NodeView| match &node.run_state {
         // A node also appears unreachable while the first connection is still being made.
         RunState::Unreachable { .. } => view.real_us >= CONNECT_GRACE_US,
@@ -237,8 +242,7 @@ pub fn is_settled(view: &ClusterView) -> bool {
 }
 
 /// Returns whether any node of the cluster has responded.
-#[must_use]
-pub fn is_reached(view: &ClusterView) -> bool {
+pub(crate) fn is_reached(view: &ClusterView) -> bool {
     let has_responded = |node: &crate::model::NodeView| match &node.run_state {
         RunState::Unreachable { .. } => false,
         _ => node.connection.as_ref().is_none_or(|reach| reach.age_us.is_some()),

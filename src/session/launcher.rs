@@ -17,7 +17,7 @@ pub(crate) const SHUTDOWN_MESSAGE: &str = "all nodes have stopped, all stores ar
 
 /// Details of a cluster that its nodes do not report.
 #[derive(Clone, Debug)]
-pub struct ClusterInfo {
+pub(crate) struct ClusterInfo {
     /// The cluster name to show until a node reports one.
     pub name: String,
     pub hosting: Hosting,
@@ -30,7 +30,7 @@ pub struct ClusterInfo {
 }
 
 /// Provides a session with its clock and its connections to the nodes.
-pub trait Launcher: Send + 'static {
+pub(crate) trait Launcher: Send + 'static {
     /// Returns the operations that this kind of cluster supports.
     fn capabilities(&self) -> Capabilities;
 
@@ -81,7 +81,7 @@ impl dyn Launcher {
 }
 
 /// Reports the state of the nodes that a launcher has started.
-pub trait ProcessStatus {
+pub(crate) trait ProcessStatus {
     fn nodes(&self) -> Vec<NodeId>;
 
     /// Returns whether the node has yet to exit. A node that is shutting down is still alive.
@@ -96,7 +96,7 @@ pub trait ProcessStatus {
 }
 
 /// Kills, restarts and pauses the nodes that a launcher has started.
-pub trait ProcessControl {
+pub(crate) trait ProcessControl {
     /// Returns the nodes that have exited since the previous call, each with a message for the
     /// user. The message is empty if the exit needs no explanation.
     fn poll(&mut self) -> Vec<(NodeId, String)>;
@@ -113,7 +113,7 @@ pub trait ProcessControl {
 }
 
 /// Controls the passage of cluster time.
-pub trait ClockControl {
+pub(crate) trait ClockControl {
     /// Stops or resumes the cluster clock, and all nodes with it.
     fn set_stopped(&mut self, stopped: bool);
 
@@ -122,7 +122,7 @@ pub trait ClockControl {
 }
 
 /// Supports disk faults on the nodes that a launcher has started.
-pub trait DiskControl {
+pub(crate) trait DiskControl {
     /// Corrupts one byte in a file of a stopped node, and returns a description of the damage.
     fn flip_byte(&mut self, node: NodeId, file: StoredFile) -> Result<String, String>;
 
@@ -131,7 +131,7 @@ pub trait DiskControl {
 }
 
 /// Starts and retires nodes when the membership changes.
-pub trait MembershipControl {
+pub(crate) trait MembershipControl {
     /// Starts a node that has not joined the cluster yet, and returns its peer address.
     fn add(&mut self, node: NodeId) -> Result<String, String>;
 

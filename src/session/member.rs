@@ -24,11 +24,11 @@ use crate::raft::{Epoch, NodeId, Role, Term};
 use crate::transport::net::BoxFuture;
 
 /// The error message for an attempt to change a read-only cluster.
-pub const READ_ONLY: &str =
+pub(crate) const READ_ONLY: &str =
     "this cluster is read-only: changes need --access operator, and faults need a drill with hooks";
 
 /// The error message for a membership change that must be made with `raft-tui ctl member`.
-pub const USE_CTL_MEMBER: &str =
+pub(crate) const USE_CTL_MEMBER: &str =
     "change the members of this cluster with `raft-tui ctl member`, which shows its plan first";
 
 /// The properties of a member that stay fixed until it restarts.
@@ -94,8 +94,7 @@ pub struct PolledState {
 
 impl MemberState {
     /// Returns what this member reports about its contact with `peer`.
-    #[must_use]
-    pub fn contact_with(&self, peer: NodeId) -> Option<PeerContact> {
+    pub(crate) fn contact_with(&self, peer: NodeId) -> Option<PeerContact> {
         self.polled.as_ref()?.peers.iter().find(|(id, _)| *id == peer).map(|(_, contact)| *contact)
     }
 }
@@ -120,8 +119,7 @@ pub struct MemberSnapshot {
 
 impl MemberSnapshot {
     /// Returns the member's latest report.
-    #[must_use]
-    pub fn report(&self) -> Option<&NodeReport> {
+    pub(crate) fn report(&self) -> Option<&NodeReport> {
         self.state.as_ref()?.report.as_ref()
     }
 }
@@ -194,8 +192,8 @@ pub struct MemberCapabilities {
 }
 
 impl MemberCapabilities {
-    pub const NONE: Self = Self { clients: false, admin: false, faults: false, backups: false };
-    pub const ALL: Self = Self { clients: true, admin: true, faults: true, backups: true };
+    pub(crate) const NONE: Self = Self { clients: false, admin: false, faults: false, backups: false };
+    pub(crate) const ALL: Self = Self { clients: true, admin: true, faults: true, backups: true };
 }
 
 /// Opens a handle for the member at an address.
@@ -219,19 +217,17 @@ impl ReplyFuture for Sent {
 }
 
 /// Wraps a future as a pending reply. If the caller gives up, the outcome is unknown.
-pub fn reply_with(reply: impl Future<Output = ReplyResult> + Send + 'static) -> Box<dyn ReplyFuture> {
+pub(crate) fn reply_with(reply: impl Future<Output = ReplyResult> + Send + 'static) -> Box<dyn ReplyFuture> {
     Box::new(Sent(Box::pin(reply)))
 }
 
 /// Returns a reply that succeeds immediately.
-#[must_use]
-pub fn done() -> Box<dyn ReplyFuture> {
+pub(crate) fn done() -> Box<dyn ReplyFuture> {
     reply_with(ready(Ok(ControlReply::Done(String::new()))))
 }
 
 /// Returns a reply that refuses the request as unsupported.
-#[must_use]
-pub fn unsupported(reason: &str) -> Box<dyn ReplyFuture> {
+pub(crate) fn unsupported(reason: &str) -> Box<dyn ReplyFuture> {
     reply_with(ready(Ok(ControlReply::Refused { code: RefusalCode::Unsupported, message: reason.to_owned() })))
 }
 

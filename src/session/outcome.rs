@@ -14,7 +14,7 @@ use crate::raft::{Index, NodeId, Term};
 
 /// The outcome of a client operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum OperationOutcome {
+pub(crate) enum OperationOutcome {
     Ok {
         reply: Bytes,
         /// The decoded reply.
@@ -44,8 +44,7 @@ pub enum OperationOutcome {
 
 impl OperationOutcome {
     /// Classifies the result of a request. `commands` decodes the state machine's reply.
-    #[must_use]
-    pub fn from_result(result: Reply, commands: &dyn CommandSet) -> Self {
+    pub(crate) fn from_result(result: Reply, commands: &dyn CommandSet) -> Self {
         match result {
             Ok(Answer::Client { outcome, node, .. }) => Self::from_client_outcome(outcome, node, commands),
             Ok(Answer::Refused { code, message: reason }) => Self::Fail { code, reason: safe(&reason) },
@@ -64,8 +63,7 @@ impl OperationOutcome {
     }
 
     /// Returns the failure of a request that was never sent.
-    #[must_use]
-    pub fn not_sent(reason: &str) -> Self {
+    pub(crate) fn not_sent(reason: &str) -> Self {
         Self::Fail { code: RefusalCode::Unreachable, reason: reason.into() }
     }
 
@@ -94,8 +92,7 @@ impl OperationOutcome {
     }
 
     /// Converts the outcome to the event that completes the operation in a client history.
-    #[must_use]
-    pub fn to_history_event(&self) -> HistoryEvent {
+    pub(crate) fn to_history_event(&self) -> HistoryEvent {
         match self {
             Self::Ok { reply, term, index, .. } => HistoryEvent::from_encoded_reply(reply, *term, Some(*index)),
             Self::Fail { reason, .. } => HistoryEvent::Fail { reason: reason.clone() },
@@ -105,8 +102,7 @@ impl OperationOutcome {
 }
 
 /// Returns the session operation that performs `call` on `key`.
-#[must_use]
-pub fn operation(key: Bytes, call: Call, via: Option<NodeId>) -> Operation {
+pub(crate) fn operation(key: Bytes, call: Call, via: Option<NodeId>) -> Operation {
     match call.encode(key) {
         EncodedCall::Command(command) => Operation::Submit { command, via },
         EncodedCall::Query(query) => Operation::Read { query, via, level: ReadLevel::Linearizable },

@@ -49,13 +49,16 @@ mod world;
 pub use coverage::Coverage;
 pub(crate) use coverage::Situation;
 pub(crate) use driven::DrivenPlan;
-pub use driven::{DrivenWorld, HostEvent, HostEventKind};
+pub(crate) use driven::{DrivenWorld, HostEvent, HostEventKind};
 pub(crate) use elections::{ElectionSettings, ElectionTrial};
 pub(crate) use network::MessageLabel;
 #[cfg(test)]
 pub(crate) use observers::{
     Intervention, InterventionStage, ProcessStatus, ReportedCluster, StallRemedy, WriteProgress,
 };
-pub use plan::{Limits, Profile, RunPlan};
-pub use trace::{LineSink, ReportSink, TextSink, TurnReport};
-pub use world::{RunReport, World};
+pub(crate) use plan::RunPlan;
+pub use plan::{Limits, Profile};
+#[cfg(test)]
+pub(crate) use trace::TurnReport;
+pub use world::RunReport;
+pub(crate) use world::World;

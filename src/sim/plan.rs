@@ -74,7 +74,7 @@ pub struct Limits {
 
 /// Everything that a run depends on.
 #[derive(Clone, Debug)]
-pub struct RunPlan {
+pub(crate) struct RunPlan {
     /// The seed that the plan was drawn from.
     pub seed: u64,
     /// The number of initial members.
@@ -152,8 +152,7 @@ pub(super) fn log_uniform(rng: &mut Rng, low: u64, high: u64) -> u64 {
 
 impl RunPlan {
     /// Draws the plan of `seed`.
-    #[must_use]
-    pub fn draw(seed: u64, profile: Profile, limits: &Limits) -> Self {
+    pub(crate) fn draw(seed: u64, profile: Profile, limits: &Limits) -> Self {
         let root = Rng::new(seed);
         let mut shape = root.fork(Stream::Shape as u64);
         let drawn_nodes = [1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7][shape.below(12) as usize];
@@ -288,7 +287,7 @@ const MAX_EXTRA_LATENCY_US: u64 = 400_000;
 /// majority must still make progress under them, and the liveness check extends its deadlines
 /// accordingly. Half of the seeds use the default baseline, where everything takes milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Baseline {
+pub(crate) struct Baseline {
     /// The extra latency of a durable write on every disk, in microseconds.
     pub disk_us: u64,
     /// The extra latency of a round trip on every link, in microseconds.

@@ -21,13 +21,14 @@ use crate::raft::{Event, NodeId, Status};
 const LINES_PER_EVENT_MAX: usize = 1 << 16;
 
 /// Receives a line of text for each event.
-pub type TextSink<'a> = &'a mut (dyn FnMut(&str) + Send);
+pub(crate) type TextSink<'a> = &'a mut (dyn FnMut(&str) + Send);
 
 /// Receives the lines of the nodes' traces.
-pub type LineSink<'a> = &'a mut (dyn FnMut(&TraceLine) + Send);
+pub(crate) type LineSink<'a> = &'a mut (dyn FnMut(&TraceLine) + Send);
 
 /// The report that a node could send to a console after processing a batch of inputs.
-pub struct TurnReport<'a> {
+#[cfg_attr(not(test), expect(dead_code, reason = "only tests subscribe to these reports"))]
+pub(crate) struct TurnReport<'a> {
     /// Virtual time in microseconds.
     pub at_us: u64,
     pub status: &'a Status,
@@ -37,7 +38,7 @@ pub struct TurnReport<'a> {
 }
 
 /// Receives a report each time a node has processed a batch of inputs.
-pub type ReportSink<'a> = &'a mut (dyn FnMut(&TurnReport<'_>) + Send);
+pub(crate) type ReportSink<'a> = &'a mut (dyn FnMut(&TurnReport<'_>) + Send);
 
 /// Collects the traces of all nodes through a queue that is drained after every event.
 struct NodeTraces<'a> {
@@ -96,6 +97,7 @@ impl<'a> Trace<'a> {
         }
     }
 
+    #[cfg(test)]
     pub(super) fn enable_reports(&mut self, sink: ReportSink<'a>) {
         self.reports = Some(sink);
     }

@@ -15,7 +15,7 @@ use super::healing::Healing;
 use super::host::{Hosts, PlannedCrash, host_index, node_id};
 use super::network::Network;
 use super::plan::{RunPlan, SECOND};
-use super::trace::{LineSink, ReportSink, TextSink};
+use super::trace::{LineSink, TextSink};
 use crate::check::{CheckResult, Violation};
 use crate::node::driver::HaltReason;
 use crate::node::{Node, NodeInput, NodeOutput};
@@ -46,7 +46,7 @@ pub struct RunReport {
 }
 
 /// A simulated cluster with its clients, faults and safety checker.
-pub struct World<'a> {
+pub(crate) struct World<'a> {
     pub(super) ctx: Context<'a>,
     pub(super) hosts: Hosts,
     pub(super) network: Network,
@@ -66,8 +66,7 @@ pub struct World<'a> {
 
 impl<'a> World<'a> {
     /// Creates a world that has not started. Each event is written to `sink` as a line of text.
-    #[must_use]
-    pub fn new(plan: RunPlan, sink: Option<TextSink<'a>>) -> Self {
+    pub(crate) fn new(plan: RunPlan, sink: Option<TextSink<'a>>) -> Self {
         let dir_replacement = DirReplacement::new(&plan);
         let mut network = Network::new(&plan);
         if let Some(replacement) = &dir_replacement {
@@ -98,15 +97,14 @@ impl<'a> World<'a> {
 
     /// Writes the trace of every node to `sink`. If `messages` is set, the traces include Raft
     /// messages.
-    #[must_use]
-    pub fn with_node_traces(mut self, messages: bool, sink: LineSink<'a>) -> Self {
+    pub(crate) fn with_node_traces(mut self, messages: bool, sink: LineSink<'a>) -> Self {
         self.ctx.trace.enable_node_traces(messages, sink);
         self
     }
 
     /// Passes a node's report to `sink` each time the node has processed a batch of inputs.
-    #[must_use]
-    pub fn with_reports(mut self, sink: ReportSink<'a>) -> Self {
+    #[cfg(test)]
+    pub(crate) fn with_reports(mut self, sink: super::trace::ReportSink<'a>) -> Self {
         self.ctx.trace.enable_reports(sink);
         self
     }
@@ -128,8 +126,7 @@ impl<'a> World<'a> {
     }
 
     /// Runs to the end, or to the first violation.
-    #[must_use]
-    pub fn run(mut self) -> RunReport {
+    pub(crate) fn run(mut self) -> RunReport {
         self.schedule_plan();
         let verdict = self.run_events(u64::MAX);
         let mut ctx = self.ctx;

@@ -63,7 +63,7 @@ pub(crate) struct DiskOutcome {
 
 /// A period during which the disk doesn't respond.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Stall {
+pub(crate) enum Stall {
     /// The next request takes this many microseconds longer, once.
     OnceUs(u64),
     /// No request completes until the rules change.
@@ -108,14 +108,14 @@ pub enum When {
 
 /// A rule that makes disk requests of one kind fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failure {
+pub(crate) struct Failure {
     pub kind: Kind,
     pub when: When,
 }
 
 /// The probabilities that a crash loses or tears an unsynced write. All other writes survive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TornTail {
+pub(crate) struct TornTail {
     /// The probability that a crash loses an unsynced write ([`Survival::Lost`]), in parts per
     /// million.
     pub lost_per_million: u32,
@@ -126,7 +126,7 @@ pub struct TornTail {
 
 /// The fault configuration of a disk. The default has no faults and no latency.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskRules {
+pub(crate) struct DiskRules {
     /// How long each request takes, in microseconds.
     pub latency_us: u64,
     /// The maximum random delay added to each request, in microseconds.

@@ -20,7 +20,7 @@ use crate::util::sync::lock;
 const STALL_POLL: Duration = Duration::from_millis(5);
 
 /// A function that blocks the calling thread for the given duration.
-pub type Sleep = Arc<dyn Fn(Duration) + Send + Sync>;
+pub(crate) type Sleep = Arc<dyn Fn(Duration) + Send + Sync>;
 
 #[derive(Debug)]
 struct Shared {

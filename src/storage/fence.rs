@@ -59,7 +59,7 @@ const REASON_BYTES_MAX: usize = 600;
 
 /// An open `fence` file, which stores the node's identity, term and vote.
 #[derive(Debug)]
-pub struct Fence {
+pub(crate) struct Fence {
     slots: Slots,
     sequence: u64,
     record: FenceRecord,

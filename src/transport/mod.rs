@@ -36,7 +36,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::mpsc;
 
-pub use crate::model::{Dropped, address};
+pub use crate::model::Dropped;
+pub(crate) use crate::model::address;
 use crate::raft::Envelope;
 
 /// One node's end of the network.

@@ -18,7 +18,7 @@ pub struct ClusterTime(u64);
 impl ClusterTime {
     pub(crate) const ZERO: Self = Self(0);
 
-    pub const fn from_micros(micros: u64) -> Self {
+    pub(crate) const fn from_micros(micros: u64) -> Self {
         Self(micros)
     }
 
@@ -57,7 +57,7 @@ impl AddAssign<ClusterDuration> for ClusterTime {
 
 /// A span of cluster time. How long it really takes depends on the speed of the cluster clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ClusterDuration(u64);
+pub(crate) struct ClusterDuration(u64);
 
 impl ClusterDuration {
     /// The length of one tick of the Raft core.

@@ -221,7 +221,7 @@ pub enum OverlayAction {
 
 impl OverlayAction {
     /// Returns `position` moved by one line or one page, and limited to `last`.
-    pub fn scroll(self, position: usize, page_size: usize, last: usize) -> usize {
+    pub(crate) fn scroll(self, position: usize, page_size: usize, last: usize) -> usize {
         let moved = match self {
             Self::Up => position.saturating_sub(1),
             Self::Down => position + 1,
@@ -266,7 +266,8 @@ pub enum Context {
 
 impl Context {
     /// All contexts, in the order of the key reference.
-    pub const ALL: [Self; 12] = [
+    #[cfg(test)]
+    pub(crate) const ALL: [Self; 12] = [
         Self::Browse,
         Self::Presentation,
         Self::Replay,
@@ -282,8 +283,7 @@ impl Context {
     ];
 
     /// Returns the context's heading in the help and the key reference.
-    #[must_use]
-    pub const fn title(self) -> &'static str {
+    pub(crate) const fn title(self) -> &'static str {
         match self {
             Self::Everywhere => "Everywhere",
             Self::Browse => "Main screen",
@@ -303,7 +303,7 @@ impl Context {
 
 /// The session capability that an action requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Requirement {
+pub(crate) enum Requirement {
     Nothing,
     Read,
     Write,
@@ -339,8 +339,7 @@ impl Requirement {
     }
 
     /// Returns whether actions with this requirement appear in the key hints.
-    #[must_use]
-    pub const fn is_hinted(self, capabilities: Capabilities) -> bool {
+    pub(crate) const fn is_hinted(self, capabilities: Capabilities) -> bool {
         match self {
             Self::Arm => capabilities.arm.is_yes(),
             Self::Pause => capabilities.pause.is_yes(),
@@ -354,8 +353,7 @@ impl Requirement {
     }
 
     /// Checks whether the session's capabilities and mode meet this requirement.
-    #[must_use]
-    pub fn check(self, capabilities: Capabilities, mode: &SessionMode) -> Supported {
+    pub(crate) fn check(self, capabilities: Capabilities, mode: &SessionMode) -> Supported {
         match self.operation() {
             None if self == Self::Read => capabilities.clients,
             None => Supported::Yes,
@@ -366,8 +364,7 @@ impl Requirement {
 }
 
 /// Checks whether the session's capabilities and mode allow `operation`.
-#[must_use]
-pub fn check_allowed(operation: &Operation, capabilities: Capabilities, mode: &SessionMode) -> Supported {
+pub(crate) fn check_allowed(operation: &Operation, capabilities: Capabilities, mode: &SessionMode) -> Supported {
     let needed = policy::required_for(operation).armed_for();
     match policy::support_for(operation, &capabilities) {
         Supported::Yes if mode.allows(needed) => Supported::Yes,
@@ -382,7 +379,7 @@ pub fn check_allowed(operation: &Operation, capabilities: Capabilities, mode: &S
 
 /// An action with its default keys and its description.
 #[derive(Clone, Copy, Debug)]
-pub struct Binding {
+pub(crate) struct Binding {
     pub action: Action,
     /// The action's unique name, used in the documentation and the settings file.
     pub name: &'static str,
@@ -452,7 +449,7 @@ macro_rules! rows {
 }
 
 /// All actions, in display order.
-pub const BINDINGS: &[Binding] = rows! {
+pub(crate) const BINDINGS: &[Binding] = rows! {
     Browse / Browse::Help, "help", ["?", "f1"], "?", Nothing, Some("help"), "search the help; Enter runs an entry";
     Browse / Browse::Why, "why", ["w"], "w", Nothing, Some("why"), "explain stalled writes or a lagging node; Enter runs the fix";
     Browse / Browse::Tour, "tour", ["g h"], "g h", Write, None, "start the guided tour; Esc exits";
@@ -606,14 +603,13 @@ pub const BINDINGS: &[Binding] = rows! {
 };
 
 /// Returns the table entry for `action`.
-#[must_use]
-pub fn binding(action: Action) -> Option<&'static Binding> {
+pub(crate) fn binding(action: Action) -> Option<&'static Binding> {
     BINDINGS.iter().find(|row| row.action == action)
 }
 
 /// Renders the action table as the Markdown of `docs/reference/keys.md`.
-#[must_use]
-pub fn key_reference() -> String {
+#[cfg(test)]
+pub(crate) fn key_reference() -> String {
     let mut out = String::from(
         "# Keys\n\nThis page is generated from the action table in `src/tui/action.rs`. In the \
          dashboard, press `?` to search the same list and Enter to run the selected action.\n",

@@ -34,7 +34,7 @@ const STEP_TIMEOUT_MS: u64 = 180_000;
 type Frame = [Vec<String>; 2];
 
 /// Plays the scenes on a session, and returns the image. An error says why a step did not finish.
-pub async fn record(session: Session, scenes: Vec<Scene>, theme: &Theme) -> Result<String, String> {
+pub(crate) async fn record(session: Session, scenes: Vec<Scene>, theme: &Theme) -> Result<String, String> {
     let mut state = State::new(session.latest(), session.capabilities);
     let views = session.view.clone();
     let mut channels = session.into_channels();

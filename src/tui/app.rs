@@ -42,7 +42,7 @@ const INPUT_FRAME_DELAY: Duration = Duration::from_millis(20);
 const SLOW_FRAME: Duration = Duration::from_millis(50);
 
 /// Shows a recording until the user quits, a signal arrives or the terminal closes.
-pub async fn run_replay(recording: Recording, options: TuiOptions) -> Result<ExitReason, TuiError> {
+pub(crate) async fn run_replay(recording: Recording, options: TuiOptions) -> Result<ExitReason, TuiError> {
     let session = Session::closed(replay::CAPABILITIES);
     let mut app = App::open(session, options)?;
     app.state.session.close();
@@ -57,7 +57,7 @@ pub async fn run_replay(recording: Recording, options: TuiOptions) -> Result<Exi
 
 /// Shows a cluster until the user quits, a signal arrives or the terminal closes. The caller is
 /// responsible for stopping the cluster.
-pub async fn run(session: Session, options: TuiOptions) -> Result<ExitReason, TuiError> {
+pub(crate) async fn run(session: Session, options: TuiOptions) -> Result<ExitReason, TuiError> {
     let mut signals = Signals::listen(signals::TUI_TERMINATION_SIGNALS).map_err(TuiError::Signals)?;
     let mut app = App::open(session, options)?;
     app.state.panels.nodes.set_selects_leader(app.state.session.capabilities().owns_cluster);

@@ -38,8 +38,7 @@ impl Attachment {
 
     /// Formats an operation as a shell command. If the console started its cluster, the command
     /// targets a new cluster of the same size.
-    #[must_use]
-    pub fn shell_command(&self, view: &ClusterView, line: &str, operation: Option<&Operation>) -> String {
+    pub(crate) fn shell_command(&self, view: &ClusterView, line: &str, operation: Option<&Operation>) -> String {
         let lab = format!("lab:{}", view.nodes.len());
         let mut words = vec!["raft-tui", "ctl", line];
         if view.session.hosting == Hosting::Attached {

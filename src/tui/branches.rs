@@ -20,7 +20,7 @@ struct BranchHistory {
 }
 
 #[derive(Debug, Default)]
-pub struct Branches {
+pub(crate) struct Branches {
     /// The name of the displayed branch. Empty until the first view arrives.
     current: String,
     inactive: BTreeMap<String, BranchHistory>,
@@ -29,7 +29,7 @@ pub struct Branches {
 impl Branches {
     /// Returns whether a view of `branch` should be displayed. Views and branch-change notices use
     /// separate channels, so they can arrive in either order.
-    pub fn accept(&mut self, branch: &str) -> bool {
+    pub(crate) fn accept(&mut self, branch: &str) -> bool {
         if self.current.is_empty() {
             branch.clone_into(&mut self.current);
         }
@@ -37,13 +37,13 @@ impl Branches {
     }
 
     /// Compares the branch on the screen with another.
-    pub fn compare(&self, other: String, state: &State) -> Option<BranchComparison> {
+    pub(crate) fn compare(&self, other: String, state: &State) -> Option<BranchComparison> {
         let theirs = &self.inactive.get(&other)?.events;
         Some(BranchComparison::of([self.current.clone(), other], [&state.events, theirs]))
     }
 
     /// Switches to `branch` at cluster time `at_us`, saving the history of the current branch.
-    pub fn switch_to(&mut self, branch: String, at_us: u64, state: &mut State, recorder: &mut SessionRecorder) {
+    pub(crate) fn switch_to(&mut self, branch: String, at_us: u64, state: &mut State, recorder: &mut SessionRecorder) {
         let saved = BranchHistory {
             events: state.events.clone(),
             entries: state.entry_history.clone(),

@@ -65,8 +65,7 @@ fn rows(buffer: &Buffer) -> impl Iterator<Item = Vec<Run>> + '_ {
 }
 
 /// Returns the screen as plain text, one line per row.
-#[must_use]
-pub fn text(buffer: &Buffer) -> String {
+pub(crate) fn text(buffer: &Buffer) -> String {
     let line = |runs: Vec<Run>| runs.iter().map(|run| run.text.as_str()).collect::<String>();
     rows(buffer).map(|runs| line(runs).trim_end().to_owned() + "\n").collect()
 }
@@ -85,8 +84,7 @@ fn sgr(color: Color, offset: u8) -> String {
 }
 
 /// Returns the screen with ANSI colors, for `cat` and `less -R`.
-#[must_use]
-pub fn ansi(buffer: &Buffer) -> String {
+pub(crate) fn ansi(buffer: &Buffer) -> String {
     const MODIFIERS: [(Modifier, &str); 6] = [
         (Modifier::BOLD, ";1"),
         (Modifier::DIM, ";2"),
@@ -169,8 +167,7 @@ pub(super) fn svg_elements(buffer: &Buffer) -> [Vec<String>; 2] {
 }
 
 /// Returns the screen as an SVG image, whose text can be selected and searched.
-#[must_use]
-pub fn svg(buffer: &Buffer) -> String {
+pub(crate) fn svg(buffer: &Buffer) -> String {
     svg_start(buffer.area) + &svg_elements(buffer).concat().concat() + "</svg>\n"
 }
 
@@ -185,7 +182,7 @@ fn svg_attributes(modifier: Modifier) -> String {
 }
 
 /// An off-screen buffer for rendering recordings.
-pub struct Canvas {
+pub(crate) struct Canvas {
     state: State,
     theme: Theme,
     area: Rect,
@@ -193,7 +190,7 @@ pub struct Canvas {
 
 impl Canvas {
     /// Creates a canvas of the given size, with the theme and glyphs from `options`.
-    pub fn new(options: &TuiOptions, (width, height): (u16, u16)) -> Result<Self, TuiError> {
+    pub(crate) fn new(options: &TuiOptions, (width, height): (u16, u16)) -> Result<Self, TuiError> {
         let theme = CurrentTheme::new(options)?.active;
         let mut state = State::new(Arc::default(), replay::CAPABILITIES);
         state.display.set_ascii(options.ascii || theme.ascii.unwrap_or(false));
@@ -203,7 +200,7 @@ impl Canvas {
     }
 
     /// Draws the present moment of a replay, in the layout that the user saw.
-    pub fn draw(&mut self, replay: &Replay) -> Buffer {
+    pub(crate) fn draw(&mut self, replay: &Replay) -> Buffer {
         replay.show(&mut self.state);
         let recorded = replay.layout();
         self.state.restore_layout(
@@ -224,7 +221,7 @@ impl Canvas {
     /// output.
     ///
     /// Frames are `every_ms` apart after a change. The interval grows while the cluster is idle.
-    pub fn play(&mut self, replay: &mut Replay, every_ms: u64) -> Vec<(u64, String)> {
+    pub(crate) fn play(&mut self, replay: &mut Replay, every_ms: u64) -> Vec<(u64, String)> {
         let first_ms = replay.position().at_ms;
         terminal::force_colors();
         let mut shown = Buffer::empty(self.area);

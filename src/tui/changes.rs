@@ -6,8 +6,7 @@ use crate::insight;
 use crate::model::{ClusterView, NodeView};
 
 /// Returns whether two views differ only in timers, ages and message counts.
-#[must_use]
-pub fn is_unchanged(old: &ClusterView, new: &ClusterView) -> bool {
+pub(crate) fn is_unchanged(old: &ClusterView, new: &ClusterView) -> bool {
     let state = |node: &NodeView| {
         let log = (node.first_index, node.last, node.commit, node.applied);
         let is_known = (node.is_stale(), node.is_quarantined(), node.native.is_some());
@@ -28,8 +27,7 @@ pub fn is_unchanged(old: &ClusterView, new: &ClusterView) -> bool {
 
 /// Returns whether a recording needs `new`, which directly follows `old`. One view per second is
 /// enough for a healthy, idle cluster.
-#[must_use]
-pub fn is_worth_recording(old: &ClusterView, new: &ClusterView) -> bool {
+pub(crate) fn is_worth_recording(old: &ClusterView, new: &ClusterView) -> bool {
     let is_same_second = old.now_us / 1_000_000 == new.now_us / 1_000_000;
     new.stopped || !(is_same_second && is_unchanged(old, new) && insight::is_idle(old) && insight::is_idle(new))
 }

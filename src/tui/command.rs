@@ -15,7 +15,7 @@ use crate::model::{
 use crate::raft::NodeId;
 
 /// The clock speeds that the `<` and `>` keys step through.
-pub const PACES: [Pace; 7] = [
+const PACES: [Pace; 7] = [
     Pace { cluster: 1, real: 100 },
     Pace { cluster: 1, real: 50 },
     Pace { cluster: 1, real: 20 },
@@ -26,8 +26,7 @@ pub const PACES: [Pace; 7] = [
 ];
 
 /// Returns the next faster or slower pace, or `None` at the end of the range.
-#[must_use]
-pub fn next_pace(pace: Pace, faster: bool) -> Option<Pace> {
+pub(crate) fn next_pace(pace: Pace, faster: bool) -> Option<Pace> {
     let order = |one: &Pace| u64::from(one.cluster) * u64::from(pace.real);
     let here = |one: &Pace| u64::from(pace.cluster) * u64::from(one.real);
     if faster {
@@ -38,14 +37,12 @@ pub fn next_pace(pace: Pace, faster: bool) -> Option<Pace> {
 }
 
 /// Formats an operation as a sanitized command line.
-#[must_use]
-pub fn line(grammar: Grammar, operation: &Operation) -> String {
+pub(crate) fn line(grammar: Grammar, operation: &Operation) -> String {
     sanitize(&grammar.print(operation))
 }
 
 /// Returns the syntax and description of the operation that matches a partly typed line.
-#[must_use]
-pub fn usage(grammar: Grammar, line: &str) -> Option<(&'static str, Cow<'static, str>)> {
+pub(crate) fn usage(grammar: Grammar, line: &str) -> Option<(&'static str, Cow<'static, str>)> {
     let typed = line.trim_start().to_lowercase();
     let word = typed.split_whitespace().next()?;
     let begins = |syntax: &str| syntax.starts_with(typed.trim_end()) && !typed.trim_end().is_empty();
@@ -54,8 +51,7 @@ pub fn usage(grammar: Grammar, line: &str) -> Option<(&'static str, Cow<'static,
 }
 
 /// Returns the sanitized forecast for a command line, or the reason why it would be refused.
-#[must_use]
-pub fn forecast(
+pub(crate) fn forecast(
     grammar: Grammar,
     capabilities: Capabilities,
     view: &ClusterView,
@@ -76,8 +72,7 @@ pub fn forecast(
 
 /// Returns each stopped node with its state and a hint for resuming it. Healing faults does not
 /// resume these nodes.
-#[must_use]
-pub fn stopped_nodes(view: &ClusterView) -> Vec<(NodeId, &'static str, &'static str)> {
+pub(crate) fn stopped_nodes(view: &ClusterView) -> Vec<(NodeId, &'static str, &'static str)> {
     let is_own = view.session.hosting != Hosting::Attached;
     let one = |node: &NodeView| match &node.run_state {
         RunState::Crashed { .. } => {
@@ -94,15 +89,13 @@ pub fn stopped_nodes(view: &ClusterView) -> Vec<(NodeId, &'static str, &'static 
 }
 
 /// Returns a suffix for the answer to `heal` that lists the nodes that are still stopped.
-#[must_use]
-pub fn stopped_nodes_suffix(view: &ClusterView) -> String {
+pub(crate) fn stopped_nodes_suffix(view: &ClusterView) -> String {
     let one = |(node, state, key): (NodeId, &str, &str)| format!("; {node} is still {state}: {key}");
     stopped_nodes(view).into_iter().map(one).collect()
 }
 
 /// Returns the sanitized message and the tone for an answer.
-#[must_use]
-pub fn answer(grammar: Grammar, answer: &Answer) -> (String, Tone) {
+pub(crate) fn answer(grammar: Grammar, answer: &Answer) -> (String, Tone) {
     let tone = match answer {
         Answer::Done(_) | Answer::Status(_) => Tone::Info,
         Answer::Client { .. } if answer.is_ok() => Tone::Good,

@@ -11,11 +11,11 @@ use super::input::{TerminalReply, parse_colorfgbg};
 use super::theme::{self, BUILT_IN, Depth, Theme, ThemeError};
 
 /// The theme name that selects a theme by the terminal's background.
-pub const AUTO: &str = "auto";
+pub(crate) const AUTO: &str = "auto";
 
 /// The theme in use, and how it was chosen.
 #[derive(Debug)]
-pub struct CurrentTheme {
+pub(crate) struct CurrentTheme {
     pub active: Theme,
     /// The theme name given in the options.
     requested: String,
@@ -28,7 +28,7 @@ pub struct CurrentTheme {
 }
 
 impl CurrentTheme {
-    pub fn new(options: &TuiOptions) -> Result<Self, ThemeError> {
+    pub(crate) fn new(options: &TuiOptions) -> Result<Self, ThemeError> {
         let env_var = |name: &str| std::env::var(name).ok();
         let depth = options.depth.unwrap_or_else(|| Depth::detect(env_var));
         let requested = options.theme.clone();
@@ -62,13 +62,13 @@ impl CurrentTheme {
     }
 
     /// Adapts the `auto` theme to the terminal's background. Returns whether the theme changed.
-    pub fn adapt_to_background(&mut self, background: TerminalReply) -> bool {
+    pub(crate) fn adapt_to_background(&mut self, background: TerminalReply) -> bool {
         let name = theme_for_background(Some(background));
         self.requested == AUTO && self.source != name && self.load(name).is_ok()
     }
 
     /// Cycles through the configured theme, the user's themes and the built-in themes.
-    pub fn next(&mut self) {
+    pub(crate) fn next(&mut self) {
         let mut names: Vec<String> = Vec::from_iter((self.requested != AUTO).then(|| self.requested.clone()));
         let own = self.dirs.iter().flat_map(|dir| theme::names_in(dir));
         for name in own.chain(BUILT_IN.iter().map(|(name, _)| (*name).to_owned())) {
@@ -82,7 +82,7 @@ impl CurrentTheme {
     }
 
     /// Reloads the theme if one of its files has changed. Returns `None` if none has.
-    pub fn reload(&mut self) -> Option<Result<(), ThemeError>> {
+    pub(crate) fn reload(&mut self) -> Option<Result<(), ThemeError>> {
         let modified = self.modification_times();
         if modified == self.modified {
             return None;

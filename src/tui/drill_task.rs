@@ -22,7 +22,7 @@ use crate::session::Session;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Saves a report, and returns its path or an error message.
-pub type WriteReport = fn(&SuiteReport) -> Result<PathBuf, String>;
+pub(crate) type WriteReport = fn(&SuiteReport) -> Result<PathBuf, String>;
 
 /// Runs drills on the cluster that is on the screen.
 pub(super) struct DrillTask {

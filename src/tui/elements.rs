@@ -4,7 +4,7 @@ use crate::raft::Index;
 
 /// A pane that can have the focus.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Pane {
+pub(crate) enum Pane {
     #[default]
     Nodes,
     /// The logs of all nodes.
@@ -14,7 +14,7 @@ pub enum Pane {
 
 impl Pane {
     /// All panes, in tab order.
-    pub const ALL: [Self; 3] = [Self::Nodes, Self::Log, Self::Events];
+    pub(crate) const ALL: [Self; 3] = [Self::Nodes, Self::Log, Self::Events];
 }
 
 /// The subject of a detail page.

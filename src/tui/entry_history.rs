@@ -54,12 +54,12 @@ pub struct EntryHistory {
 
 impl EntryHistory {
     /// Records that the leader has committed up to `index`.
-    pub fn committed(&mut self, index: Index, at_us: u64) {
+    pub(crate) fn committed(&mut self, index: Index, at_us: u64) {
         record_index(&mut self.commits, index, at_us);
     }
 
     /// Records that a client's command was applied.
-    pub fn applied(&mut self, index: Index, at_us: u64, command: String) {
+    pub(crate) fn applied(&mut self, index: Index, at_us: u64, command: String) {
         self.commands.push_back((index, at_us, command));
         if self.commands.len() > MAX_ENTRIES {
             self.commands.pop_front();
@@ -68,7 +68,7 @@ impl EntryHistory {
 
     /// Forgets the entries of `node` that the leader of `term` replaced, and returns the first
     /// command among them.
-    pub fn discarded(&mut self, node: NodeId, indexes: &RangeInclusive<Index>, term: Term) -> Option<String> {
+    pub(crate) fn discarded(&mut self, node: NodeId, indexes: &RangeInclusive<Index>, term: Term) -> Option<String> {
         let is_gone = |(holder, entry): &(NodeId, LogEntry)| {
             *holder == node && indexes.contains(&entry.position.index) && entry.position.term < term
         };
@@ -99,7 +99,7 @@ impl EntryHistory {
     }
 
     /// Records the replication progress from the leader's report.
-    pub fn reported(&mut self, view: &ClusterView) {
+    pub(crate) fn reported(&mut self, view: &ClusterView) {
         self.track_uncommitted(view);
         let Some((leader, status, own)) = view.leader().and_then(|it| Some((it, it.status()?, it.native.as_ref()?)))
         else {
@@ -129,8 +129,7 @@ impl EntryHistory {
     }
 
     /// Returns the history as it was known at `now_us`.
-    #[must_use]
-    pub fn until(&self, now_us: u64) -> Self {
+    pub(crate) fn until(&self, now_us: u64) -> Self {
         let until =
             |log: &IndexTimes| log.iter().take_while(|(_, at_us)| *at_us <= now_us).copied().collect::<IndexTimes>();
         let proposed = until(&self.proposed);
@@ -147,35 +146,30 @@ impl EntryHistory {
     }
 
     /// Returns when an entry was committed, if known.
-    #[must_use]
-    pub fn committed_us(&self, index: Index) -> Option<u64> {
+    pub(crate) fn committed_us(&self, index: Index) -> Option<u64> {
         reached_us(&self.commits, index)
     }
 
     /// Returns when the leader appended an entry. This is an upper bound, because reports are
     /// periodic.
-    #[must_use]
-    pub fn proposed_us(&self, index: Index) -> Option<u64> {
+    pub(crate) fn proposed_us(&self, index: Index) -> Option<u64> {
         // An entry is proposed before it is committed. The commit time is exact, so use it to
         // tighten the bound.
         Some(reached_us(&self.proposed, index)?.min(self.committed_us(index).unwrap_or(u64::MAX)))
     }
 
     /// Returns an upper bound on when the leader learned that `node` had persisted the entry.
-    #[must_use]
-    pub fn on_disk_us(&self, node: NodeId, index: Index) -> Option<u64> {
+    pub(crate) fn on_disk_us(&self, node: NodeId, index: Index) -> Option<u64> {
         reached_us(self.on_disk.get(&node)?, index)
     }
 
     /// Returns the first known hash of the leader's log at or after `index`.
-    #[must_use]
-    pub fn chain(&self, index: Index) -> Option<(Index, Digest)> {
+    pub(crate) fn chain(&self, index: Index) -> Option<(Index, Digest)> {
         self.chains.get(self.chains.partition_point(|(marked, _)| *marked < index)).copied()
     }
 
     /// Returns an entry's client command and the time at which it was applied, if known.
-    #[must_use]
-    pub fn command(&self, index: Index) -> Option<(&str, u64)> {
+    pub(crate) fn command(&self, index: Index) -> Option<(&str, u64)> {
         let found = self.commands.iter().rev().find(|(applied, ..)| *applied == index)?;
         Some((found.2.as_str(), found.1))
     }

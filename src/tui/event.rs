@@ -99,20 +99,17 @@ pub enum KeyCode {
 
 impl Key {
     /// Returns a key without Control or Alt.
-    #[must_use]
-    pub const fn plain(code: KeyCode) -> Self {
+    pub(crate) const fn plain(code: KeyCode) -> Self {
         Self { code, ctrl: false, alt: false }
     }
 
     /// Returns whether the key inserts a character in a text field.
-    #[must_use]
-    pub const fn is_text(self) -> bool {
+    pub(crate) const fn is_text(self) -> bool {
         matches!(self, Self { code: KeyCode::Char(_), ctrl: false, alt: false })
     }
 
     /// Returns whether ordinary terminals can send this key distinctly from all other keys.
-    #[must_use]
-    pub fn is_distinguishable(self) -> bool {
+    pub(crate) fn is_distinguishable(self) -> bool {
         match self.code {
             KeyCode::Char(c) if self.ctrl => matches!(c, 'a'..='z' | ' ' | '4'..='7') && !matches!(c, 'i' | 'm'),
             // Alt is sent as ESC, and ESC followed by one of these characters starts a control

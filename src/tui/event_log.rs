@@ -9,7 +9,7 @@ use crate::model::narrate::ElectionRetry;
 use crate::raft::{NodeId, Term};
 
 /// How many events are kept.
-pub const MAX_EVENTS: usize = 4000;
+pub(crate) const MAX_EVENTS: usize = 4000;
 
 /// A line of the events pane. All of its text is sanitized.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,8 +40,7 @@ pub struct EventLine {
 
 impl EventLine {
     /// Creates a line for the answer to an operation. `text` must be sanitized.
-    #[must_use]
-    pub fn answer(at_us: u64, unix_us: Option<u64>, text: String, tone: Tone, is_milestone: bool) -> Self {
+    pub(crate) fn answer(at_us: u64, unix_us: Option<u64>, text: String, tone: Tone, is_milestone: bool) -> Self {
         let summary = text.strip_prefix("$ submit ").or_else(|| text.strip_prefix("$ ")).unwrap_or(&text);
         Self {
             milestone: is_milestone.then(|| format!("you: {summary}")),
@@ -71,8 +70,7 @@ pub enum Routine {
 
 impl Routine {
     /// Returns whether the event is part of normal operation.
-    #[must_use]
-    pub const fn is_normal_work(self) -> bool {
+    pub(crate) const fn is_normal_work(self) -> bool {
         matches!(self, Self::Committed | Self::Applied)
     }
 }
@@ -116,7 +114,7 @@ impl EventLog {
     ///
     /// A recurring event is merged into a recent line of the same kind, unless a non-recurring
     /// event came in between.
-    pub fn push(&mut self, line: EventLine) {
+    pub(crate) fn push(&mut self, line: EventLine) {
         if let Some(routine) = line.routine {
             let within = if routine.is_normal_work() { MERGE_WINDOW_US } else { ELECTION_MERGE_WINDOW_US };
             let joins = |earlier: &&mut EventLine| {
@@ -156,7 +154,7 @@ impl EventLog {
 
     /// Replaces the lines from before this session with `earlier`, which is sorted oldest first.
     /// Returns the shift in the serial numbers of the other lines.
-    pub fn replace_journal_lines(&mut self, earlier: Vec<EventLine>) -> i64 {
+    pub(crate) fn replace_journal_lines(&mut self, earlier: Vec<EventLine>) -> i64 {
         let known = self.lines.iter().take_while(|line| line.is_from_journal).count();
         let first = self.lines.get(known).map_or(self.next_serial, |line| line.serial);
         self.lines.drain(..known);
@@ -178,21 +176,18 @@ impl EventLog {
     }
 
     /// Serial number of the newest line.
-    #[must_use]
-    pub fn newest(&self) -> Option<u64> {
+    pub(crate) fn newest(&self) -> Option<u64> {
         self.lines.back().map(|line| line.serial)
     }
 
     /// Returns the line with this serial number.
-    #[must_use]
-    pub fn line(&self, serial: u64) -> Option<&EventLine> {
+    pub(crate) fn line(&self, serial: u64) -> Option<&EventLine> {
         // Use a binary search, because rewinding a simulation leaves gaps in the serial numbers.
         self.lines.get(self.lines.binary_search_by_key(&serial, |line| line.serial).ok()?)
     }
 }
 
 /// Returns an event's cluster time, which is negative for events before this session.
-#[must_use]
-pub fn event_time_us(line: &EventLine) -> i64 {
+pub(crate) fn event_time_us(line: &EventLine) -> i64 {
     if line.is_from_journal { -line.at_us.cast_signed() } else { line.at_us.cast_signed() }
 }

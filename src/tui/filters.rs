@@ -1,7 +1,7 @@
 //! The column names of the node table, and the word matching that all filters use.
 
 /// The names of the columns that can be chosen for the table of nodes.
-pub const COLUMNS: [&str; 25] = [
+pub(crate) const COLUMNS: [&str; 25] = [
     "term",
     "vote",
     "follows",
@@ -33,8 +33,7 @@ pub const COLUMNS: [&str; 25] = [
 const PINS_MAX: usize = 3;
 
 /// Returns whether `text` contains every word of `filter`, ignoring case.
-#[must_use]
-pub fn matches_filter(filter: &str, text: &str) -> bool {
+pub(crate) fn matches_filter(filter: &str, text: &str) -> bool {
     let text = text.to_lowercase();
     filter.split_whitespace().all(|word| text.contains(&word.to_lowercase()))
 }

@@ -20,7 +20,7 @@ const FLIGHTS_MAX: usize = 48;
 
 /// A message on the screen.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Flight {
+pub(crate) struct Flight {
     pub from: NodeId,
     pub message: SentMessage,
     /// A heartbeat, or the reply to one.
@@ -31,27 +31,24 @@ pub struct Flight {
 
 impl Flight {
     /// Returns the message's progress, from 0 at the sender to 1 at the receiver.
-    #[must_use]
-    pub fn progress(&self) -> f64 {
+    pub(crate) fn progress(&self) -> f64 {
         let part = self.age_ms as f64 / self.duration_ms.max(1) as f64;
         if self.is_lost() { part.min(0.5) } else { part.min(1.0) }
     }
 
     /// Returns whether the message is lost and has reached the end of its animation path.
-    #[must_use]
-    pub fn has_vanished(&self) -> bool {
+    pub(crate) fn has_vanished(&self) -> bool {
         self.is_lost() && self.age_ms * 2 >= self.duration_ms
     }
 
-    #[must_use]
-    pub const fn is_lost(&self) -> bool {
+    pub(crate) const fn is_lost(&self) -> bool {
         self.message.due_us.is_none()
     }
 }
 
 /// All messages on the screen.
 #[derive(Clone, Debug, Default)]
-pub struct Flights {
+pub(crate) struct Flights {
     drawn: VecDeque<Flight>,
     /// The newest message, by sender, receiver and kind.
     seen: BTreeMap<(NodeId, NodeId, MessageKind), SentMessage>,
@@ -59,7 +56,7 @@ pub struct Flights {
 
 impl Flights {
     /// Adds the messages that were sent since the last view.
-    pub fn observe(&mut self, view: &ClusterView) {
+    pub(crate) fn observe(&mut self, view: &ClusterView) {
         if !view.pace.is_slow() {
             *self = Self::default();
             return;
@@ -80,8 +77,7 @@ impl Flights {
     }
 
     /// Returns the messages that were in flight at the time of `view`, at their positions then.
-    #[must_use]
-    pub fn at(view: &ClusterView) -> Self {
+    pub(crate) fn at(view: &ClusterView) -> Self {
         let flight = |(from, message): (NodeId, SentMessage)| {
             let due_us = message.due_us.filter(|due_us| *due_us >= view.now_us)?;
             let age_ms = real_ms(view, view.now_us.checked_sub(message.sent_us)?);
@@ -114,7 +110,7 @@ impl Flights {
     }
 
     /// Advances the messages by this much real time.
-    pub fn advance(&mut self, by_ms: u64) {
+    pub(crate) fn advance(&mut self, by_ms: u64) {
         for flight in &mut self.drawn {
             flight.age_ms = flight.age_ms.saturating_add(by_ms);
         }
@@ -122,12 +118,11 @@ impl Flights {
     }
 
     /// Returns the messages, oldest first.
-    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Flight> {
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &Flight> {
         self.drawn.iter()
     }
 
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.drawn.is_empty()
     }
 }
@@ -151,8 +146,7 @@ fn real_ms(view: &ClusterView, us: u64) -> u64 {
 }
 
 /// Describes a message for readers who do not know the protocol.
-#[must_use]
-pub fn describe_message(message: &SentMessage) -> String {
+pub(crate) fn describe_message(message: &SentMessage) -> String {
     let says = |yes: &str, no: &str, neither: &str| match message.is_success {
         Some(true) => yes.to_owned(),
         Some(false) => no.to_owned(),

@@ -57,7 +57,7 @@ pub struct Glyphs {
 }
 
 /// The default symbols.
-pub const UNICODE: Glyphs = Glyphs {
+const UNICODE: Glyphs = Glyphs {
     leader: "★",
     follower: "○",
     learner: "◌",
@@ -98,7 +98,7 @@ pub const UNICODE: Glyphs = Glyphs {
 };
 
 /// The symbols for terminals and fonts without Unicode support.
-pub const ASCII: Glyphs = Glyphs {
+pub(crate) const ASCII: Glyphs = Glyphs {
     leader: "*",
     follower: "o",
     learner: "+",
@@ -140,15 +140,13 @@ pub const ASCII: Glyphs = Glyphs {
 
 impl Glyphs {
     /// Returns the ASCII set or the Unicode set.
-    #[must_use]
-    pub const fn of(ascii: bool) -> &'static Self {
+    pub(crate) const fn of(ascii: bool) -> &'static Self {
         if ascii { &ASCII } else { &UNICODE }
     }
 
     /// In the ASCII set, replaces the dashboard's Unicode punctuation and arrows with ASCII. Other
     /// characters are unchanged.
-    #[must_use]
-    pub fn transliterate<'a>(&self, text: &'a str) -> Cow<'a, str> {
+    pub(crate) fn transliterate<'a>(&self, text: &'a str) -> Cow<'a, str> {
         if self.ellipsis == UNICODE.ellipsis || text.is_ascii() {
             return Cow::Borrowed(text);
         }
@@ -173,16 +171,14 @@ impl Glyphs {
     }
 
     /// Returns the bar symbol for a fraction between 0 and 1.
-    #[must_use]
-    pub fn level(&self, part: f64) -> &'static str {
+    pub(crate) fn level(&self, part: f64) -> &'static str {
         let last = self.levels.len() - 1;
         // Clamp the index to the valid range. NaN becomes 0.
         self.levels[((part * last as f64).round().max(0.0) as usize).min(last)]
     }
 
     /// Returns the symbol for a node's role or run state.
-    #[must_use]
-    pub fn node(&self, node: &NodeView) -> &'static str {
+    pub(crate) fn node(&self, node: &NodeView) -> &'static str {
         match (&node.run_state, node.role) {
             (RunState::Crashed { .. }, _) => self.down,
             (RunState::Halted { .. }, _) => self.halted,
@@ -204,8 +200,7 @@ const PLAIN_TERMINALS: [&str; 7] = ["vt", "ansi", "linux", "cons25", "sun", "wy"
 
 /// Returns whether the locale uses UTF-8 and the terminal supports Unicode. `env_var` reads an
 /// environment variable.
-#[must_use]
-pub fn has_unicode(env_var: impl Fn(&str) -> Option<String>) -> bool {
+pub(crate) fn has_unicode(env_var: impl Fn(&str) -> Option<String>) -> bool {
     let term = env_var("TERM").unwrap_or_default();
     if PLAIN_TERMINALS.iter().any(|plain| term.starts_with(plain)) {
         return false;

@@ -40,10 +40,10 @@ const ESC: u8 = 0x1b;
 /// print two ambiguous-width symbols, ask for the cursor position, and erase the symbols. The last
 /// query asks for the device attributes. Every terminal answers it, so its reply marks the end.
 /// Without replies, the defaults apply.
-pub const STARTUP_QUERIES: &str = "\x1b]11;?\x1b\\\x1b[?2026$p\x1b[H●○\x1b[6n\x1b[H\x1b[K\x1b[c";
+pub(crate) const STARTUP_QUERIES: &str = "\x1b]11;?\x1b\\\x1b[?2026$p\x1b[H●○\x1b[6n\x1b[H\x1b[K\x1b[c";
 
 /// How long the first frame waits for the terminal's replies, which decide the colors.
-pub const REPLY_TIMEOUT: Duration = Duration::from_millis(150);
+pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_millis(150);
 
 /// The parser's position within an escape sequence.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -71,7 +71,7 @@ enum ParseState {
 
 /// An incremental parser for terminal input.
 #[derive(Debug, Default)]
-pub struct InputParser {
+pub(crate) struct InputParser {
     state: ParseState,
     begun_ms: u64,
     last_ms: u64,
@@ -86,13 +86,12 @@ pub struct InputParser {
 impl InputParser {
     /// Creates a parser that expects replies to the startup queries, including a cursor position
     /// report.
-    #[must_use]
-    pub fn expecting_replies() -> Self {
+    pub(crate) fn expecting_replies() -> Self {
         Self { expects_replies: true, ..Self::default() }
     }
 
     /// Parses bytes that arrived at `now_ms`, and appends the resulting events to `events`.
-    pub fn read(&mut self, bytes: &[u8], now_ms: u64, events: &mut Vec<UiEvent>) {
+    pub(crate) fn read(&mut self, bytes: &[u8], now_ms: u64, events: &mut Vec<UiEvent>) {
         self.expire(now_ms, events);
         for byte in bytes {
             self.last_ms = now_ms;
@@ -101,8 +100,7 @@ impl InputParser {
     }
 
     /// Returns when the current sequence times out, unless more bytes arrive.
-    #[must_use]
-    pub fn deadline_ms(&self) -> Option<u64> {
+    pub(crate) fn deadline_ms(&self) -> Option<u64> {
         match self.state {
             ParseState::Nothing => None,
             ParseState::Escape | ParseState::TwoEscapes => Some(self.last_ms + ESCAPE_TIMEOUT_MS),
@@ -113,7 +111,7 @@ impl InputParser {
     }
 
     /// Ends the current sequence if it has timed out.
-    pub fn expire(&mut self, now_ms: u64, events: &mut Vec<UiEvent>) {
+    pub(crate) fn expire(&mut self, now_ms: u64, events: &mut Vec<UiEvent>) {
         if self.deadline_ms().is_none_or(|due_ms| now_ms < due_ms) {
             return;
         }
@@ -423,8 +421,7 @@ pub enum TerminalReply {
 }
 
 /// Parses an OSC reply, given the bytes between `ESC ]` and the terminator.
-#[must_use]
-pub fn parse_osc_reply(text: &[u8]) -> Option<TerminalReply> {
+fn parse_osc_reply(text: &[u8]) -> Option<TerminalReply> {
     let color = str::from_utf8(text).ok()?.strip_prefix("11;")?;
     let parts = color.strip_prefix("rgb:").or_else(|| color.strip_prefix("rgba:"))?;
     let mut parts = parts.split('/').map(|part| {
@@ -436,8 +433,7 @@ pub fn parse_osc_reply(text: &[u8]) -> Option<TerminalReply> {
 }
 
 /// Parses a CSI reply, given the bytes after `ESC [`. Returns `None` for other sequences.
-#[must_use]
-pub fn parse_csi_reply(bytes: &[u8]) -> Option<TerminalReply> {
+fn parse_csi_reply(bytes: &[u8]) -> Option<TerminalReply> {
     match bytes {
         // Synchronized output is enabled, or can be enabled.
         b"?2026;1$y" | b"?2026;2$y" => Some(TerminalReply::SynchronizedOutput),
@@ -449,8 +445,7 @@ pub fn parse_csi_reply(bytes: &[u8]) -> Option<TerminalReply> {
 }
 
 /// Reads the background brightness from `COLORFGBG`, which some terminals set instead of replying.
-#[must_use]
-pub fn parse_colorfgbg(colorfgbg: &str) -> Option<TerminalReply> {
+pub(crate) fn parse_colorfgbg(colorfgbg: &str) -> Option<TerminalReply> {
     let background: u8 = colorfgbg.rsplit(';').next()?.parse().ok()?;
     Some(TerminalReply::Background { is_light: matches!(background, 7 | 9..=15) })
 }

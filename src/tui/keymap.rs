@@ -10,7 +10,7 @@ use crate::util::text::{nearest, sanitize_str};
 
 /// The result of looking up a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KeyMatch {
+pub(crate) enum KeyMatch {
     /// The keys start this action.
     Action(Action),
     /// Another key must follow: see [`Keymap::continuations`].
@@ -49,7 +49,7 @@ fn normalize(keys: &str) -> Result<String, String> {
 impl Keymap {
     /// Creates the default keymap with `changes` applied. An error holds the action's name and a
     /// message.
-    pub fn with_overrides(changes: &[(&str, Vec<String>)]) -> Result<Self, (String, String)> {
+    pub(crate) fn with_overrides(changes: &[(&str, Vec<String>)]) -> Result<Self, (String, String)> {
         let mut map = Self::default();
         let mut changed: Vec<(usize, Vec<String>)> = Vec::new();
         for (name, keys) in changes {
@@ -86,8 +86,7 @@ impl Keymap {
 
     /// Checks the user's key bindings for `action`, and returns the first problem. `changed` names
     /// all the actions that the user has rebound.
-    #[must_use]
-    pub fn problem(&self, action: &str, changed: &[&str]) -> Option<String> {
+    pub(crate) fn problem(&self, action: &str, changed: &[&str]) -> Option<String> {
         let (row, bindings) = self.rows().find(|(row, _)| row.name == action)?;
         let continues = |long: &str, short: &str| long.strip_prefix(short).is_some_and(|rest| rest.starts_with(' '));
         bindings.iter().filter(|binding| !row.keys.contains(&binding.as_ref())).find_map(|binding| {
@@ -122,14 +121,12 @@ impl Keymap {
     }
 
     /// Returns the keys of an action.
-    #[must_use]
-    pub fn keys(&self, row: &Binding) -> &[Cow<'static, str>] {
+    pub(crate) fn keys(&self, row: &Binding) -> &[Cow<'static, str>] {
         self.rows().find(|(known, _)| known.name == row.name).map_or(&[], |(_, keys)| keys)
     }
 
     /// Returns the keys of an action as hints and the help show them.
-    #[must_use]
-    pub fn key_label(&self, row: &Binding) -> Cow<'static, str> {
+    pub(crate) fn key_label(&self, row: &Binding) -> Cow<'static, str> {
         let keys = self.keys(row);
         if keys.iter().eq(row.keys.iter()) {
             Cow::Borrowed(row.key_label)
@@ -139,15 +136,13 @@ impl Keymap {
     }
 
     /// Returns the first key of an action, for use in messages.
-    #[must_use]
-    pub fn key_of(&self, action: BrowseAction) -> &str {
+    pub(crate) fn key_of(&self, action: BrowseAction) -> &str {
         let keys = self.rows().find(|(row, _)| row.action == Action::Browse(action)).map(|(_, keys)| keys);
         keys.and_then(|keys| keys.first()).map_or("(no key)", |key| if key == "space" { "Space" } else { key })
     }
 
     /// Looks up a key among the bindings of `context` and the global bindings.
-    #[must_use]
-    pub fn lookup(&self, context: Context, key: Key) -> KeyMatch {
+    pub(crate) fn lookup(&self, context: Context, key: Key) -> KeyMatch {
         let wanted = key.to_string();
         let is_typing = key.is_text() && matches!(context, Context::Prompt | Context::Form);
         let here = || {
@@ -161,14 +156,12 @@ impl Keymap {
     }
 
     /// Returns whether a key stands for this action on the main screen.
-    #[must_use]
-    pub fn is_bound_to(&self, key: Key, action: BrowseAction) -> bool {
+    pub(crate) fn is_bound_to(&self, key: Key, action: BrowseAction) -> bool {
         self.lookup(Context::Browse, key) == KeyMatch::Action(Action::Browse(action))
     }
 
     /// Returns the keys that can follow a prefix, and their actions.
-    #[must_use]
-    pub fn continuations(&self, context: Context, prefix: Key) -> Vec<(Key, &'static Binding)> {
+    pub(crate) fn continuations(&self, context: Context, prefix: Key) -> Vec<(Key, &'static Binding)> {
         let prefix = format!("{prefix} ");
         let mut found = Vec::new();
         for (row, keys) in self.rows().filter(|(row, _)| [context, Context::Everywhere].contains(&row.context)) {

@@ -49,23 +49,23 @@ pub struct PaneLayout {
 }
 
 impl PaneLayout {
-    pub const fn focus(&self) -> Pane {
+    pub(crate) const fn focus(&self) -> Pane {
         self.focus
     }
 
-    pub fn set_focus(&mut self, focus: Pane) {
+    pub(crate) fn set_focus(&mut self, focus: Pane) {
         self.focus = focus;
     }
 
-    pub const fn is_zoomed(&self) -> bool {
+    pub(crate) const fn is_zoomed(&self) -> bool {
         self.is_zoomed
     }
 
-    pub fn set_zoomed(&mut self, is_zoomed: bool) {
+    pub(crate) fn set_zoomed(&mut self, is_zoomed: bool) {
         self.is_zoomed = is_zoomed;
     }
 
-    pub const fn shows_diagram(&self) -> bool {
+    pub(crate) const fn shows_diagram(&self) -> bool {
         self.shows_diagram
     }
 
@@ -73,16 +73,16 @@ impl PaneLayout {
         self.shows_diagram = shows_diagram;
     }
 
-    pub const fn is_automatic(&self) -> bool {
+    pub(crate) const fn is_automatic(&self) -> bool {
         self.is_automatic
     }
 
-    pub fn set_automatic(&mut self, is_automatic: bool) {
+    pub(crate) fn set_automatic(&mut self, is_automatic: bool) {
         self.is_automatic = is_automatic;
     }
 
     /// Shows or hides the diagram at the user's request, which ends the automatic layout.
-    pub fn toggle_diagram(&mut self) {
+    pub(crate) fn toggle_diagram(&mut self) {
         self.shows_diagram = !self.shows_diagram;
         self.is_automatic = false;
         self.focus = Pane::Nodes;
@@ -91,7 +91,7 @@ impl PaneLayout {
 
 /// The size class of the terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SizeClass {
+pub(crate) enum SizeClass {
     /// Below 40x10: one line.
     Line,
     /// Below 60x16: one pane and the verdict.
@@ -102,7 +102,7 @@ pub enum SizeClass {
 
 /// The area of each panel. Panels with an empty area are not drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Areas {
+pub(crate) struct Areas {
     pub class: SizeClass,
     /// Whether panes have a full border instead of only a top line.
     pub boxed: bool,
@@ -136,8 +136,7 @@ pub struct Areas {
 }
 
 /// Computes the panel areas for a screen of the given size.
-#[must_use]
-pub fn areas(width: u16, height: u16, state: &State) -> Areas {
+pub(crate) fn areas(width: u16, height: u16, state: &State) -> Areas {
     let none = Rect::ZERO;
     let class = match (width, height) {
         (w, h) if w < SINGLE.0 || h < SINGLE.1 => SizeClass::Line,
@@ -190,7 +189,7 @@ fn header_rows(state: &State) -> u16 {
 /// Decides whether to show the diagram, unless the user has chosen a layout. It is shown for a
 /// small cluster whose clock is slow enough to watch messages. The node table must still fit as
 /// well.
-pub fn apply_automatic(state: &mut State) {
+pub(crate) fn apply_automatic(state: &mut State) {
     if state.layout.is_automatic {
         let is_slowed = state.view.pace.is_slow();
         let is_small = state.view.nodes.len() <= usize::from(ALL_NODES_UP_TO);
@@ -358,39 +357,33 @@ impl Areas {
     }
 
     /// Returns the area inside a pane's frame.
-    #[must_use]
-    pub fn inner(&self, pane: Rect) -> Rect {
+    pub(crate) fn inner(&self, pane: Rect) -> Rect {
         inner(pane, self.boxed)
     }
 
     /// Returns how many nodes fit in the table.
-    #[must_use]
-    pub fn node_rows(&self) -> u16 {
+    pub(crate) fn node_rows(&self) -> u16 {
         self.inner(self.nodes).height.saturating_sub(1)
     }
 
-    #[must_use]
-    pub fn event_rows(&self) -> u16 {
+    pub(crate) fn event_rows(&self) -> u16 {
         self.inner(self.events).height
     }
 
     /// Returns the width of the node labels in the log pane, or 0 if the adjacent table shows them.
-    #[must_use]
-    pub fn log_label_width(&self, state: &State) -> u16 {
+    pub(crate) fn log_label_width(&self, state: &State) -> u16 {
         if self.is_joined { 0 } else { name_width(state) + 4 }
     }
 
     /// Returns the width available for log cells.
-    #[must_use]
-    pub fn log_cells_width(&self, state: &State) -> u16 {
+    pub(crate) fn log_cells_width(&self, state: &State) -> u16 {
         // Reserve one column after the last cell for the overflow marker.
         self.inner(self.log).width.saturating_sub(self.log_label_width(state) + 1)
     }
 }
 
 /// Returns the area inside a pane's frame.
-#[must_use]
-pub const fn inner(pane: Rect, boxed: bool) -> Rect {
+pub(crate) const fn inner(pane: Rect, boxed: bool) -> Rect {
     let side = if boxed { 1 } else { 0 };
     Rect {
         x: pane.x + side,
@@ -401,8 +394,7 @@ pub const fn inner(pane: Rect, boxed: bool) -> Rect {
 }
 
 /// Returns the width of the longest node name.
-#[must_use]
-pub fn name_width(state: &State) -> u16 {
+pub(crate) fn name_width(state: &State) -> u16 {
     let width = |node: &NodeView| match &node.label {
         Some(label) => (crate::util::text::width(&label.name) as u16).min(state.display.width() / 4),
         None => digits(node.id.0) + 1,
@@ -411,8 +403,7 @@ pub fn name_width(state: &State) -> u16 {
 }
 
 /// Returns the last index of the longest log, or 0 if all logs are empty.
-#[must_use]
-pub fn log_end(state: &State) -> u64 {
+pub(crate) fn log_end(state: &State) -> u64 {
     let view = &state.view;
     let leader = view
         .leader()
@@ -428,13 +419,12 @@ pub fn log_end(state: &State) -> u64 {
 }
 
 /// Returns how many decimal digits a number has.
-#[must_use]
-pub fn digits(number: u64) -> u16 {
+pub(crate) fn digits(number: u64) -> u16 {
     number.checked_ilog10().map_or(1, |log| log as u16 + 1)
 }
 
 /// Splits `area` from top to bottom.
-pub fn split_rows<const N: usize>(area: Rect, heights: [Constraint; N]) -> [Rect; N] {
+pub(crate) fn split_rows<const N: usize>(area: Rect, heights: [Constraint; N]) -> [Rect; N] {
     // ratatui caches layouts by area. Pass only the height, so that one cached layout serves every
     // width and position.
     let rows: [Rect; N] = Layout::vertical(heights).areas(Rect::new(0, 0, 1, area.height));
@@ -442,14 +432,13 @@ pub fn split_rows<const N: usize>(area: Rect, heights: [Constraint; N]) -> [Rect
 }
 
 /// Splits `area` from left to right.
-pub fn split_columns<const N: usize>(area: Rect, widths: [Constraint; N]) -> [Rect; N] {
+pub(crate) fn split_columns<const N: usize>(area: Rect, widths: [Constraint; N]) -> [Rect; N] {
     let columns: [Rect; N] = Layout::horizontal(widths).areas(Rect::new(0, 0, area.width, 1));
     columns.map(|column| Rect { x: area.x + column.x, width: column.width, ..area })
 }
 
 /// Returns a rectangle of at most the given size, centered in `area`.
-#[must_use]
-pub fn centered(area: Rect, columns: u16, rows: u16) -> Rect {
+pub(crate) fn centered(area: Rect, columns: u16, rows: u16) -> Rect {
     let (width, height) = (columns.min(area.width), rows.min(area.height));
     Rect { x: area.x + (area.width - width) / 2, y: area.y + (area.height - height) / 2, width, height }
 }

@@ -9,8 +9,7 @@ use crate::util::units::duration;
 
 /// Returns the event in plain words, if it is a milestone. `dropped` is the first command among the
 /// entries that the event removes.
-#[must_use]
-pub fn describe(
+pub(crate) fn describe(
     view: &ClusterView,
     cluster_event: &ClusterEvent,
     message: &str,
@@ -84,8 +83,7 @@ fn without_reference(message: &str) -> &str {
 }
 
 /// Returns whether an answer only repeats what an event or the header shows.
-#[must_use]
-pub fn is_echo(operation: &Operation, answer: &Answer) -> bool {
+pub(crate) fn is_echo(operation: &Operation, answer: &Answer) -> bool {
     let is_shown = match operation {
         // These disk faults show no effect until later, so the answer is the user's only
         // confirmation.
@@ -99,7 +97,6 @@ pub fn is_echo(operation: &Operation, answer: &Answer) -> bool {
     is_shown && answer.is_ok()
 }
 
-#[must_use]
-pub const fn changes_clock(operation: &Operation) -> bool {
+pub(crate) const fn changes_clock(operation: &Operation) -> bool {
     matches!(operation, Operation::Stop | Operation::Resume | Operation::Pace(_))
 }

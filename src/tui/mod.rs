@@ -52,13 +52,13 @@ use self::keymap::Keymap;
 use self::theme::{Depth, ThemeError};
 use crate::drill::scene::Scene;
 use crate::recording::file::RecordingError;
-pub use app::{run, run_replay as replay};
-pub use drill_task::WriteReport;
+pub(crate) use app::{run, run_replay as replay};
+pub(crate) use drill_task::WriteReport;
 pub use terminal::restore;
 
 /// The dashboard's settings.
 #[derive(Clone, Debug)]
-pub struct TuiOptions {
+pub(crate) struct TuiOptions {
     /// A theme name, the path of a theme file, or `auto` to match the terminal's background.
     pub theme: String,
     /// The color depth, or `None` to detect it from the environment.
@@ -119,14 +119,13 @@ impl Default for TuiOptions {
 }
 
 /// Returns whether a terminal with this `TERM` value supports the dashboard.
-#[must_use]
-pub fn can_draw(term: Option<&str>) -> bool {
+pub(crate) fn can_draw(term: Option<&str>) -> bool {
     !matches!(term.unwrap_or_default(), "" | "dumb" | "unknown" | "emacs" | "vt52" | "network" | "dialup")
 }
 
 /// The reason why the dashboard exited.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ExitReason {
+pub(crate) enum ExitReason {
     /// The user quit.
     Quit,
     /// The process received this signal.
@@ -141,7 +140,7 @@ pub enum ExitReason {
 
 /// Why the console could not run.
 #[derive(Debug, thiserror::Error)]
-pub enum TuiError {
+pub(crate) enum TuiError {
     /// The theme cannot be used.
     #[error(transparent)]
     Theme(#[from] ThemeError),
@@ -157,6 +156,6 @@ pub enum TuiError {
 }
 
 /// Validates the options, so that errors are reported before a cluster starts.
-pub fn check(options: &TuiOptions) -> Result<(), TuiError> {
+pub(crate) fn check(options: &TuiOptions) -> Result<(), TuiError> {
     Ok(CurrentTheme::new(options).map(|_| ())?)
 }

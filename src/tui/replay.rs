@@ -29,7 +29,7 @@ const STARTUP_MS: u64 = 8_000;
 const READ_ONLY: Supported = Supported::No("history is read-only");
 
 /// The capabilities of a replay, which allow no operations.
-pub const CAPABILITIES: Capabilities = Capabilities {
+pub(crate) const CAPABILITIES: Capabilities = Capabilities {
     crash: READ_ONLY,
     restart: READ_ONLY,
     pause: READ_ONLY,
@@ -68,16 +68,14 @@ pub struct Replay {
 
 impl Replay {
     /// Creates a replay of the live session, positioned at its end.
-    #[must_use]
-    pub fn from_session(state: &State, recording: Recording) -> Self {
+    pub(crate) fn from_session(state: &State, recording: Recording) -> Self {
         let events = state.events.clone();
         let entry_history = state.entry_history.clone();
         Self::new(recording, events, entry_history, Arc::clone(&state.view.history), true)
     }
 
     /// Creates a replay of a recording from a file, positioned at its start.
-    #[must_use]
-    pub fn from_recording(recording: Recording, grammar: Grammar) -> Self {
+    pub(crate) fn from_recording(recording: Recording, grammar: Grammar) -> Self {
         let mut state = State::new(Arc::default(), CAPABILITIES);
         state.session.set_grammar(grammar);
         state.events.keeps_all = true;
@@ -132,7 +130,7 @@ impl Replay {
     /// Moves to the first moment at which all nodes follow a leader. If there is none, moves to the
     /// first report. Only the blocks within `STARTUP_MS` are searched, so that an outage at the
     /// start of a recording is not skipped.
-    pub fn skip_startup(&mut self) {
+    pub(crate) fn skip_startup(&mut self) {
         let until_ms = self.position.first_ms + STARTUP_MS;
         let blocks = self.recording.blocks.iter().take_while(|block| block.first_ms <= until_ms);
         let records = blocks.flat_map(|block| block.records().unwrap_or_default());
@@ -148,15 +146,13 @@ impl Replay {
     }
 
     /// Returns the layout that the user saw at this moment, if it was recorded.
-    #[must_use]
-    pub fn layout(&self) -> Option<RecordedLayout> {
+    pub(crate) fn layout(&self) -> Option<RecordedLayout> {
         self.layouts.iter().rfind(|(at_ms, _)| *at_ms <= self.position.at_ms).map(|(_, layout)| *layout)
     }
 
     /// Returns the milliseconds since the previous cluster change and until the next, for a
     /// recording from a file. The start and end of the recording count as changes.
-    #[must_use]
-    pub fn distance_to_changes_ms(&self) -> (u64, u64) {
+    pub(crate) fn distance_to_changes_ms(&self) -> (u64, u64) {
         let Position { at_ms, first_ms, last_ms, .. } = self.position;
         let (past, future) = self.changes_ms.split_at(self.changes_ms.partition_point(|ms| *ms <= at_ms));
         (
@@ -166,13 +162,11 @@ impl Replay {
     }
 
     /// Returns all events of the recording, oldest first.
-    #[must_use]
-    pub const fn events(&self) -> &EventLog {
+    pub(crate) const fn events(&self) -> &EventLog {
         &self.events
     }
 
-    #[must_use]
-    pub const fn position(&self) -> &Position {
+    pub(crate) const fn position(&self) -> &Position {
         &self.position
     }
 
@@ -184,7 +178,7 @@ impl Replay {
     }
 
     /// Moves the playback position. Returns `false` on an attempt to move past the end.
-    pub fn seek(&mut self, seek: Seek) -> bool {
+    pub(crate) fn seek(&mut self, seek: Seek) -> bool {
         let Position { at_ms, first_ms, last_ms, .. } = self.position;
         match seek {
             Seek::Step { forward } => {
@@ -224,7 +218,7 @@ impl Replay {
     }
 
     /// Advances playback by `elapsed_ms` of real time. Returns `false` once the end is reached.
-    pub fn play(&mut self, elapsed_ms: u64) -> bool {
+    pub(crate) fn play(&mut self, elapsed_ms: u64) -> bool {
         let (recorded, real) = SPEEDS[self.position.speed];
         let to_ms = self.position.at_ms + (elapsed_ms * recorded / real).max(1);
         self.seek_to_ms(to_ms.min(self.position.last_ms));
@@ -300,8 +294,7 @@ impl Replay {
     }
 
     /// Returns the cluster view at the playback position.
-    #[must_use]
-    pub fn view(&self) -> Arc<ClusterView> {
+    pub(crate) fn view(&self) -> Arc<ClusterView> {
         let here = self.records.iter().take(self.played).rev().find_map(|recorded| view_in(&recorded.record));
         // A block may start with events before its first view, so fall back to earlier blocks.
         let before = || {
@@ -317,7 +310,7 @@ impl Replay {
     }
 
     /// Loads the current moment into `state`, keeping the user's layout, colors and selection.
-    pub fn show(&self, state: &mut State) {
+    pub(crate) fn show(&self, state: &mut State) {
         let view = self.view();
         let is_played = |line: &&EventLine| event_time_us(line) <= view.now_us.cast_signed();
         let past = || self.events.lines.iter().filter(is_played);

@@ -22,30 +22,30 @@ pub struct Requests {
 }
 
 impl Requests {
-    pub fn pending(&self) -> &[PendingOperation] {
+    pub(crate) fn pending(&self) -> &[PendingOperation] {
         &self.pending
     }
 
-    pub fn calls(&self) -> &ClientCalls {
+    pub(crate) fn calls(&self) -> &ClientCalls {
         &self.calls
     }
 
     /// Returns the id that the next operation will get.
-    pub const fn next_id(&self) -> OperationId {
+    pub(crate) const fn next_id(&self) -> OperationId {
         self.last_id + 1
     }
 
-    pub fn last_line(&self) -> Option<&str> {
+    pub(crate) fn last_line(&self) -> Option<&str> {
         self.last_line.as_deref()
     }
 
     #[cfg(test)]
-    pub fn set_last_line(&mut self, line: Option<String>) {
+    pub(crate) fn set_last_line(&mut self, line: Option<String>) {
         self.last_line = line;
     }
 
     /// Records `operation` as pending, and returns the request to send. `line` is its command line.
-    pub fn begin(&mut self, operation: Operation, line: String, view: &ClusterView) -> Request {
+    pub(crate) fn begin(&mut self, operation: Operation, line: String, view: &ClusterView) -> Request {
         let id = self.next_id();
         self.last_id = id;
         self.calls.begin(id, &operation, &line, view.now_us);
@@ -60,7 +60,7 @@ impl Requests {
     }
 
     /// Records an answer, and returns the operation that was waiting for it.
-    pub fn finish(&mut self, id: OperationId, answer: &Answer, now_us: u64) -> Option<PendingOperation> {
+    pub(crate) fn finish(&mut self, id: OperationId, answer: &Answer, now_us: u64) -> Option<PendingOperation> {
         let index = self.pending.iter().position(|pending| pending.id == id)?;
         let mut finished = self.pending.remove(index);
         self.calls.end(id, answer, now_us);
@@ -70,29 +70,29 @@ impl Requests {
         Some(finished)
     }
 
-    pub fn clear_pending(&mut self) {
+    pub(crate) fn clear_pending(&mut self) {
         self.pending.clear();
     }
 
     /// Removes and returns the undo step of the newest active fault.
-    pub fn pop_undo(&mut self, view: &ClusterView) -> Option<UndoStep> {
+    pub(crate) fn pop_undo(&mut self, view: &ClusterView) -> Option<UndoStep> {
         self.undo.pop(view)
     }
 
     /// Makes the dashboard quit once the next operation has succeeded.
-    pub fn quit_after_next(&mut self) {
+    pub(crate) fn quit_after_next(&mut self) {
         self.quit_after = Some(self.next_id());
     }
 
     /// Returns whether the dashboard should quit if the operation `id` succeeds.
-    pub fn quits_after(&self, id: OperationId) -> bool {
+    pub(crate) fn quits_after(&self, id: OperationId) -> bool {
         self.quit_after == Some(id)
     }
 }
 
 /// A fault and the operations that undo it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UndoStep {
+pub(crate) struct UndoStep {
     /// The fault as a sanitized command line.
     pub line: String,
     pub operations: Vec<Operation>,
@@ -100,10 +100,10 @@ pub struct UndoStep {
 
 /// The faults that this console injected, oldest first.
 #[derive(Clone, Debug, Default)]
-pub struct UndoStack(Vec<UndoStep>);
+pub(crate) struct UndoStack(Vec<UndoStep>);
 
 impl UndoStack {
-    pub fn push(&mut self, step: UndoStep) {
+    pub(crate) fn push(&mut self, step: UndoStep) {
         self.0.push(step);
         if self.0.len() > MAX_UNDO_STEPS {
             self.0.remove(0);
@@ -111,7 +111,7 @@ impl UndoStack {
     }
 
     /// Removes and returns the newest active fault, discarding faults that have already ended.
-    pub fn pop(&mut self, view: &ClusterView) -> Option<UndoStep> {
+    pub(crate) fn pop(&mut self, view: &ClusterView) -> Option<UndoStep> {
         while let Some(step) = self.0.pop() {
             if step.operations.iter().any(|operation| is_needed(view, operation)) {
                 return Some(step);
@@ -137,7 +137,7 @@ fn is_needed(view: &ClusterView, operation: &Operation) -> bool {
 
 /// An operation that is not answered yet.
 #[derive(Clone, Debug)]
-pub struct PendingOperation {
+pub(crate) struct PendingOperation {
     /// The request id.
     pub id: OperationId,
     /// The operation as a sanitized command line.

@@ -1,7 +1,7 @@
 //! Positions in a recording, and the ways to move between them.
 
 /// The playback speeds, as ratios of recorded time to real time.
-pub const SPEEDS: [(u64, u64); 8] = [(1, 20), (1, 10), (1, 5), (1, 2), (1, 1), (2, 1), (5, 1), (20, 1)];
+pub(crate) const SPEEDS: [(u64, u64); 8] = [(1, 20), (1, 10), (1, 5), (1, 2), (1, 1), (2, 1), (5, 1), (20, 1)];
 
 /// A playback command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -115,18 +115,18 @@ impl State {
     }
 
     /// Computes the panel areas for the current terminal size.
-    pub fn areas(&self) -> Areas {
+    pub(crate) fn areas(&self) -> Areas {
         layout::areas(self.display.width, self.display.height, self)
     }
 
     /// Returns the active symbol set.
-    pub const fn glyphs(&self) -> &'static Glyphs {
+    pub(crate) const fn glyphs(&self) -> &'static Glyphs {
         Glyphs::of(self.display.is_ascii)
     }
 
     /// Copies the user's layout, filters and selection from `other`, such as at the end of a
     /// replay.
-    pub fn copy_preferences(&mut self, other: &Self) {
+    pub(crate) fn copy_preferences(&mut self, other: &Self) {
         self.layout = other.layout;
         self.display.is_ascii = other.display.is_ascii;
         self.display.is_animated = other.display.is_animated;
@@ -136,14 +136,12 @@ impl State {
     }
 
     /// Returns the session's real time in microseconds, extrapolated from the last view.
-    #[must_use]
-    pub fn real_us(&self) -> u64 {
+    pub(crate) fn real_us(&self) -> u64 {
         self.view.real_us + self.since_view_us()
     }
 
     /// Returns the real time since the last view arrived, in microseconds.
-    #[must_use]
-    pub fn since_view_us(&self) -> u64 {
+    fn since_view_us(&self) -> u64 {
         if self.replay.is_some() {
             return 0;
         }
@@ -151,41 +149,35 @@ impl State {
     }
 
     /// Returns what remains of a countdown that stood at `left_us` in the last view.
-    #[must_use]
-    pub fn left_us(&self, left_us: u64) -> u64 {
+    pub(crate) fn left_us(&self, left_us: u64) -> u64 {
         left_us.saturating_sub(self.since_view_us())
     }
 
     /// Returns whether the prompt contains emoji. Terminals disagree on their width, which can
     /// leave stray cells on screen.
-    #[must_use]
-    pub fn is_typing_emoji(&self) -> bool {
+    pub(crate) fn is_typing_emoji(&self) -> bool {
         matches!(&self.mode, InputMode::Prompt(prompt) if prompt.input.value().chars().any(|c| c >= '\u{1f000}'))
     }
 
     /// Returns the age of a node's last report in microseconds, or `None` if the node is in-process
     /// or has not reported.
-    #[must_use]
-    pub fn age_us(&self, node: &NodeView) -> Option<u64> {
+    pub(crate) fn age_us(&self, node: &NodeView) -> Option<u64> {
         node.connection.as_ref()?.age_us.map(|age| age + self.since_view_us())
     }
 
     /// Returns the age of a running node's last report, if that report is stale.
-    #[must_use]
-    pub fn stale_us(&self, node: &NodeView) -> Option<u64> {
+    pub(crate) fn stale_us(&self, node: &NodeView) -> Option<u64> {
         // Reports do not become stale while the user has paused the cluster.
         self.age_us(node).filter(|age| node.is_running() && !self.view.stopped && *age >= STALE_US)
     }
 
     /// Returns whether the diagram shows messages in flight.
-    #[must_use]
-    pub fn shows_flights(&self) -> bool {
+    pub(crate) fn shows_flights(&self) -> bool {
         self.layout.shows_diagram() && !self.view.stopped && !self.panels.diagram.flights().is_empty()
     }
 
     /// Returns whether an animation needs further frames.
-    #[must_use]
-    pub fn is_moving(&self) -> bool {
+    pub(crate) fn is_moving(&self) -> bool {
         // Heartbeats (`is_heartbeat`) do not count. They advance only when a view arrives, so that
         // a quiet cluster needs few frames.
         self.display.is_animated()
@@ -195,15 +187,13 @@ impl State {
     }
 
     /// Returns the search text of the open page, which is empty if there is no search.
-    #[must_use]
-    pub fn search_text(&self) -> &str {
+    pub(crate) fn search_text(&self) -> &str {
         self.search.as_ref().map_or("", |search| search.input.value().trim())
     }
 
     /// Returns the keys that apply an action to a node: `c`, or `3 then c` if the node is not
     /// selected.
-    #[must_use]
-    pub fn keys_for(&self, node: NodeId, action: BrowseAction) -> String {
+    pub(crate) fn keys_for(&self, node: NodeId, action: BrowseAction) -> String {
         let key = self.keymap.key_of(action);
         match node.0 {
             _ if self.panels.nodes.selected() == node => key.to_owned(),
@@ -213,8 +203,7 @@ impl State {
     }
 
     /// Returns the current layout in the form that recordings store.
-    #[must_use]
-    pub fn recorded_layout(&self) -> RecordedLayout {
+    pub(crate) fn recorded_layout(&self) -> RecordedLayout {
         RecordedLayout {
             shows_diagram: self.layout.shows_diagram(),
             is_automatic: self.layout.is_automatic(),
@@ -226,7 +215,7 @@ impl State {
     }
 
     /// Restores the layout of a recording.
-    pub fn restore_layout(&mut self, layout: RecordedLayout) {
+    pub(crate) fn restore_layout(&mut self, layout: RecordedLayout) {
         self.layout.show_diagram(layout.shows_diagram);
         self.layout.set_automatic(layout.is_automatic);
         self.layout.set_focus(Pane::ALL.get(layout.focus).copied().unwrap_or_default());
@@ -236,8 +225,7 @@ impl State {
     }
 
     /// Returns the selected node, if it is still a member.
-    #[must_use]
-    pub fn selected_node(&self) -> Option<&NodeView> {
+    pub(crate) fn selected_node(&self) -> Option<&NodeView> {
         self.view.node(self.panels.nodes.selected())
     }
 }
@@ -268,59 +256,59 @@ impl DisplayState {
         self.height
     }
 
-    pub const fn is_ascii(&self) -> bool {
+    pub(crate) const fn is_ascii(&self) -> bool {
         self.is_ascii
     }
 
-    pub fn set_ascii(&mut self, is_ascii: bool) {
+    pub(crate) fn set_ascii(&mut self, is_ascii: bool) {
         self.is_ascii = is_ascii;
     }
 
-    pub const fn is_animated(&self) -> bool {
+    pub(crate) const fn is_animated(&self) -> bool {
         self.is_animated
     }
 
-    pub fn set_animated(&mut self, is_animated: bool) {
+    pub(crate) fn set_animated(&mut self, is_animated: bool) {
         self.is_animated = is_animated;
     }
 
-    pub const fn has_mouse(&self) -> bool {
+    pub(crate) const fn has_mouse(&self) -> bool {
         self.has_mouse
     }
 
-    pub fn set_mouse(&mut self, has_mouse: bool) {
+    pub(crate) fn set_mouse(&mut self, has_mouse: bool) {
         self.has_mouse = has_mouse;
     }
 
-    pub const fn is_dirty(&self) -> bool {
+    pub(crate) const fn is_dirty(&self) -> bool {
         self.is_dirty
     }
 
-    pub const fn is_header_dirty(&self) -> bool {
+    pub(crate) const fn is_header_dirty(&self) -> bool {
         self.is_header_dirty
     }
 
-    pub fn resize(&mut self, width: u16, height: u16) {
+    pub(crate) fn resize(&mut self, width: u16, height: u16) {
         self.width = width;
         self.height = height;
         self.invalidate();
     }
 
     /// Schedules a redraw of the whole screen.
-    pub fn invalidate(&mut self) {
+    pub(crate) fn invalidate(&mut self) {
         self.is_dirty = true;
     }
 
-    pub fn invalidate_if(&mut self, has_changed: bool) {
+    pub(crate) fn invalidate_if(&mut self, has_changed: bool) {
         self.is_dirty |= has_changed;
     }
 
-    pub fn invalidate_header(&mut self) {
+    pub(crate) fn invalidate_header(&mut self) {
         self.is_header_dirty = true;
     }
 
     /// Records that the screen is up to date.
-    pub fn mark_drawn(&mut self) {
+    pub(crate) fn mark_drawn(&mut self) {
         self.is_dirty = false;
         self.is_header_dirty = false;
     }
@@ -352,27 +340,27 @@ pub struct UiClock {
 }
 
 impl UiClock {
-    pub const fn now_ms(&self) -> u64 {
+    pub(crate) const fn now_ms(&self) -> u64 {
         self.now_ms
     }
 
-    pub fn advance_to(&mut self, now_ms: u64) {
+    pub(crate) fn advance_to(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
     }
 
-    pub const fn view_at_ms(&self) -> u64 {
+    pub(crate) const fn view_at_ms(&self) -> u64 {
         self.view_at_ms
     }
 
-    pub const fn pasted_at_ms(&self) -> Option<u64> {
+    pub(crate) const fn pasted_at_ms(&self) -> Option<u64> {
         self.pasted_at_ms
     }
 
-    pub fn record_view(&mut self) {
+    pub(crate) fn record_view(&mut self) {
         self.view_at_ms = self.now_ms;
     }
 
-    pub fn record_paste(&mut self) {
+    pub(crate) fn record_paste(&mut self) {
         self.pasted_at_ms = Some(self.now_ms);
     }
 }
@@ -404,48 +392,48 @@ impl SessionInfo {
         }
     }
 
-    pub const fn capabilities(&self) -> Capabilities {
+    pub(crate) const fn capabilities(&self) -> Capabilities {
         self.capabilities
     }
 
-    pub fn set_capabilities(&mut self, capabilities: Capabilities) {
+    pub(crate) fn set_capabilities(&mut self, capabilities: Capabilities) {
         self.capabilities = capabilities;
     }
 
-    pub const fn grammar(&self) -> Grammar {
+    pub(crate) const fn grammar(&self) -> Grammar {
         self.grammar
     }
 
-    pub fn set_grammar(&mut self, grammar: Grammar) {
+    pub(crate) fn set_grammar(&mut self, grammar: Grammar) {
         self.grammar = grammar;
     }
 
-    pub fn attachment(&self) -> &Attachment {
+    pub(crate) fn attachment(&self) -> &Attachment {
         &self.attachment
     }
 
-    pub const fn is_closed(&self) -> bool {
+    pub(crate) const fn is_closed(&self) -> bool {
         self.is_closed
     }
 
-    pub fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         self.is_closed = true;
     }
 
-    pub fn attachment_mut(&mut self) -> &mut Attachment {
+    pub(crate) fn attachment_mut(&mut self) -> &mut Attachment {
         &mut self.attachment
     }
 
-    pub fn groups(&self) -> Option<&SurveyResult> {
+    pub(crate) fn groups(&self) -> Option<&SurveyResult> {
         self.groups.as_ref()
     }
 
-    pub fn set_groups(&mut self, groups: SurveyResult) {
+    pub(crate) fn set_groups(&mut self, groups: SurveyResult) {
         self.groups = Some(groups);
     }
 
     /// Records a node's run state, and returns the previous one.
-    pub fn replace_run_state(&mut self, node: NodeId, run_state: RunState) -> Option<RunState> {
+    pub(crate) fn replace_run_state(&mut self, node: NodeId, run_state: RunState) -> Option<RunState> {
         self.run_states.insert(node, run_state)
     }
 }

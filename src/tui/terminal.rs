@@ -75,12 +75,12 @@ impl Screen {
     }
 
     /// Enables synchronized output.
-    pub const fn synchronize(&mut self) {
+    pub(crate) const fn synchronize(&mut self) {
         self.is_synchronized = true;
     }
 
     /// Enables or disables mouse capture.
-    pub fn set_mouse_capture(&mut self, is_used: bool) -> io::Result<()> {
+    pub(crate) fn set_mouse_capture(&mut self, is_used: bool) -> io::Result<()> {
         if HAS_MOUSE.swap(is_used, Ordering::SeqCst) != is_used {
             let mut out = io::stdout();
             out.write_all(if is_used { MOUSE_ON } else { MOUSE_OFF }.as_bytes())?;
@@ -90,7 +90,7 @@ impl Screen {
     }
 
     /// Copies text to the terminal's clipboard with OSC 52. The terminal does not confirm success.
-    pub fn copy(&mut self, text: &str) -> io::Result<()> {
+    pub(crate) fn copy(&mut self, text: &str) -> io::Result<()> {
         let mut out = io::stdout();
         write!(out, "\x1b]52;c;{}\x1b\\", base64(text.as_bytes()))?;
         out.flush()
@@ -103,7 +103,7 @@ impl Screen {
 
     /// Draws a frame, writing only the changed cells. `paint` also receives the previous frame, if
     /// known.
-    pub fn draw(&mut self, paint: impl FnOnce(Option<&Buffer>, &mut Buffer)) -> io::Result<()> {
+    pub(crate) fn draw(&mut self, paint: impl FnOnce(Option<&Buffer>, &mut Buffer)) -> io::Result<()> {
         // Do the steps of `Terminal::draw` by hand. That method writes cursor commands for every
         // frame, even if nothing has changed.
         self.terminal.autoresize()?;
@@ -124,19 +124,19 @@ impl Screen {
     }
 
     /// Returns the last frame drawn, or `None` if the terminal's contents are unknown.
-    pub const fn shown(&self) -> Option<&Buffer> {
+    pub(crate) const fn shown(&self) -> Option<&Buffer> {
         self.shown.as_ref()
     }
 
     /// Makes the next frame write every cell.
-    pub fn invalidate(&mut self) -> io::Result<()> {
+    pub(crate) fn invalidate(&mut self) -> io::Result<()> {
         self.shown = None;
         let (width, height) = self.size()?;
         self.terminal.resize(Rect { x: 0, y: 0, width, height })
     }
 
     /// Waits for the next input event. Returns `None` when the terminal is closed.
-    pub async fn next(&mut self) -> Option<UiEvent> {
+    pub(crate) async fn next(&mut self) -> Option<UiEvent> {
         match &mut self.keys {
             Some(keys) => keys.next().await,
             None => std::future::pending().await,
@@ -144,7 +144,7 @@ impl Screen {
     }
 
     /// Restores the terminal and suspends the process until the shell resumes it.
-    pub fn suspend(&mut self) -> io::Result<()> {
+    pub(crate) fn suspend(&mut self) -> io::Result<()> {
         self.keys = None;
         let has_mouse = HAS_MOUSE.load(Ordering::SeqCst);
         restore();

@@ -53,7 +53,7 @@ pub fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
 
 /// Redraws only the header on top of the last frame. Falls back to a full redraw if that frame
 /// cannot be reused.
-pub fn draw_header(state: &State, theme: &Theme, last: &Buffer, buf: &mut Buffer) {
+pub(crate) fn draw_header(state: &State, theme: &Theme, last: &Buffer, buf: &mut Buffer) {
     let areas = layout::areas(buf.area.width, buf.area.height, state);
     if last.area != buf.area || areas.class == SizeClass::Line || state.presentation.is_some() {
         return draw(state, theme, buf.area, buf);

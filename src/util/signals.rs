@@ -54,7 +54,7 @@ const fn kind(signal: Signal) -> SignalKind {
 
 /// A listener for a set of signals.
 #[derive(Debug)]
-pub struct Signals(Vec<(unix::Signal, &'static str)>);
+pub(crate) struct Signals(Vec<(unix::Signal, &'static str)>);
 
 impl Signals {
     /// Starts listening for the given signals. Must be called within a Tokio runtime.

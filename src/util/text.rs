@@ -123,8 +123,7 @@ pub(crate) fn sanitize_str(text: &str) -> String {
 
 /// Returns whether `text` is free of characters that could move the cursor, or hide or reorder the
 /// surrounding text.
-#[must_use]
-pub fn is_safe(text: &str) -> bool {
+pub(crate) fn is_safe(text: &str) -> bool {
     text.chars().all(is_visible)
 }
 

@@ -28,13 +28,12 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    #[must_use]
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::default()
     }
 
     /// Adds a client and returns its number, counting from 0.
-    pub fn add_client(&mut self) -> usize {
+    pub(crate) fn add_client(&mut self) -> usize {
         let name = self.next_name();
         self.clients.push(Client { name, open: None });
         self.clients.len() - 1
@@ -57,7 +56,7 @@ impl Recorder {
 
     /// Records an invocation, and must be called before the request is sent. Returns `None` if
     /// there is no such client.
-    pub fn invoke(
+    pub(crate) fn invoke(
         &mut self,
         t_ns: u64,
         client: usize,
@@ -85,7 +84,7 @@ impl Recorder {
 
     /// Records the completion of an operation. Returns `None` if the operation has already
     /// completed.
-    pub fn end(&mut self, t_ns: u64, op: u64, event: HistoryEvent) -> Option<HistoryRecord> {
+    pub(crate) fn end(&mut self, t_ns: u64, op: u64, event: HistoryEvent) -> Option<HistoryRecord> {
         let client_index = self.open.remove(&op)?;
         let t_ns = self.advance_time(t_ns);
         let client = self.clients.get_mut(client_index)?;

@@ -29,7 +29,7 @@ pub(crate) fn command_hash(command: &[u8]) -> Digest {
 
 /// An action of a node, as recorded in its trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TraceRecord {
+pub(crate) enum TraceRecord {
     /// The node started with the state recovered from its disk.
     Boot {
         /// The number of times that the node has started.
@@ -145,7 +145,7 @@ pub enum TraceRecord {
 
 /// A line of a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TraceLine {
+pub(crate) struct TraceLine {
     /// The node that the line describes.
     pub node: NodeId,
     /// The line's sequence number, counting from 1 for each node.
@@ -158,8 +158,7 @@ pub struct TraceLine {
 
 impl TraceLine {
     /// Converts the line to a JSON object.
-    #[must_use]
-    pub fn json(&self) -> Json {
+    pub(crate) fn json(&self) -> Json {
         let (name, record_fields) = self.record.fields();
         let mut fields: Vec<(&'static str, Json)> = vec![
             ("ev", name.into()),

@@ -30,15 +30,13 @@ const SIMULATED_LINK_US: u64 = 200;
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the configuration of a new cluster for a drill.
-#[must_use]
-pub fn spec(nodes: u64, seed: u64) -> Spec {
+pub(crate) fn spec(nodes: u64, seed: u64) -> Spec {
     let timing = Timing::PROCESS;
     Spec { seed, timing, snapshot_entries: SNAPSHOT_ENTRIES, ..Spec::new(nodes).real_time() }
 }
 
 /// Adds the link delay that a simulated cluster needs.
-#[must_use]
-pub fn simulated(spec: Spec) -> Spec {
+pub(crate) fn simulated(spec: Spec) -> Spec {
     Spec { link_delay_us: SIMULATED_LINK_US, ..spec }
 }
 

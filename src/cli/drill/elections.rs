@@ -17,7 +17,7 @@ use crate::util::sync::lock;
 use crate::util::units::{counted, latency};
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui drill elections --timeout 300ms-600ms --trials 100
   raft-tui drill elections --tick 1ms --timeout 150ms-155ms --prevote off";
 
@@ -165,7 +165,7 @@ fn run_all(settings: &ElectionSettings, trials: u64) -> Vec<ElectionTrial> {
 }
 
 /// Runs the trials and prints the results.
-pub fn run(arguments: &ElectionsArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn run(arguments: &ElectionsArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let ElectionsArguments { trials, nodes, failed, latency: latency_us, timeout, tick, prevote, seed, output } =
         arguments;
     let settings = ElectionSettings {

@@ -34,13 +34,14 @@ use crate::util::settings::describe_toml_error;
 use crate::util::sync::lock;
 use crate::util::text::{nearest, sanitize_str, shell_path, shell_word};
 use crate::util::units::exact_duration;
-pub use cluster::{simulated, spec};
+#[cfg(test)]
+pub(crate) use cluster::{simulated, spec};
 use elections::ElectionsArguments;
-pub use reports::save_report;
+pub(crate) use reports::save_report;
 use reports::write_files;
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui drill run kill-leader                  on five in-process nodes
   raft-tui drill run resilience --simulated       fast, in virtual time
   raft-tui drill run quick --processes --report out
@@ -233,7 +234,7 @@ impl From<DrillVerdict> for Exit {
 }
 
 /// Parses a drill file. `path` is only used in errors.
-pub fn parse(path: &Path, text: &str) -> Result<Drill, ConfigError> {
+pub(crate) fn parse(path: &Path, text: &str) -> Result<Drill, ConfigError> {
     file::parse(text).map_err(|error| with_line(path, text, error, catalog::DRILLS))
 }
 
@@ -330,7 +331,11 @@ fn list(out: &mut dyn Write) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub fn run(arguments: &DrillArguments, out: &mut dyn Write, err: &mut (dyn Write + Send)) -> anyhow::Result<Exit> {
+pub(crate) fn run(
+    arguments: &DrillArguments,
+    out: &mut dyn Write,
+    err: &mut (dyn Write + Send),
+) -> anyhow::Result<Exit> {
     match &arguments.what {
         DrillCommand::List => list(out)?,
         DrillCommand::Show { name } => show(name, out)?,

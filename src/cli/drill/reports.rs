@@ -28,7 +28,7 @@ pub(super) fn create_directory(path: &Path) -> io::Result<()> {
 }
 
 /// Saves the report of a drill that was run from the dashboard, and returns its directory.
-pub fn save_report(suite: &SuiteReport) -> Result<PathBuf, String> {
+pub(crate) fn save_report(suite: &SuiteReport) -> Result<PathBuf, String> {
     let at = suite.drills.first().and_then(|drill| drill.at.clone()).unwrap_or_default();
     let digits: String = at.chars().filter(char::is_ascii_digit).take(14).collect();
     let dir = durable::temp_dir().join(format!("raft-tui-drill-{}-{digits}", suite.name));

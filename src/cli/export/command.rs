@@ -22,7 +22,7 @@ use crate::util::output;
 use crate::util::units::size;
 
 /// The examples shown at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui export demo.rtd --html demo.html --md report.md
   raft-tui export demo.rtd --svg crash.svg --at 12.5s --size 80x24
   raft-tui export demo.rtd --cast demo.cast && asciinema play demo.cast
@@ -102,7 +102,7 @@ fn asciicast(canvas: &mut Canvas, mut replay: Replay, (width, height): (u16, u16
 }
 
 /// Writes the recording in each requested format.
-pub fn run(arguments: &ExportArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn run(arguments: &ExportArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let recording = crate::cli::replay::open(&arguments.file)?;
     let grammar = Grammar::default();
     let replay = || Replay::from_recording(recording.clone(), grammar);

@@ -9,7 +9,7 @@ const REPLAY_STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
 
 /// Renders the page, escaping all text from the cluster.
-pub fn page(story: &ReplayData) -> Result<String, serde_json::Error> {
+pub(crate) fn page(story: &ReplayData) -> Result<String, serde_json::Error> {
     // Escape `<` so that the data cannot close its script element.
     let data = serde_json::to_string(story)?.replace('<', "\\u003c");
     let name = escape_markup(&safe(&story.name));

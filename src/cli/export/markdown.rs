@@ -55,8 +55,7 @@ fn faults(page: &mut Document, view: &ClusterView) {
 }
 
 /// Renders the report.
-#[must_use]
-pub fn page(recording: Recording, grammar: Grammar) -> String {
+pub(crate) fn page(recording: Recording, grammar: Grammar) -> String {
     let mut replay = Replay::from_recording(recording, grammar);
     let first = replay.view();
     replay.seek(Seek::Last);

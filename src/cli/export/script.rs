@@ -47,8 +47,7 @@ fn generalize(line: &str, view: &ClusterView, grammar: Grammar) -> String {
 }
 
 /// Renders the script.
-#[must_use]
-pub fn script(recording: Recording, grammar: Grammar) -> String {
+pub(crate) fn script(recording: Recording, grammar: Grammar) -> String {
     let mut replay = Replay::from_recording(recording, grammar);
     let lines: Vec<_> = replay.events().lines.iter().filter(|line| line.text.starts_with("$ ")).cloned().collect();
     let nodes = replay.view().nodes.len();

@@ -32,7 +32,7 @@ const VISIBLE_ENTRIES: u64 = 8;
 
 /// The state of the cluster at one point in time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct ClusterFrame {
+pub(crate) struct ClusterFrame {
     /// The index of the cluster summary in the string table.
     headline: usize,
     leader: Option<String>,
@@ -74,7 +74,7 @@ type MessageRow = (u64, Option<u64>, String, String, &'static str, usize);
 
 /// The data that the HTML replay displays.
 #[derive(Clone, Debug, Serialize)]
-pub struct ReplayData {
+pub(crate) struct ReplayData {
     version: u32,
     pub name: String,
     /// Descriptions of the data that was truncated, such as "10000 of 12000 messages".
@@ -215,8 +215,7 @@ const fn tone(tone: Tone) -> &'static str {
 }
 
 impl ReplayData {
-    #[must_use]
-    pub fn from_recording(recording: Recording, grammar: Grammar) -> Self {
+    pub(crate) fn from_recording(recording: Recording, grammar: Grammar) -> Self {
         let times = view_times(&recording);
         let mut replay = Replay::from_recording(recording, grammar);
         let first_ms = replay.position().first_ms;

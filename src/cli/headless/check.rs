@@ -27,7 +27,7 @@ use crate::session::handle::is_reached;
 use crate::util::units::{age, counted, or_dash};
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui check --expect 3 --lag-critical 100 --seen-critical 2s
   raft-tui check --expect 3 -o json | jq -r .state
 
@@ -218,8 +218,7 @@ impl CheckState {
 
 impl CheckResult {
     /// Returns an UNKNOWN result with the given reason.
-    #[must_use]
-    pub fn unknown(message: &str, arguments: &CheckArguments) -> Self {
+    pub(crate) fn unknown(message: &str, arguments: &CheckArguments) -> Self {
         let exit = CheckState::Unknown.exit(arguments);
         let message = safe(message);
         let line = format!("UNKNOWN - {message}");
@@ -228,7 +227,7 @@ impl CheckResult {
     }
 
     /// Prints the result in the given format, and returns the exit code.
-    pub fn write(&self, form: Output, out: &mut dyn Write) -> anyhow::Result<Exit> {
+    pub(crate) fn write(&self, form: Output, out: &mut dyn Write) -> anyhow::Result<Exit> {
         match form {
             Output::Table => writeln!(out, "{}", LineFormat::text_for_locale().transliterate(&self.line))?,
             Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&self.document)?)?,

@@ -33,7 +33,7 @@ use crate::util::codec::describe_json_error;
 use crate::util::text::sanitize_str;
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Example:
+pub(crate) const EXAMPLE: &str = "Example:
   echo '{\"op\":1,\"f\":\"set\",\"k\":\"x\",\"a\":\"v\"}' |
     raft-tui client --jsonl --endpoints 10.0.0.1:7101
 

@@ -17,7 +17,7 @@ use crate::model::Access;
 use crate::util::text::sanitize_str;
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui context set prod --endpoints 10.0.0.1:7101 --token-file ~/prod.token
   raft-tui context use prod
   raft-tui status
@@ -78,7 +78,7 @@ pub enum ContextCommand {
 }
 
 /// Runs the subcommand on the file at `path`.
-pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let is_edit = !matches!(arguments.what, ContextCommand::List | ContextCommand::Show { .. });
     let _lock =
         is_edit.then(|| toml_file::lock(path)).transpose().with_context(|| format!("writing {}", path.display()))?;

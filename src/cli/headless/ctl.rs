@@ -28,7 +28,7 @@ use crate::util::input;
 use crate::util::text::sanitize_str;
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui ctl status
   raft-tui ctl crash leader --yes --arm 'failover test'
   raft-tui ctl 'cut n3>n2' --yes --arm 'drill' --hold 30s
@@ -83,7 +83,7 @@ impl CtlArguments {
     /// Returns how long injected faults should last: for the `--hold` time if given, or else until
     /// this command ends. In a script, a held fault lasts at least a minute, because the operations
     /// after it also take time.
-    pub fn fault_lifetime(&self) -> FaultDuration {
+    pub(crate) fn fault_lifetime(&self) -> FaultDuration {
         let minimum = if self.script.is_some() { Duration::from_mins(1) } else { Duration::from_secs(1) };
         match self.hold_time() {
             Some(hold) => FaultDuration::Fixed(hold.clamp(minimum, Duration::from_millis(TTL_MS_MAX))),
@@ -151,7 +151,7 @@ impl Script {
     }
 
     /// Parses the script with the command syntax of a state machine.
-    pub fn parse(&self, commands: &'static dyn CommandSet) -> Result<Plan, GrammarError> {
+    pub(crate) fn parse(&self, commands: &'static dyn CommandSet) -> Result<Plan, GrammarError> {
         let grammar = Grammar::new(commands);
         let text = match self {
             Self::Words(words) => {
@@ -191,8 +191,7 @@ impl Script {
     }
 
     /// Returns the highest access level that any operation needs.
-    #[must_use]
-    pub fn access(&self) -> Access {
+    pub(crate) fn access(&self) -> Access {
         self.parse_any().map_or(Access::Operator, |plan| access(&plan))
     }
 }

@@ -16,7 +16,7 @@ use crate::session::Session;
 use crate::session::handle::is_reached;
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui forecast crash leader
   raft-tui forecast partition 1,2/3,4,5
   raft-tui forecast restart n2 -o json | jq .wait_us
@@ -39,13 +39,13 @@ pub struct ForecastArguments {
 
 impl ForecastArguments {
     /// Parses the operation to forecast.
-    pub fn parse(&self) -> Result<Operation, GrammarError> {
+    pub(crate) fn parse(&self) -> Result<Operation, GrammarError> {
         grammar::parse(&self.operation.join(" "))
     }
 }
 
 /// Prints the forecast.
-pub async fn run(
+pub(crate) async fn run(
     session: Session,
     arguments: &ForecastArguments,
     out: &mut dyn Write,

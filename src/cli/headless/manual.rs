@@ -10,11 +10,11 @@ use clap_complete::Shell;
 use crate::cli::{Exit, definition};
 
 /// The examples at the end of `--help`.
-pub const COMPLETIONS_EXAMPLE: &str = "Example:
+pub(crate) const COMPLETIONS_EXAMPLE: &str = "Example:
   raft-tui completions bash > /etc/bash_completion.d/raft-tui";
 
 /// The examples at the end of `--help`.
-pub const MAN_EXAMPLE: &str = "Examples:
+pub(crate) const MAN_EXAMPLE: &str = "Examples:
   raft-tui man --out ~/.local/share/man/man1
   raft-tui man | man -l -";
 
@@ -33,7 +33,7 @@ pub struct ManArguments {
 }
 
 /// Writes completions.
-pub fn completions(arguments: &CompletionsArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn completions(arguments: &CompletionsArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     // Generate into memory, because `clap_complete` panics if a write fails.
     let mut text = Vec::new();
     clap_complete::generate(arguments.shell, &mut definition(), "raft-tui", &mut text);
@@ -42,7 +42,7 @@ pub fn completions(arguments: &CompletionsArguments, out: &mut dyn Write) -> any
 }
 
 /// Writes manual pages.
-pub fn man(arguments: &ManArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn man(arguments: &ManArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let command = definition();
     match &arguments.out {
         None => {

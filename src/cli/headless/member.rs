@@ -77,7 +77,7 @@ impl Row {
     }
 }
 
-pub async fn run(session: Session, arguments: &StatusArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) async fn run(session: Session, arguments: &StatusArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let view = session.status(arguments.endpoints.timeout_or_default()).await;
     if !is_reached(&view) {
         return Err(UnreachableError::timed_out().into());

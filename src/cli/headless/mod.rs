@@ -131,8 +131,7 @@ impl Endpoints {
     }
 
     /// Returns the value of `--timeout`, or its default.
-    #[must_use]
-    pub fn timeout_or_default(&self) -> Duration {
+    pub(crate) fn timeout_or_default(&self) -> Duration {
         self.timeout.unwrap_or(Duration::from_secs(5))
     }
 }
@@ -157,12 +156,12 @@ pub struct OutputArguments {
 }
 
 /// Parses a duration such as `5s`.
-pub fn time(text: &str) -> Result<Duration, values::ValueError> {
+pub(crate) fn time(text: &str) -> Result<Duration, values::ValueError> {
     values::duration(text.trim()).map(Duration::from_micros)
 }
 
 /// Converts a refusal to arm the session into an error with the right exit code.
-pub fn arming_error(refused: Refused) -> anyhow::Error {
+pub(crate) fn arming_error(refused: Refused) -> anyhow::Error {
     match refused.code {
         RefusalCode::Unreachable => UnreachableError(refused.message).into(),
         _ => NotAllowed(refused.message).into(),
@@ -249,7 +248,7 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOption
 
 impl Headless {
     /// Runs the subcommand. Results go to `out`, and progress to `err`.
-    pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> anyhow::Result<Exit> {
+    pub(crate) fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> anyhow::Result<Exit> {
         match self {
             Self::Groups(arguments) => groups::run(arguments, out),
             Self::Context(arguments) => context::run(arguments, &ContextsFile::path()?, out),

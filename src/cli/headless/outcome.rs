@@ -6,13 +6,12 @@ use serde_json::{Value, json};
 use crate::check::history::text;
 use crate::insight::report::{Number, VERSION};
 use crate::machine::ReplyValue;
-pub use crate::session::outcome::{OperationOutcome, operation};
+pub(crate) use crate::session::outcome::{OperationOutcome, operation};
 use crate::util::codec::EXACT_MAX;
 
 impl OperationOutcome {
     /// Formats the outcome as a JSON line, with `op` as the request ID.
-    #[must_use]
-    pub fn line(&self, op: &Value) -> String {
+    pub(crate) fn line(&self, op: &Value) -> String {
         let fields = match self {
             Self::Ok { value, swapped, term, index, node, .. } => Line {
                 e: "ok",

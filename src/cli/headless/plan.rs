@@ -21,7 +21,7 @@ use crate::engine::plan::{Effect, Plan, PlanError, PlanRequest, PlannedOperation
 use crate::model::Access;
 use crate::util::text::sanitize_str;
 
-pub const UPGRADE_EXAMPLE: &str = "Examples:
+pub(crate) const UPGRADE_EXAMPLE: &str = "Examples:
   raft-tui upgrade-check --endpoints etcd://10.0.0.1:2379 --dry-run
   raft-tui upgrade-check --preset kubeadm --access operator --arm 'before 3.6'
 

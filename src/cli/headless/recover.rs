@@ -19,7 +19,7 @@ use crate::server::host::recovery::{self, Survivor};
 use crate::util::text::sanitize_str;
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Example:
+pub(crate) const EXAMPLE: &str = "Example:
   raft-tui recover --data-dir /var/lib/raft-tui/data --as-only-member
 
 Use this only if a majority of nodes is permanently lost. If you can restart
@@ -49,7 +49,7 @@ pub struct RecoverArguments {
 }
 
 /// Warns about data loss, asks for confirmation, and creates the new data directory.
-pub fn run(
+pub(crate) fn run(
     arguments: &RecoverArguments,
     input: &mut dyn BufRead,
     out: &mut dyn Write,

@@ -27,7 +27,7 @@ use crate::util::text::{sanitize_str, shell_path, shell_word, utc};
 use crate::util::units::size;
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui snapshot save monday.backup --endpoints 10.0.0.1:7101
   raft-tui snapshot inspect monday.backup
   raft-tui snapshot restore monday.backup --id 1 --members 1,2,3 --data-dir n1
@@ -118,8 +118,7 @@ fn members(text: &str) -> Result<MemberIds, values::ValueError> {
 
 impl SnapshotArguments {
     /// Returns whether this is `snapshot save`, the only subcommand that connects to a cluster.
-    #[must_use]
-    pub const fn is_save(&self) -> bool {
+    pub(crate) const fn is_save(&self) -> bool {
         matches!(self.what, SnapshotCommand::Save(_))
     }
 
@@ -207,7 +206,7 @@ pub(super) fn save_with_plan(arguments: &SaveArguments, out: &mut dyn Write) -> 
 }
 
 /// Takes a backup of a cluster of raft-tui nodes.
-pub async fn save(
+pub(crate) async fn save(
     session: Session,
     arguments: &SnapshotArguments,
     out: &mut dyn Write,
@@ -248,7 +247,7 @@ pub async fn save(
 }
 
 /// Runs `snapshot inspect` or `snapshot restore`, which need no cluster.
-pub fn run(arguments: &SnapshotArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn run(arguments: &SnapshotArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     match &arguments.what {
         SnapshotCommand::Save(_) => Ok(Exit::Success),
         SnapshotCommand::Inspect { file, output } => {

@@ -15,7 +15,7 @@ use crate::session::Session;
 use crate::session::handle::is_reached;
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui status --endpoints 10.0.0.1:7101
   raft-tui status -o json | jq '.cluster.leader'
 
@@ -30,7 +30,7 @@ pub struct StatusArguments {
 }
 
 /// Writes the state of the cluster.
-pub async fn run(session: Session, arguments: &StatusArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) async fn run(session: Session, arguments: &StatusArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let view =
         super::observe::view(&session, arguments.endpoints.timeout_or_default(), crate::insight::time_to_count_members)
             .await;
@@ -42,7 +42,7 @@ pub async fn run(session: Session, arguments: &StatusArguments, out: &mut dyn Wr
 }
 
 /// Prints a cluster view in the given output format.
-pub fn write_status(view: &ClusterView, output: Output, out: &mut dyn Write) -> anyhow::Result<()> {
+pub(crate) fn write_status(view: &ClusterView, output: Output, out: &mut dyn Write) -> anyhow::Result<()> {
     match output {
         Output::Table => {
             let form = LineFormat::text_for_locale();

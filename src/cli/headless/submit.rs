@@ -19,7 +19,7 @@ use crate::session::Session;
 use crate::util::text::is_safe;
 
 /// The examples at the end of `--help`.
-pub const SUBMIT_EXAMPLE: &str = "Examples:
+pub(crate) const SUBMIT_EXAMPLE: &str = "Examples:
   raft-tui submit SET city 'New York'
   raft-tui submit INCR hits --via n2
   raft-tui submit CAS city NONE Oslo -o json
@@ -28,7 +28,7 @@ Exit codes: 0 applied; 1 not applied, not swapped, or unknown (the message says
 which); 5 no node responded.";
 
 /// The examples at the end of `--help`.
-pub const READ_EXAMPLE: &str = "Examples:
+pub(crate) const READ_EXAMPLE: &str = "Examples:
   raft-tui read city
   raft-tui read LIST user/ -o json
   raft-tui read photo --raw > photo.png
@@ -121,7 +121,7 @@ pub async fn submit(
 }
 
 /// Runs a query and prints the value.
-pub async fn read(
+pub(crate) async fn read(
     session: Session,
     arguments: &ReadArguments,
     out: &mut dyn Write,

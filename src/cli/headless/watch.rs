@@ -23,7 +23,7 @@ use crate::session::Session;
 use crate::session::handle::is_reached;
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui watch --endpoints 10.0.0.1:7101
   raft-tui watch --jsonl --for 10s | jq 'select(.e == \"status\")'";
 
@@ -55,7 +55,7 @@ impl WatchArguments {
 }
 
 /// Prints events until `--for` elapses, shutdown is requested, or the connection is lost.
-pub async fn run(
+pub(crate) async fn run(
     session: Session,
     arguments: &WatchArguments,
     out: &mut dyn Write,

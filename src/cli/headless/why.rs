@@ -22,7 +22,7 @@ use crate::session::handle::is_reached;
 use crate::util::text::shell_word;
 
 /// The examples at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui why
   raft-tui why n2
   raft-tui why entry 132 -o json | jq -r .remedy
@@ -46,7 +46,7 @@ pub struct WhyArguments {
 
 impl WhyArguments {
     /// Parses the topic to explain. `view` supplies the member names of other engines.
-    pub fn topic(&self, view: &ClusterView) -> Result<Topic, GrammarError> {
+    pub(crate) fn topic(&self, view: &ClusterView) -> Result<Topic, GrammarError> {
         match grammar::parse(&view.with_node_numbers(&format!("why {}", self.about.join(" "))))? {
             Operation::Why(topic) => Ok(topic),
             _ => Ok(Topic::Writes),

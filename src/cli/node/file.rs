@@ -131,7 +131,7 @@ pub struct NodeFile {
 
 impl NodeFile {
     /// Reads a file, and resolves the paths in it.
-    pub fn read(path: &Path) -> Result<Self, ConfigError> {
+    pub(crate) fn read(path: &Path) -> Result<Self, ConfigError> {
         let mut config = Self::parse(path, read_settings_file(path)?)?;
         let mut values = config.values.clone();
         for (key, setting) in values.paths_mut() {

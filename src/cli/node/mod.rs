@@ -55,7 +55,7 @@ fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
 }
 
 /// Runs a node until it receives a termination signal or halts.
-pub fn run(arguments: &NodeArguments) -> anyhow::Result<Exit> {
+pub(crate) fn run(arguments: &NodeArguments) -> anyhow::Result<Exit> {
     service::warn_of_unknown_variables();
     let from_file = arguments.config.is_some();
     let settings = match arguments.settings() {

@@ -42,7 +42,6 @@ fn log_lines_are_sanitized_and_buffered_until_open() {
         Telemetry::start(&parse_level("info").expect("the level should parse")),
         Err(TelemetryError::AlreadyStarted)
     ));
-    assert_eq!(telemetry.dropped_lines(), 0);
     telemetry.close(true);
 
     let text = std::fs::read_to_string(&file).expect("the log should be readable");

@@ -28,7 +28,7 @@ const OUTPUT_BYTES_MAX: u64 = 1 << 20;
 
 /// A hook's fault that is recorded in the journal until it is undone.
 #[derive(Debug)]
-pub struct HookLease {
+pub(crate) struct HookLease {
     pub call: HookCall,
     journal: PathBuf,
     /// A file lock that tells other consoles that the fault still has an owner.
@@ -38,7 +38,7 @@ pub struct HookLease {
 
 impl HookLease {
     /// Returns the fault that an earlier console failed to undo, if any.
-    pub fn from_journal(journal: &Path) -> Result<Option<Self>, String> {
+    pub(crate) fn from_journal(journal: &Path) -> Result<Option<Self>, String> {
         let unreadable = |error: &dyn std::error::Error| format!("cannot read {}: {error}", journal.display());
         let file = match File::open(journal) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -100,7 +100,7 @@ impl HookLease {
     }
 
     /// Ends the lease and runs `undo`. The journal keeps the fault unless that succeeds.
-    pub async fn undo(mut self) -> Result<(), String> {
+    pub(crate) async fn undo(mut self) -> Result<(), String> {
         // `wait` closes the hook's input.
         if let Some(mut hook) = self.child.take()
             && timeout(RELEASE_TIMEOUT, hook.wait()).await.is_err()

@@ -41,7 +41,7 @@ pub struct Hook {
 pub type HookMembers = BTreeMap<String, BTreeMap<String, String>>;
 
 #[derive(Clone, Debug, Default)]
-pub struct Hooks {
+pub(crate) struct Hooks {
     pub commands: BTreeMap<HookKind, Hook>,
     pub members: HookMembers,
     /// The file that records a fault until it is undone.
@@ -50,7 +50,7 @@ pub struct Hooks {
 
 /// One fault, with the placeholders of its commands filled in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HookCall {
+pub(crate) struct HookCall {
     pub fault: String,
     pub run: Vec<String>,
     pub undo: Vec<String>,
@@ -72,8 +72,7 @@ fn classify(operation: &Operation) -> Option<(HookKind, NodeId, Option<NodeId>)>
 }
 
 /// Formats a command on one line for display.
-#[must_use]
-pub fn print(arguments: &[String]) -> String {
+pub(crate) fn print(arguments: &[String]) -> String {
     let word = |word: &String| if word.is_empty() || word.contains(' ') { format!("{word:?}") } else { word.clone() };
     sanitize_str(&arguments.iter().map(word).collect::<Vec<_>>().join(" "))
 }
@@ -94,13 +93,12 @@ fn fill(argument: &str, value: &dyn Fn(&str) -> Result<String, String>) -> Resul
 }
 
 impl Hooks {
-    #[must_use]
-    pub fn covers(&self, operation: &Operation) -> bool {
+    pub(crate) fn covers(&self, operation: &Operation) -> bool {
         classify(operation).is_some_and(|(kind, ..)| self.commands.contains_key(&kind))
     }
 
     /// Returns the commands for a fault that lasts `ttl_us`, or `None` if no hook covers it.
-    pub fn call(&self, operation: &Operation, ttl_us: u64) -> Result<Option<HookCall>, String> {
+    pub(crate) fn call(&self, operation: &Operation, ttl_us: u64) -> Result<Option<HookCall>, String> {
         let Some((kind, node, peer)) = classify(operation) else { return Ok(None) };
         let Some(hook) = self.commands.get(&kind) else { return Ok(None) };
         let fault = grammar::print(operation);

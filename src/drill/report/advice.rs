@@ -27,8 +27,7 @@ fn advice(rule: &'static str, evidence: String, advice: impl Into<String>) -> Ad
 }
 
 /// Returns the advice for a drill. `before` is the view of the cluster before the first fault.
-#[must_use]
-pub fn advise(before: &ClusterView, report: &DrillReport) -> Vec<Advice> {
+pub(crate) fn advise(before: &ClusterView, report: &DrillReport) -> Vec<Advice> {
     let timeout_us = impact::shortest_election_timeout(&before.nodes) * TICK_US;
     let mut all = Vec::new();
     // The remaining rules apply only to the settings and features of native nodes.

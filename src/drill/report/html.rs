@@ -9,7 +9,7 @@ use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
 use crate::util::units::{counted, duration, grouped, or_dash};
 
 /// The style sheet shared by drill reports and exported recordings.
-pub const STYLE: &str = include_str!("page.css");
+pub(crate) const STYLE: &str = include_str!("page.css");
 
 // The results of `write!` are ignored because writing to a `String` cannot fail.
 
@@ -172,8 +172,7 @@ fn drill(report: &DrillReport) -> Document {
 }
 
 /// Renders the page for a suite.
-#[must_use]
-pub fn page(suite: &SuiteReport) -> String {
+pub(crate) fn page(suite: &SuiteReport) -> String {
     let name = escape_html(&suite.name);
     let mut page = format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\

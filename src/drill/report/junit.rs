@@ -8,8 +8,7 @@ use super::{SuiteReport, text};
 use crate::util::text::escape_markup;
 
 /// Renders the XML document for a suite.
-#[must_use]
-pub fn document(suite: &SuiteReport) -> String {
+pub(crate) fn document(suite: &SuiteReport) -> String {
     let count =
         |verdicts: &[DrillVerdict]| suite.drills.iter().filter(|drill| verdicts.contains(&drill.verdict)).count();
     let seconds = |us: u64| us as f64 / 1e6;

@@ -123,8 +123,7 @@ fn drill(page: &mut Document, report: &DrillReport) {
 }
 
 /// Renders the report for a suite.
-#[must_use]
-pub fn page(suite: &SuiteReport) -> String {
+pub(crate) fn page(suite: &SuiteReport) -> String {
     let mut page = Document::default();
     page.heading(1, spans!["Drills: ", plain(&suite.name)]);
     let score = format!(", score {} of {}, raft-tui {}", suite.score, suite.score_max, suite.program_version);

@@ -24,7 +24,7 @@ use verdict::DrillVerdict;
 
 /// The results of one or more drills.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct SuiteReport {
+pub(crate) struct SuiteReport {
     /// The version of the JSON format.
     pub version: u32,
     /// The version of raft-tui.
@@ -47,7 +47,7 @@ pub struct SuiteReport {
 
 /// The results of one drill.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct DrillReport {
+pub(crate) struct DrillReport {
     pub name: String,
     pub verdict: DrillVerdict,
     /// The reason for the verdict, in one sentence.
@@ -99,7 +99,7 @@ pub struct DrillReport {
 
 /// The clients' throughput and latency before the first fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct Baseline {
+pub(crate) struct Baseline {
     pub writes_per_second: u64,
     pub p50_us: Option<u64>,
     pub p99_us: Option<u64>,
@@ -107,7 +107,7 @@ pub struct Baseline {
 
 /// The results of one step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct StepReport {
+pub(crate) struct StepReport {
     /// A short description of the step.
     pub note: String,
     /// The nodes that the faults targeted.
@@ -144,7 +144,7 @@ pub struct StepReport {
 
 /// The range of a metric during a fault, in microseconds, parts per million, bytes or a count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct MetricRange {
+pub(crate) struct MetricRange {
     /// The metric's name and subject, such as `lag n2`.
     #[serde(rename = "figure")]
     pub metric: String,
@@ -157,7 +157,7 @@ pub struct MetricRange {
 
 /// The user's prediction for the first step, and its results.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct GuessReport {
+pub(crate) struct GuessReport {
     pub question: String,
     pub answer: String,
     /// The results of those parts of the answer that parse as conditions.
@@ -167,7 +167,7 @@ pub struct GuessReport {
 
 /// Whether monitoring detected the first fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct AlertReport {
+pub(crate) struct AlertReport {
     /// The shell command that was polled.
     pub run: String,
     /// The time within which the alert had to fire.
@@ -181,7 +181,7 @@ pub struct AlertReport {
 
 /// A change of leader or term.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct LeaderChange {
+pub(crate) struct LeaderChange {
     /// Microseconds since the drill began.
     pub at_us: u64,
     /// The leader that a majority follows, if any.
@@ -192,7 +192,7 @@ pub struct LeaderChange {
 
 /// The forecast for a fault, compared with its actual effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct StepForecast {
+pub(crate) struct StepForecast {
     pub fault: String,
     /// A description of the predicted effect.
     pub expected: String,
@@ -206,7 +206,7 @@ pub struct StepForecast {
 /// Whether a forecast came true.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum ForecastResult {
+pub(crate) enum ForecastResult {
     Right,
     Wrong,
     Undecided,
@@ -224,7 +224,7 @@ impl ForecastResult {
 
 /// How many forecasts of a drill came true.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct ForecastScore {
+pub(crate) struct ForecastScore {
     pub right: usize,
     pub wrong: usize,
     pub undecided: usize,
@@ -232,8 +232,7 @@ pub struct ForecastScore {
 
 impl ForecastScore {
     /// Counts the forecasts of `steps` by result.
-    #[must_use]
-    pub fn from_steps(steps: &[StepReport]) -> Self {
+    pub(crate) fn from_steps(steps: &[StepReport]) -> Self {
         let forecasts = || steps.iter().flat_map(|step| &step.forecasts);
         let count = |result: ForecastResult| forecasts().filter(|forecast| forecast.result == result).count();
         Self {
@@ -246,7 +245,7 @@ impl ForecastScore {
 
 /// The coverage of the session's Raft safety checks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct SafetyCoverage {
+pub(crate) struct SafetyCoverage {
     /// The number of safety checks performed during the drill.
     pub checks: u64,
     /// The number of members that the checks covered at the end of the drill.
@@ -270,7 +269,7 @@ pub struct Outage {
 
 /// An event in the timeline of a drill.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct TimelineEvent {
+pub(crate) struct TimelineEvent {
     /// Microseconds since the drill began.
     pub at_us: u64,
     pub text: String,
@@ -278,8 +277,7 @@ pub struct TimelineEvent {
 
 impl DrillReport {
     /// Creates an empty report for a drill that has not started.
-    #[must_use]
-    pub fn empty(drill: &Drill, seed: u64) -> Self {
+    pub(crate) fn empty(drill: &Drill, seed: u64) -> Self {
         Self {
             name: drill.name.clone(),
             verdict: DrillVerdict::Inconclusive,
@@ -337,15 +335,13 @@ impl DrillReport {
     }
 
     /// Returns whether the verdict says anything about the cluster's behavior.
-    #[must_use]
-    pub const fn has_result(&self) -> bool {
+    pub(crate) const fn has_result(&self) -> bool {
         !matches!(self.verdict, DrillVerdict::Inconclusive | DrillVerdict::Refused)
     }
 }
 
 impl SuiteReport {
-    #[must_use]
-    pub fn new(name: String, drills: Vec<DrillReport>) -> Self {
+    pub(crate) fn new(name: String, drills: Vec<DrillReport>) -> Self {
         let severities = |held: bool| {
             let counted = drills.iter().filter(|drill| drill.has_result());
             counted.filter(|drill| !held || drill.verdict == DrillVerdict::Held).map(|drill| drill.severity).sum()
@@ -365,8 +361,7 @@ impl SuiteReport {
     }
 
     /// Records the drills that were skipped. If there are any, the verdict is at best `Aborted`.
-    #[must_use]
-    pub fn with_skipped(mut self, not_run: Vec<String>) -> Self {
+    pub(crate) fn with_skipped(mut self, not_run: Vec<String>) -> Self {
         if !not_run.is_empty() {
             self.verdict = self.verdict.max(DrillVerdict::Aborted);
         }
@@ -376,7 +371,7 @@ impl SuiteReport {
 
 /// A recommendation, with the measurement that supports it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Advice {
+pub(crate) struct Advice {
     /// The name of the rule that produced the advice.
     pub rule: &'static str,
     pub evidence: String,

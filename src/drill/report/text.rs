@@ -37,8 +37,7 @@ pub(super) fn timeline(report: &DrillReport) -> impl Iterator<Item = Vec<Span>> 
 }
 
 /// Describes the phases of an outage in one line.
-#[must_use]
-pub fn outage(outage: &Outage) -> String {
+pub(crate) fn outage(outage: &Outage) -> String {
     let Outage { detect_us, elect_us, first_commit_us, .. } = outage;
     let total = duration(detect_us + elect_us + first_commit_us);
     let [detect, elect, commit] = [*detect_us, *elect_us, *first_commit_us].map(duration);
@@ -46,8 +45,7 @@ pub fn outage(outage: &Outage) -> String {
 }
 
 /// Describes whether monitoring detected the fault.
-#[must_use]
-pub fn alert(alert: &AlertReport) -> String {
+pub(crate) fn alert(alert: &AlertReport) -> String {
     let AlertReport { run, within_us, after_us, output } = alert;
     match after_us {
         Some(us) => format!("detected after {} by `{run}`: {}", duration(*us), output.as_deref().unwrap_or_default()),
@@ -56,22 +54,19 @@ pub fn alert(alert: &AlertReport) -> String {
 }
 
 /// Describes how many forecasts came true, or returns `None` if there were none.
-#[must_use]
-pub fn forecasts(score: ForecastScore) -> Option<String> {
+pub(crate) fn forecasts(score: ForecastScore) -> Option<String> {
     let ForecastScore { right, wrong, undecided } = score;
     (right + wrong + undecided > 0).then(|| format!("{right} right, {wrong} wrong, {undecided} undecided"))
 }
 
 /// Describes the coverage of the Raft safety checks.
-#[must_use]
-pub fn safety_coverage(rules: &SafetyCoverage) -> String {
+pub(crate) fn safety_coverage(rules: &SafetyCoverage) -> String {
     let SafetyCoverage { checks, covered, members } = rules;
     format!("{} checks covering {covered} of {members} nodes", grouped(*checks))
 }
 
 /// Describes the user's guess and how much of it came true.
-#[must_use]
-pub fn guess(guess: &GuessReport) -> String {
+pub(crate) fn guess(guess: &GuessReport) -> String {
     let right = guess.results.iter().filter(|result| result.status == ConditionStatus::Held).count();
     let score = match guess.results.len() {
         0 => "not checked".to_owned(),
@@ -110,8 +105,7 @@ fn step(page: &mut Document, step: &StepReport) {
 }
 
 /// Summarizes a drill's verdict, outage and lost writes for the dashboard.
-#[must_use]
-pub fn brief(report: &DrillReport) -> Vec<String> {
+pub(crate) fn brief(report: &DrillReport) -> Vec<String> {
     let mut lines = vec![format!("{} {}: {}", report.verdict, report.name, report.reason)];
     let longest_us = report.longest_outage_us().filter(|us| *us > 0);
     lines.extend(longest_us.map(|us| format!("The longest time without a write was {}.", duration(us))));
@@ -131,8 +125,7 @@ pub fn brief(report: &DrillReport) -> Vec<String> {
 }
 
 /// Renders the report for one drill, without a trailing newline.
-#[must_use]
-pub fn drill(report: &DrillReport) -> String {
+pub(crate) fn drill(report: &DrillReport) -> String {
     let mut body = Document::default();
     if report.nodes > 0 {
         body.paragraph(spans!["cluster: ", plain(&cluster(report))]);
@@ -172,8 +165,7 @@ pub fn drill(report: &DrillReport) -> String {
 }
 
 /// Lists how often each repeated drill reached each verdict.
-#[must_use]
-pub fn repeats(suite: &SuiteReport) -> String {
+pub(crate) fn repeats(suite: &SuiteReport) -> String {
     let mut all: Vec<(&str, BTreeMap<DrillVerdict, usize>)> = Vec::new();
     for drill in &suite.drills {
         if all.last().is_none_or(|(name, _)| *name != drill.name) {
@@ -192,8 +184,7 @@ pub fn repeats(suite: &SuiteReport) -> String {
 }
 
 /// Returns a line for the drills without a result and a line for the skipped drills, if any.
-#[must_use]
-pub fn missing(suite: &SuiteReport) -> Vec<String> {
+pub(crate) fn missing(suite: &SuiteReport) -> Vec<String> {
     let without: Vec<_> =
         suite.drills.iter().filter(|drill| !drill.has_result()).map(|drill| drill.name.clone()).collect();
     let list = |label: &str, names: &[String]| (!names.is_empty()).then(|| format!("{label}: {}", names.join(", ")));
@@ -203,8 +194,7 @@ pub fn missing(suite: &SuiteReport) -> Vec<String> {
 }
 
 /// Renders the summary line of a suite.
-#[must_use]
-pub fn score(suite: &SuiteReport) -> String {
+pub(crate) fn score(suite: &SuiteReport) -> String {
     let held = suite.drills.iter().filter(|drill| drill.verdict == DrillVerdict::Held).count();
     let all = counted(suite.drills.len() + suite.not_run.len(), "drill", "drills");
     let score = format!("{held} of {all} held, score {} of {}", suite.score, suite.score_max);

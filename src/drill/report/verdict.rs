@@ -24,8 +24,7 @@ pub enum DrillVerdict {
 
 impl DrillVerdict {
     /// Returns the verdict's name in lowercase.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Held => "held",
             Self::Refused => "refused",
@@ -45,19 +44,18 @@ impl fmt::Display for DrillVerdict {
 
 /// A verdict with its reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
+pub(crate) struct Finding {
     pub verdict: DrillVerdict,
     pub reason: String,
 }
 
 impl Finding {
-    pub fn new(verdict: DrillVerdict, reason: impl Into<String>) -> Self {
+    pub(crate) fn new(verdict: DrillVerdict, reason: impl Into<String>) -> Self {
         Self { verdict, reason: reason.into() }
     }
 
     /// Returns the finding with the worse verdict, or `self` if the verdicts are equal.
-    #[must_use]
-    pub fn or_worse(self, other: Self) -> Self {
+    pub(crate) fn or_worse(self, other: Self) -> Self {
         if other.verdict > self.verdict { other } else { self }
     }
 }

@@ -67,15 +67,13 @@ fn hooked<'a>(drill: &'a Drill, hooks: &'a Hooks) -> impl Iterator<Item = bool> 
         .map(move |text| parse(text).is_some_and(|fault| hooks.covers(&fault)))
 }
 
-#[must_use]
-pub fn uses_hooks(drill: &Drill, hooks: &Hooks) -> bool {
+pub(crate) fn uses_hooks(drill: &Drill, hooks: &Hooks) -> bool {
     hooked(drill, hooks).any(|is_hooked| is_hooked)
 }
 
 /// Returns the access level that a drill needs. Operator access is enough if hooks inject all
 /// faults.
-#[must_use]
-pub fn needed_access(drill: &Drill, hooks: &Hooks) -> Access {
+pub(crate) fn needed_access(drill: &Drill, hooks: &Hooks) -> Access {
     if hooked(drill, hooks).all(|is_hooked| is_hooked) { Access::Operator } else { Access::Chaos }
 }
 

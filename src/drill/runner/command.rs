@@ -14,7 +14,7 @@ const OUTPUT_BYTES: u64 = 4_096;
 const OUTPUT_CELLS: usize = 160;
 
 /// Environment variables for a command. A value of `None` removes the variable.
-pub type CommandEnvironment = Vec<(String, Option<String>)>;
+pub(crate) type CommandEnvironment = Vec<(String, Option<String>)>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum CommandResult {

@@ -57,7 +57,7 @@ use setup::SessionSetup;
 use stats::StepStats;
 use timeline::Timeline;
 
-pub use admission::{needed_access, uses_hooks};
+pub(crate) use admission::{needed_access, uses_hooks};
 
 /// The time within which the cluster must reach steady state, before and after the steps.
 const STEADY_STATE_TIMEOUT_US: u64 = 30_000_000;
@@ -70,7 +70,7 @@ const MIN_OPERATIONS: u64 = 10;
 
 /// The options for one run of a drill.
 #[derive(Clone, Debug, Default)]
-pub struct DrillSettings {
+pub(crate) struct DrillSettings {
     /// The random seed, used unless the drill file sets one.
     pub seed: u64,
     /// The run id, which makes the clients' keys unique.
@@ -128,7 +128,7 @@ struct Runner<'a> {
 }
 
 /// Runs a drill, and calls `log` with one line for each timeline event.
-pub async fn run(
+pub(crate) async fn run(
     session: Session,
     drill: &Drill,
     settings: &DrillSettings,

@@ -1,7 +1,7 @@
 //! The built-in scenes, which form an introduction to Raft. Each is an ordinary scene file.
 
 /// The name and TOML source of each built-in scene, in presentation order.
-pub const SCENES: &[(&str, &str)] = &[
+pub(crate) const SCENES: &[(&str, &str)] = &[
     ("elect", include_str!("catalog/elect.toml")),
     ("lose-leader", include_str!("catalog/lose-leader.toml")),
     ("split-vote", include_str!("catalog/split-vote.toml")),
@@ -14,7 +14,6 @@ pub const SCENES: &[(&str, &str)] = &[
 ];
 
 /// Returns the TOML source of a built-in scene.
-#[must_use]
-pub fn text(name: &str) -> Option<&'static str> {
+pub(crate) fn text(name: &str) -> Option<&'static str> {
     SCENES.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)
 }

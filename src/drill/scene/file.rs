@@ -225,7 +225,7 @@ fn step(table: &Spanned<StepTable>) -> ParseResult<SceneStep> {
 }
 
 /// Parses and validates a scene file.
-pub fn parse(text: &str) -> Result<Scene, DrillFileError> {
+pub(crate) fn parse(text: &str) -> Result<Scene, DrillFileError> {
     let SceneFile { scene, step: steps } = toml::from_str(text)?;
     let title = parse_caption(&scene.title)?;
     if steps.is_empty() {

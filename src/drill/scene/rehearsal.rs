@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A step of a rehearsal failed or timed out.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{scene}, step {step}: {reason}")]
-pub struct RehearsalError {
+pub(crate) struct RehearsalError {
     /// Title of the scene.
     pub scene: String,
     /// The step number, starting at 1.
@@ -31,7 +31,7 @@ pub struct RehearsalError {
 }
 
 /// Plays all scenes to the end, without answering the audience questions.
-pub async fn rehearse(session: Session, scenes: Arc<Vec<Scene>>) -> Result<Show, RehearsalError> {
+pub(crate) async fn rehearse(session: Session, scenes: Arc<Vec<Scene>>) -> Result<Show, RehearsalError> {
     let grammar = Grammar::new(session.commands);
     let mut views = session.view.clone();
     let mut channels = session.into_channels();

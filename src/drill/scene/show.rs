@@ -85,8 +85,7 @@ pub struct Show {
 
 impl Show {
     /// Starts at the first scene. `scenes` must not be empty.
-    #[must_use]
-    pub fn new(scenes: Arc<Vec<Scene>>) -> Self {
+    pub(crate) fn new(scenes: Arc<Vec<Scene>>) -> Self {
         Self {
             scenes,
             scene: 0,
@@ -117,20 +116,18 @@ impl Show {
     }
 
     /// Returns whether a single key press advances the show.
-    #[must_use]
-    pub const fn is_ready(&self) -> bool {
+    pub(crate) const fn is_ready(&self) -> bool {
         matches!(self.phase, Phase::Asking | Phase::Done)
     }
 
     /// Returns whether the last step of the last scene is complete.
-    #[must_use]
-    pub fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         let is_last = self.scene().is_none_or(|scene| self.step + 1 == scene.steps.len());
         matches!(self.phase, Phase::Done) && is_last && self.scene + 1 >= self.scenes.len()
     }
 
     /// Processes a new view, and returns the next operation to send, if any.
-    pub fn observe(&mut self, view: &ClusterView, grammar: Grammar) -> Option<Operation> {
+    pub(crate) fn observe(&mut self, view: &ClusterView, grammar: Grammar) -> Option<Operation> {
         if self.awaited_id.is_some() {
             return None;
         }
@@ -178,8 +175,7 @@ impl Show {
 
     /// Returns the first phrase of the step's captions that is not true, with the failing
     /// condition.
-    #[must_use]
-    pub fn false_fact(&self, view: &ClusterView) -> Option<String> {
+    pub(crate) fn false_fact(&self, view: &ClusterView) -> Option<String> {
         let view = &*insight::as_running(view);
         let sample = scene_sample(view, &self.context);
         let is_false = |condition: &&String| {
@@ -311,8 +307,7 @@ impl Show {
     }
 
     /// Returns the number key and the label of each possible answer.
-    #[must_use]
-    pub fn choices(&self, view: &ClusterView) -> Vec<(usize, String)> {
+    pub(crate) fn choices(&self, view: &ClusterView) -> Vec<(usize, String)> {
         let Some(question) = self.current_step().and_then(|step| step.question.as_ref()) else { return Vec::new() };
         match &question.answer {
             AnswerSource::Leader => {
@@ -326,18 +321,17 @@ impl Show {
     }
 
     /// Returns whether the scene is asking the audience a question.
-    #[must_use]
-    pub const fn is_asking(&self) -> bool {
+    pub(crate) const fn is_asking(&self) -> bool {
         matches!(self.phase, Phase::Asking)
     }
 
     /// Records the audience's choice.
-    pub const fn guess(&mut self, choice: usize) {
+    pub(crate) const fn guess(&mut self, choice: usize) {
         self.guess.chosen = Some(choice);
     }
 
     /// Records the id with which the caller sent the operation from [`Self::observe`].
-    pub fn sent(&mut self, id: OperationId) {
+    pub(crate) fn sent(&mut self, id: OperationId) {
         self.unanswered.push(id);
         if self.is_awaited {
             self.awaited_id = Some(id);
@@ -345,7 +339,7 @@ impl Show {
     }
 
     /// Processes a response. Returns whether it belongs to one of the show's operations.
-    pub fn answered(&mut self, id: OperationId, answer: &Answer, grammar: Grammar) -> bool {
+    pub(crate) fn answered(&mut self, id: OperationId, answer: &Answer, grammar: Grammar) -> bool {
         if self.awaited_id.take_if(|awaited| *awaited == id).is_some() {
             let text = narrate::describe_answer_with(answer, grammar.commands());
             if !answer.is_ok() {
@@ -359,7 +353,7 @@ impl Show {
     }
 
     /// Advances the show on a key press. The error explains why the show cannot advance.
-    pub fn next(&mut self, view: &ClusterView) -> Result<(), String> {
+    pub(crate) fn next(&mut self, view: &ClusterView) -> Result<(), String> {
         match &self.phase {
             Phase::Asking => self.phase = Phase::Running(0),
             Phase::Done => self.advance(view)?,
@@ -399,7 +393,7 @@ impl Show {
     }
 
     /// Restarts the current scene, or goes to the previous scene if already at the first step.
-    pub fn back(&mut self) {
+    pub(crate) fn back(&mut self) {
         if self.step == 0 {
             self.scene = self.scene.saturating_sub(1);
         }
@@ -415,8 +409,7 @@ impl Show {
     }
 
     /// Describes what the show is waiting for.
-    #[must_use]
-    pub fn wait_reason(&self, view: &ClusterView) -> String {
+    pub(crate) fn wait_reason(&self, view: &ClusterView) -> String {
         match &self.phase {
             Phase::Preparing => String::from("waiting for all nodes"),
             Phase::Asking => String::from("waiting for the audience"),
@@ -434,8 +427,7 @@ impl Show {
     }
 
     /// Returns the step's caption, plus its result caption once the step is complete.
-    #[must_use]
-    pub fn captions(&self, view: &ClusterView) -> (String, Option<String>) {
+    pub(crate) fn captions(&self, view: &ClusterView) -> (String, Option<String>) {
         let Some(step) = self.current_step() else { return Default::default() };
         if matches!(self.phase, Phase::Preparing) {
             return (String::from("Waiting until all nodes are up and have a leader."), None);
@@ -448,15 +440,13 @@ impl Show {
     }
 
     /// Returns the current step's question, if any.
-    #[must_use]
-    pub fn question(&self, view: &ClusterView) -> Option<String> {
+    pub(crate) fn question(&self, view: &ClusterView) -> Option<String> {
         let question = self.current_step()?.question.as_ref().filter(|_| !matches!(self.phase, Phase::Preparing))?;
         Some(self.aliases.expand(&question.text, view))
     }
 
     /// Returns the speaker's notes, with the current position and a preview of the next step.
-    #[must_use]
-    pub fn notes(&self, view: &ClusterView) -> String {
+    pub(crate) fn notes(&self, view: &ClusterView) -> String {
         let title = |scene: usize| self.scenes.get(scene).map_or("", |scene| scene.title.as_str());
         let steps = self.scene().map_or(0, |scene| scene.steps.len());
         let next = match self.scene().and_then(|scene| scene.steps.get(self.step + 1)) {

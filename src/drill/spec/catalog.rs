@@ -1,7 +1,7 @@
 //! The built-in drills and suites. Each drill is an ordinary drill file.
 
 /// The name and TOML source of each built-in drill.
-pub const DRILLS: &[(&str, &str)] = &[
+pub(crate) const DRILLS: &[(&str, &str)] = &[
     ("kill-leader", include_str!("catalog/kill-leader.toml")),
     ("kill-follower", include_str!("catalog/kill-follower.toml")),
     ("freeze-leader", include_str!("catalog/freeze-leader.toml")),
@@ -26,7 +26,7 @@ pub const DRILLS: &[(&str, &str)] = &[
 
 /// A named list of drills.
 #[derive(Clone, Copy, Debug)]
-pub struct Suite {
+pub(crate) struct Suite {
     pub name: &'static str,
     /// The description shown in the list of suites.
     pub description: &'static str,
@@ -37,7 +37,7 @@ pub struct Suite {
 }
 
 /// The built-in suites.
-pub const SUITES: &[Suite] = &[
+pub(crate) const SUITES: &[Suite] = &[
     Suite {
         name: "quick",
         description: "five drills that every cluster should pass, in a minute",
@@ -87,13 +87,11 @@ pub const SUITES: &[Suite] = &[
 ];
 
 /// Returns the TOML source of a built-in drill.
-#[must_use]
-pub fn text(name: &str) -> Option<&'static str> {
+pub(crate) fn text(name: &str) -> Option<&'static str> {
     DRILLS.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)
 }
 
 /// Looks up a built-in suite by name.
-#[must_use]
-pub fn suite(name: &str) -> Option<&'static Suite> {
+pub(crate) fn suite(name: &str) -> Option<&'static Suite> {
     SUITES.iter().find(|suite| suite.name == name)
 }

@@ -15,7 +15,7 @@ use crate::util::units::exact_duration;
 
 /// The unit of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MetricUnit {
+pub(crate) enum MetricUnit {
     Count,
     /// A number of nodes, from zero to the cluster size.
     Nodes,
@@ -62,13 +62,14 @@ pub enum Metric {
 
 /// The name, unit and description of a metric.
 #[derive(Clone, Copy, Debug)]
-pub struct MetricInfo {
+pub(crate) struct MetricInfo {
     pub name: &'static str,
     pub metric: Metric,
     pub unit: MetricUnit,
     /// Whether the metric's name is followed by a node or a probe, as in `lag n2`.
     pub has_subject: bool,
     /// The description of the metric in `docs/reference/drill-files.md`.
+    #[cfg_attr(not(test), expect(dead_code, reason = "a test compares it with the manual"))]
     pub description: &'static str,
 }
 
@@ -111,7 +112,7 @@ const fn row_with_subject(
 }
 
 /// All metrics, in the same order as in the documentation.
-pub const METRICS: &[MetricInfo] = &[
+pub(crate) const METRICS: &[MetricInfo] = &[
     row("leaders", Metric::Leaders, MetricUnit::Nodes, "leaders that a majority follows: 0 or 1"),
     row("claimants", Metric::Claimants, MetricUnit::Nodes, "nodes in the leader role, including stale leaders"),
     row("leader", Metric::Leader, MetricUnit::Node, "the leader that a majority follows"),
@@ -265,19 +266,16 @@ fn metric_info(metric: Metric) -> &'static MetricInfo {
 }
 
 impl Metric {
-    #[must_use]
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         metric_info(self).name
     }
 
-    #[must_use]
-    pub fn unit(self) -> MetricUnit {
+    pub(crate) fn unit(self) -> MetricUnit {
         metric_info(self).unit
     }
 
     /// Returns whether the metric is measured by the drill's clients.
-    #[must_use]
-    pub const fn is_client_metric(self) -> bool {
+    pub(crate) const fn is_client_metric(self) -> bool {
         matches!(
             self,
             Self::Writes
@@ -493,8 +491,7 @@ impl fmt::Display for DrillCondition {
 
 impl DrillCondition {
     /// Returns whether the condition refers to a step's target or starting term.
-    #[must_use]
-    pub fn needs_step(&self) -> bool {
+    pub(crate) fn needs_step(&self) -> bool {
         let uses_target = self.subject == Some(Subject::Target) || self.operand == Operand::Node(Subject::Target);
         let uses_step_start = matches!(self.operand, Operand::TermBefore(_)) || self.metric == Metric::TargetWrites;
         uses_target || uses_step_start
@@ -510,7 +507,7 @@ impl DrillCondition {
     }
 
     /// Returns an error if the condition can never be true in this cluster.
-    pub fn check(&self, view: &ClusterView) -> Result<(), ConditionError> {
+    pub(crate) fn check(&self, view: &ClusterView) -> Result<(), ConditionError> {
         let check_member = |subject: Option<Subject>| match subject {
             Some(Subject::Node(node)) if view.node(node).is_none() => {
                 let nodes: Vec<_> = view.nodes.iter().map(|node| node.id.to_string()).collect();

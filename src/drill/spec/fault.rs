@@ -13,7 +13,7 @@ const MAX_OVERLOAD_FACTOR: u64 = 50;
 
 /// A cluster operation or a client overload.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StepFault {
+pub(crate) enum StepFault {
     Operation(Operation),
     /// Multiplies the number of clients by this factor. The extra clients write at full speed.
     Overload(u64),
@@ -21,7 +21,7 @@ pub enum StepFault {
 
 impl StepFault {
     /// Parses a fault in which roles have already been replaced by node ids.
-    pub fn parse(text: &str, grammar: Grammar) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str, grammar: Grammar) -> Result<Self, String> {
         let lower = text.to_ascii_lowercase();
         let Some(factor) = lower.trim().strip_prefix(OVERLOAD) else {
             return grammar.parse(text).map(Self::Operation).map_err(|error| error.message);
@@ -37,8 +37,7 @@ impl StepFault {
     }
 
     /// Formats the fault in the syntax of a drill file.
-    #[must_use]
-    pub fn print(&self, grammar: Grammar) -> String {
+    pub(crate) fn print(&self, grammar: Grammar) -> String {
         match self {
             Self::Operation(operation) => grammar.print(operation),
             Self::Overload(factor) => format!("{OVERLOAD} {factor}x"),

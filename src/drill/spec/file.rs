@@ -53,13 +53,13 @@ pub const RATE_MAX: u32 = 2_000;
 const DEFAULT_STEADY_STATE: [&str; 3] = ["leaders == 1", "in_sync == all", "writes_ok == 100%"];
 
 /// In a drill's `never` list, this word forbids faults that cost the cluster its quorum.
-pub const LOSE_QUORUM: &str = "lose-quorum";
+pub(crate) const LOSE_QUORUM: &str = "lose-quorum";
 /// In a drill's `never` list, this word forbids faults that cost the cluster its leader.
-pub const LOSE_LEADER: &str = "lose-leader";
+pub(crate) const LOSE_LEADER: &str = "lose-leader";
 
 /// An error in a drill or scene file.
 #[derive(Debug, thiserror::Error)]
-pub enum DrillFileError {
+pub(crate) enum DrillFileError {
     /// The file is not valid TOML, or has an unknown key.
     #[error(transparent)]
     Toml(#[from] toml::de::Error),
@@ -465,7 +465,7 @@ pub(crate) fn default_steady_state() -> Vec<DrillCondition> {
 }
 
 /// Parses and validates a drill file.
-pub fn parse(text: &str) -> Result<Drill, DrillFileError> {
+pub(crate) fn parse(text: &str) -> Result<Drill, DrillFileError> {
     let mut at = 0;
     for line in text.split_inclusive('\n') {
         if line.trim() == "[step]" {

@@ -196,8 +196,7 @@ impl Drill {
 
     /// Checks whether the drill contradicts itself, and so cannot pass on any cluster. Returns the
     /// error message and the offending text from the drill file.
-    #[must_use]
-    pub fn find_contradiction(&self) -> Option<(String, String)> {
+    pub(crate) fn find_contradiction(&self) -> Option<(String, String)> {
         if self.steps.iter().map(|step| step.ttl_us).sum::<u64>() > self.time_box_us {
             let reason = "the steps' `ttl` values add up to more than `time_box`: raise it, or shorten them";
             return Some((reason.into(), "time_box".into()));

@@ -12,11 +12,10 @@ use crate::util::text::sanitize_str;
 /// No node has the requested role.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct UnresolvedRole(pub String);
+pub(crate) struct UnresolvedRole(pub String);
 
 /// Returns the leader and then the followers, or an empty list if no leader has a majority.
-#[must_use]
-pub fn roles(view: &ClusterView) -> Vec<NodeId> {
+pub(crate) fn roles(view: &ClusterView) -> Vec<NodeId> {
     let Some(leader) = majority_leader(view) else { return Vec::new() };
     let others = |node: &&crate::model::NodeView| node.id != leader.id && node.is_running() && !node.is_learner;
     let mut followers: Vec<_> = view.nodes.iter().filter(others).map(|node| node.id).collect();
@@ -25,13 +24,12 @@ pub fn roles(view: &ClusterView) -> Vec<NodeId> {
 }
 
 /// Returns the id to use for a new member.
-#[must_use]
-pub fn new_node(members: &[NodeId]) -> NodeId {
+pub(crate) fn new_node(members: &[NodeId]) -> NodeId {
     NodeId(members.iter().map(|node| node.0).max().unwrap_or(0) + 1)
 }
 
 /// Replaces the role names in `text` with node ids. `roles` lists the leader first.
-pub fn resolve_roles(text: &str, roles: &[NodeId], new: NodeId) -> Result<String, UnresolvedRole> {
+pub(crate) fn resolve_roles(text: &str, roles: &[NodeId], new: NodeId) -> Result<String, UnresolvedRole> {
     // In `wait leader`, the word `leader` is a keyword and not a role.
     let lower = text.to_ascii_lowercase();
     let mut words = lower.split_whitespace();
@@ -59,7 +57,7 @@ pub fn resolve_roles(text: &str, roles: &[NodeId], new: NodeId) -> Result<String
 }
 
 /// Replaces each word of `text` for which `node` returns a node id.
-pub fn replace_words<E>(text: &str, node: impl Fn(&str) -> Result<Option<NodeId>, E>) -> Result<String, E> {
+pub(crate) fn replace_words<E>(text: &str, node: impl Fn(&str) -> Result<Option<NodeId>, E>) -> Result<String, E> {
     let mut filled = String::new();
     let mut rest = text;
     while let Some(start) = rest.find(|c: char| c.is_ascii_alphanumeric()) {

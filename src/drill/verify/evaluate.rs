@@ -33,8 +33,7 @@ pub enum Value {
 
 impl Value {
     /// Formats a measured value for display, with rounding.
-    #[must_use]
-    pub fn display(self, unit: MetricUnit) -> String {
+    pub(crate) fn display(self, unit: MetricUnit) -> String {
         match (self, unit) {
             (Self::Number(us), MetricUnit::Time) => units::duration(us),
             (Self::Number(bytes), MetricUnit::Bytes) => units::size(bytes),
@@ -44,8 +43,7 @@ impl Value {
     }
 
     /// Formats the value exactly, in the syntax of a condition.
-    #[must_use]
-    pub fn text(self, unit: MetricUnit) -> String {
+    pub(crate) fn text(self, unit: MetricUnit) -> String {
         match (self, unit) {
             (Self::Word(word), _) => word.to_owned(),
             (Self::Number(us), MetricUnit::Time) => units::exact_duration(us),
@@ -61,7 +59,7 @@ impl Value {
 
 /// The state of the current step that conditions can refer to.
 #[derive(Clone, Debug, Default)]
-pub struct StepContext {
+pub(crate) struct StepContext {
     /// The nodes that the step's faults target.
     pub targets: Vec<NodeId>,
     /// The highest term at the start of the step.
@@ -72,7 +70,7 @@ pub struct StepContext {
 
 /// The state of the cluster and of the drill's clients at one point in time.
 #[derive(Clone, Copy, Debug)]
-pub struct Sample<'a> {
+pub(crate) struct Sample<'a> {
     /// The time since the drill started.
     pub at_us: u64,
     pub view: &'a ClusterView,
@@ -82,14 +80,12 @@ pub struct Sample<'a> {
 }
 
 /// Returns the highest term that any node reports.
-#[must_use]
-pub fn highest_term(view: &ClusterView) -> Option<Term> {
+pub(crate) fn highest_term(view: &ClusterView) -> Option<Term> {
     view.nodes.iter().filter_map(|node| node.term).max()
 }
 
 /// Returns the leader that a majority follows.
-#[must_use]
-pub fn majority_leader(view: &ClusterView) -> Option<&NodeView> {
+pub(crate) fn majority_leader(view: &ClusterView) -> Option<&NodeView> {
     let leaders = view.self_declared_leaders();
     leaders.into_iter().find(|leader| view.supporter_count(leader) >= view.quorum())
 }
@@ -151,7 +147,7 @@ pub(crate) enum Fact {
 impl Sample<'_> {
     /// Returns whether `condition` is true, and the metric's value. Returns `None` if either side
     /// of the comparison is unknown.
-    pub fn evaluate(&self, condition: &DrillCondition) -> Option<(bool, Value)> {
+    pub(crate) fn evaluate(&self, condition: &DrillCondition) -> Option<(bool, Value)> {
         let value = self.value(condition.metric, condition.subject)?;
         let operand = match condition.operand {
             Operand::Number(number) => Value::Number(number),
@@ -201,8 +197,7 @@ impl Sample<'_> {
     }
 
     /// Resolves a subject to a node id.
-    #[must_use]
-    pub fn node(&self, subject: Subject) -> Option<NodeId> {
+    pub(crate) fn node(&self, subject: Subject) -> Option<NodeId> {
         match subject {
             Subject::Node(node) => Some(node),
             Subject::Probe(_) => None,
@@ -212,8 +207,7 @@ impl Sample<'_> {
     }
 
     /// Returns the value of a metric, or `None` if it is unknown.
-    #[must_use]
-    pub fn value(&self, metric: Metric, subject: Option<Subject>) -> Option<Value> {
+    pub(crate) fn value(&self, metric: Metric, subject: Option<Subject>) -> Option<Value> {
         let Self { view, clients, step, .. } = *self;
         if let Some(Subject::Probe(name)) = subject {
             return Some(Value::Word(if *step.probes.get(&name)? { "ok" } else { "failed" }));

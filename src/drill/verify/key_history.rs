@@ -92,7 +92,7 @@ impl StoredEvent {
 
 /// All events on one key, in about 8 bytes per operation.
 #[derive(Clone, Debug, Default)]
-pub struct KeyHistory {
+pub(crate) struct KeyHistory {
     /// The encoded events. Each is a delta-encoded operation number followed by a [`StoredEvent`].
     events: Vec<u8>,
     ops: DeltaCodec,
@@ -100,7 +100,7 @@ pub struct KeyHistory {
 }
 
 impl KeyHistory {
-    pub fn push(&mut self, record: HistoryRecord) {
+    pub(crate) fn push(&mut self, record: HistoryRecord) {
         let stored = (self.ops.encode(record.op), StoredEvent::new(record.event, &mut self.values));
         let bytes = codec::encode(&stored).expect("a reply is smaller than the codec's limit");
         if self.events.capacity() == 0 {
@@ -122,8 +122,7 @@ impl KeyHistory {
     }
 
     /// Returns the values of all acknowledged writes.
-    #[must_use]
-    pub fn acknowledged(&self) -> Vec<Bytes> {
+    pub(crate) fn acknowledged(&self) -> Vec<Bytes> {
         let mut written = BTreeMap::new();
         let mut acknowledged = Vec::new();
         for HistoryRecord { op, event, .. } in self.records(&Bytes::new()) {
@@ -139,7 +138,7 @@ impl KeyHistory {
 
 /// Checks each key for linearizability. Returns the number of keys for which the search reached its
 /// limit.
-pub fn check_all(histories: impl IntoIterator<Item = (Bytes, KeyHistory)>) -> Result<usize, Violation> {
+pub(crate) fn check_all(histories: impl IntoIterator<Item = (Bytes, KeyHistory)>) -> Result<usize, Violation> {
     histories.into_iter().map(|(key, history)| Ok(check_history(&history.records(&key))?.undecided.len())).sum()
 }
 

@@ -15,7 +15,7 @@ use crate::check::history::{Call, CallResult, HistoryEvent, Recorder};
 use crate::raft::rng::Rng;
 
 /// The prefix of every key that drills write.
-pub const PREFIX: &str = "drill-";
+pub(crate) const PREFIX: &str = "drill-";
 /// The maximum number of characters of a drill's name that appear in its keys.
 const NAME_MAX: usize = 40;
 
@@ -37,7 +37,7 @@ const SLOW_PENDING_US: u64 = WINDOW_US / 4;
 
 /// The client metrics that conditions can refer to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ClientMetrics {
+pub(crate) struct ClientMetrics {
     pub writes: Option<u64>,
     /// The write success rate, in parts per million.
     pub writes_ok: Option<u64>,
@@ -53,7 +53,7 @@ pub struct ClientMetrics {
 
 /// An operation for a client to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClientRequest {
+pub(crate) struct ClientRequest {
     /// The id of the operation.
     pub op: u64,
     pub key: Bytes,
@@ -117,7 +117,7 @@ struct ClientKey {
 
 /// The number of client operations by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
-pub struct ClientTotals {
+pub(crate) struct ClientTotals {
     /// Operations that took effect.
     pub ok: u64,
     /// Operations that certainly had no effect.
@@ -132,7 +132,7 @@ pub struct ClientTotals {
 
 /// The record of all client operations in one drill.
 #[derive(Debug)]
-pub struct Ledger {
+pub(crate) struct Ledger {
     /// The key prefix of this run.
     prefix: String,
     recorder: Recorder,
@@ -160,8 +160,7 @@ fn per_million(part: usize, whole: usize) -> Option<u64> {
 impl Ledger {
     /// Creates an empty ledger. `run` makes the keys unique, and `seed` determines which keys are
     /// read.
-    #[must_use]
-    pub fn new(clients: usize, name: &str, run: u64, seed: u64) -> Self {
+    pub(crate) fn new(clients: usize, name: &str, run: u64, seed: u64) -> Self {
         let prefix = run_prefix(name, run);
         let mut recorder = Recorder::new();
         let owner = |client| {
@@ -187,7 +186,7 @@ impl Ledger {
 
     /// Chooses and records a client's next operation, which was scheduled for `due_us`. Writes and
     /// reads alternate.
-    pub fn begin(&mut self, client: usize, due_us: u64, now_us: u64) -> Option<ClientRequest> {
+    pub(crate) fn begin(&mut self, client: usize, due_us: u64, now_us: u64) -> Option<ClientRequest> {
         let is_write = self.owners.get(client)?.uses.is_multiple_of(2);
         let owner = if is_write { client } else { self.rng.below(self.owners.len() as u64) as usize };
         if is_write && self.owners[owner].uses >= MAX_OPERATIONS_PER_KEY / 2 {
@@ -222,7 +221,7 @@ impl Ledger {
     }
 
     /// Records the outcome of an operation.
-    pub fn end(&mut self, op: u64, now_us: u64, event: HistoryEvent) {
+    pub(crate) fn end(&mut self, op: u64, now_us: u64, event: HistoryEvent) {
         let Some(pending) = self.pending.remove(&op) else { return };
         let outcome = match &event {
             HistoryEvent::Ok { .. } => Outcome::Ok,
@@ -251,7 +250,7 @@ impl Ledger {
     }
 
     /// Starts a final read of every key. These reads are part of the history.
-    pub fn final_reads(&mut self, now_us: u64) -> Vec<ClientRequest> {
+    pub(crate) fn final_reads(&mut self, now_us: u64) -> Vec<ClientRequest> {
         let keys: Vec<_> = self.keys.keys().cloned().collect();
         let read = |key| {
             // Each read needs a new client, because a client can have only one pending operation.
@@ -262,7 +261,7 @@ impl Ledger {
     }
 
     /// Counts the lost writes on `key`, given its final value.
-    pub fn check_final_value(&mut self, key: &Bytes, value: Option<&Bytes>) {
+    pub(crate) fn check_final_value(&mut self, key: &Bytes, value: Option<&Bytes>) {
         let Some(state) = self.keys.get(key) else { return };
         let final_value = parse_value(value);
         if final_value < state.acknowledged && !state.unknown.contains(&final_value) {
@@ -273,34 +272,31 @@ impl Ledger {
     }
 
     /// Starts or stops counting direct writes to the fault's targets.
-    pub fn count_target_writes(&mut self, enabled: bool) {
+    pub(crate) fn count_target_writes(&mut self, enabled: bool) {
         self.target_writes = enabled.then_some(0);
     }
 
     /// Counts an acknowledged write that was sent directly to a node targeted by the fault.
-    pub fn record_target_write(&mut self) {
+    pub(crate) fn record_target_write(&mut self) {
         self.target_writes = self.target_writes.map(|writes| writes + 1);
     }
 
     /// Returns all keys that this run may have written.
-    #[must_use]
-    pub fn keys(&self) -> Vec<Bytes> {
+    pub(crate) fn keys(&self) -> Vec<Bytes> {
         self.keys.keys().cloned().chain([self.target_key()]).collect()
     }
 
     /// Returns the key for writes that are excluded from the history.
-    #[must_use]
-    pub fn target_key(&self) -> Bytes {
+    pub(crate) fn target_key(&self) -> Bytes {
         format!("{}-target", self.prefix).into()
     }
 
     /// Takes the history of each key. Operations that are still open have an unknown outcome.
-    pub fn take_histories(&mut self) -> Vec<(Bytes, KeyHistory)> {
+    pub(crate) fn take_histories(&mut self) -> Vec<(Bytes, KeyHistory)> {
         self.keys.iter_mut().map(|(key, state)| (key.clone(), std::mem::take(&mut state.history))).collect()
     }
 
-    #[must_use]
-    pub fn totals(&self) -> ClientTotals {
+    pub(crate) fn totals(&self) -> ClientTotals {
         let count = |outcome| self.completed.iter().filter(|completed| completed.outcome == outcome).count() as u64;
         ClientTotals {
             ok: count(Outcome::Ok),
@@ -312,8 +308,7 @@ impl Ledger {
     }
 
     /// Returns the number of writes acknowledged in a time range, and the time of the first one.
-    #[must_use]
-    pub fn writes_between(&self, from_us: u64, to_us: u64) -> (u64, Option<u64>) {
+    pub(crate) fn writes_between(&self, from_us: u64, to_us: u64) -> (u64, Option<u64>) {
         let mut writes = self.writes(from_us).take_while(|at_us| *at_us <= to_us);
         let first = writes.next();
         (first.iter().count() as u64 + writes.count() as u64, first)
@@ -351,8 +346,7 @@ impl Ledger {
     }
 
     /// Returns the throughput and latency up to `to_us`, in time slots of equal length.
-    #[must_use]
-    pub fn curve(&self, to_us: u64) -> LoadCurve {
+    pub(crate) fn curve(&self, to_us: u64) -> LoadCurve {
         let slot_us = SLOT_LENGTHS_US.into_iter().find(|slot_us| to_us / slot_us < MAX_SLOTS).unwrap_or(SLOT_US_MAX);
         let mut slots = Vec::new();
         for from_us in (0..to_us).step_by(slot_us as usize) {
@@ -372,8 +366,7 @@ impl Ledger {
 
     /// Returns the current metrics for a step that started at `since_us`. Rates and latencies are
     /// unknown for the first second, because their window would include time before the step.
-    #[must_use]
-    pub fn metrics(&self, since_us: u64, now_us: u64) -> ClientMetrics {
+    pub(crate) fn metrics(&self, since_us: u64, now_us: u64) -> ClientMetrics {
         let metrics = self.metrics_in_window(now_us.saturating_sub(WINDOW_US), since_us, now_us);
         if now_us.saturating_sub(since_us) >= WINDOW_US {
             return metrics;
@@ -382,8 +375,7 @@ impl Ledger {
     }
 
     /// Returns the metrics for a window that starts at `window_start_us`.
-    #[must_use]
-    pub fn metrics_in_window(&self, window_start_us: u64, since_us: u64, now_us: u64) -> ClientMetrics {
+    pub(crate) fn metrics_in_window(&self, window_start_us: u64, since_us: u64, now_us: u64) -> ClientMetrics {
         let recent = self.since(window_start_us);
         let share = |write: bool| {
             let matching = recent.iter().filter(|completed| completed.is_write == write);
@@ -425,20 +417,18 @@ pub(crate) fn run_prefix(name: &str, run: u64) -> String {
 }
 
 /// Encodes the name of a drill for use in keys.
-#[must_use]
-pub fn encode_name(name: &str) -> String {
+pub(crate) fn encode_name(name: &str) -> String {
     name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).take(NAME_MAX).collect()
 }
 
 /// Converts an encoded drill name back to a readable form.
-#[must_use]
-pub fn decode_name(encoded: &str) -> String {
+pub(crate) fn decode_name(encoded: &str) -> String {
     encoded.replace('_', " ").trim().to_owned()
 }
 
 /// The clients' throughput and latency over the course of a drill.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct LoadCurve {
+pub(crate) struct LoadCurve {
     /// The length of a slot.
     #[serde(rename = "every_us")]
     pub slot_us: u64,
@@ -447,7 +437,7 @@ pub struct LoadCurve {
 
 /// The clients' throughput and latency in one time slot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct LoadSlot {
+pub(crate) struct LoadSlot {
     /// Acknowledged writes.
     pub writes: u64,
     /// The number of operations that failed or have an unknown outcome.

@@ -25,7 +25,7 @@ const NOTE_DAMAGED: &str = "damaged";
 
 /// The observable effect that a fault should have.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum FaultClaim {
+pub(crate) enum FaultClaim {
     /// No messages pass on these directed links.
     Cut(Vec<(NodeId, NodeId)>),
     /// These nodes are down.
@@ -76,7 +76,7 @@ const OVERLOAD_COMMIT_MARGIN: u64 = 50;
 
 /// The result of verifying a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct FaultProof {
+pub(crate) struct FaultProof {
     #[serde(rename = "proved")]
     pub verified: bool,
     /// A description of the measurements.
@@ -85,7 +85,7 @@ pub struct FaultProof {
 
 /// The measurements taken before, during and after a fault.
 #[derive(Clone, Debug, Default)]
-pub struct Measurements {
+pub(crate) struct Measurements {
     /// The readings at the start of the step, which are used to compute baseline rates.
     pub long_before: BTreeMap<NodeId, Reading>,
     /// The readings just before the fault was injected.
@@ -114,7 +114,7 @@ pub struct Measurements {
 
 /// The parts of a node's report that are needed to verify faults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Reading {
+pub(crate) struct Reading {
     epoch: Option<Epoch>,
     is_down: bool,
     is_leader: bool,
@@ -171,8 +171,7 @@ fn probed(link: &LinkMeasurements, now_us: u64) -> ProbedLink {
 }
 
 /// Takes a reading of every node.
-#[must_use]
-pub fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
+pub(crate) fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
     let reading = |node: &NodeView| {
         let traffic = node.native.as_ref().and_then(|native| native.traffic.as_ref());
         let polling = node.vitals.polling.as_ref();
@@ -206,8 +205,7 @@ pub fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
 }
 
 /// Returns the leader's queue length, and whether it recently refused a request as busy.
-#[must_use]
-pub fn leader_queue(view: &ClusterView) -> Option<(u64, bool)> {
+pub(crate) fn leader_queue(view: &ClusterView) -> Option<(u64, bool)> {
     let native = view.leader()?.native.as_ref()?;
     let entries = native.status.last.index.0.saturating_sub(native.status.commit.0);
     Some((entries + native.status.pending_reads as u64, native.metrics.recent.is_busy))
@@ -215,7 +213,7 @@ pub fn leader_queue(view: &ClusterView) -> Option<(u64, bool)> {
 
 impl FaultClaim {
     /// Returns the expected effect of a step's fault, or an error if it cannot be verified.
-    pub fn from_fault(fault: &StepFault, members: &[NodeId]) -> Result<Self, String> {
+    pub(crate) fn from_fault(fault: &StepFault, members: &[NodeId]) -> Result<Self, String> {
         match fault {
             StepFault::Operation(operation) => Self::from_operation(operation, members),
             StepFault::Overload(_) => Ok(Self::Overload),
@@ -224,7 +222,7 @@ impl FaultClaim {
 
     /// Returns the expected effect of an operation, or an error if it cannot be verified. Roles
     /// must already be resolved to node ids.
-    pub fn from_operation(operation: &Operation, members: &[NodeId]) -> Result<Self, String> {
+    pub(crate) fn from_operation(operation: &Operation, members: &[NodeId]) -> Result<Self, String> {
         let nodes = |target: &Target| match target {
             Target::Node(node) => Ok(vec![*node]),
             Target::All => Ok(members.to_vec()),
@@ -277,8 +275,7 @@ impl FaultClaim {
     }
 
     /// Combines all `Cut` claims into one, and keeps the other claims.
-    #[must_use]
-    pub fn merged(claims: Vec<Self>) -> Vec<Self> {
+    pub(crate) fn merged(claims: Vec<Self>) -> Vec<Self> {
         let mut cut = Vec::new();
         let mut merged = Vec::new();
         for claim in claims {
@@ -291,8 +288,7 @@ impl FaultClaim {
     }
 
     /// Returns the nodes that `operation` targets, in the order in which it names them.
-    #[must_use]
-    pub fn targets(operation: &Operation, members: &[NodeId]) -> Vec<NodeId> {
+    pub(crate) fn targets(operation: &Operation, members: &[NodeId]) -> Vec<NodeId> {
         match operation {
             Operation::Partition(groups) => groups.first().cloned().unwrap_or_default(),
             Operation::Link { links: Links::One { from, .. } | Links::Between(from, _) | Links::Of(from), .. } => {
@@ -311,8 +307,7 @@ impl FaultClaim {
     }
 
     /// Returns the nodes that the fault stops.
-    #[must_use]
-    pub fn stopped(&self) -> &[NodeId] {
+    pub(crate) fn stopped(&self) -> &[NodeId] {
         match self {
             Self::Down(nodes) | Self::Halted(nodes, _) | Self::Paused(nodes) => nodes,
             Self::Cut(_)
@@ -325,14 +320,12 @@ impl FaultClaim {
     }
 
     /// Returns how long the fault must last to be verifiable.
-    #[must_use]
-    pub const fn min_duration_us(&self) -> u64 {
+    pub(crate) const fn min_duration_us(&self) -> u64 {
         if matches!(self, Self::Degraded(..) | Self::Clock(..)) { MIN_SAMPLING_US } else { 0 }
     }
 
     /// Checks whether the measurements show the expected effect.
-    #[must_use]
-    pub fn verify(&self, measured: &Measurements) -> FaultProof {
+    pub(crate) fn verify(&self, measured: &Measurements) -> FaultProof {
         let (verified, evidence) = match self {
             Self::Cut(links) => verify_cut(links, measured),
             Self::Down(nodes) => verify_down(nodes, measured),
@@ -715,15 +708,13 @@ fn verify_probe_share(links: &[(NodeId, NodeId)], rule: LinkRule, measured: &Mea
 impl FaultClaim {
     /// Returns whether a measurement must confirm that the fault has ended. Link, slow-disk and
     /// clock faults need one. The others have ended once the node is back.
-    #[must_use]
-    pub const fn needs_heal_check(&self) -> bool {
+    pub(crate) const fn needs_heal_check(&self) -> bool {
         matches!(self, Self::Cut(_) | Self::Degraded(..) | Self::SlowDisk(..) | Self::Clock(..))
     }
 
     /// Returns evidence that the fault is still active, or `None` if it has ended. The `early` and
     /// `late` readings must be from after the fault was undone.
-    #[must_use]
-    pub fn remaining_effect(&self, measured: &Measurements) -> Option<String> {
+    pub(crate) fn remaining_effect(&self, measured: &Measurements) -> Option<String> {
         match self {
             Self::Cut(links) => links.iter().find_map(|link| still_cut(*link, measured)),
             Self::Degraded(..) if measured.is_polled() => {

@@ -31,7 +31,7 @@ impl ConditionStatus {
 
 /// The final result of a condition, as shown in reports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct ConditionResult {
+pub(crate) struct ConditionResult {
     pub condition: String,
     #[serde(rename = "ruling")]
     pub status: ConditionStatus,
@@ -56,7 +56,7 @@ pub struct LiveCondition {
 
 /// A condition that is being watched.
 #[derive(Clone, Debug)]
-pub struct ConditionWatch {
+pub(crate) struct ConditionWatch {
     condition: DrillCondition,
     started_us: u64,
     /// The time since which the condition has been continuously true.
@@ -67,27 +67,24 @@ pub struct ConditionWatch {
 }
 
 impl ConditionWatch {
-    #[must_use]
-    pub const fn new(condition: DrillCondition, started_us: u64) -> Self {
+    pub(crate) const fn new(condition: DrillCondition, started_us: u64) -> Self {
         Self { condition, started_us, true_since_us: None, decided: None, last: None }
     }
 
     /// Watches a condition, with `within default_us` as the time qualifier if it has none.
-    #[must_use]
-    pub fn within(condition: DrillCondition, default_us: u64, started_us: u64) -> Self {
+    pub(crate) fn within(condition: DrillCondition, default_us: u64, started_us: u64) -> Self {
         let timing =
             if condition.timing == TimeQualifier::AtEnd { TimeQualifier::Within(default_us) } else { condition.timing };
         Self::new(DrillCondition { timing, ..condition }, started_us)
     }
 
     /// Watches an `abort_if` condition, which has no deadline.
-    #[must_use]
-    pub fn guard(condition: DrillCondition) -> Self {
+    pub(crate) fn guard(condition: DrillCondition) -> Self {
         Self::within(condition, u64::MAX, 0)
     }
 
     /// Updates the state of the condition with a new sample.
-    pub fn observe(&mut self, sample: &Sample<'_>) {
+    pub(crate) fn observe(&mut self, sample: &Sample<'_>) {
         if self.decided.is_some() {
             return;
         }
@@ -118,27 +115,23 @@ impl ConditionWatch {
     }
 
     /// Returns whether the status is final.
-    #[must_use]
-    pub const fn is_decided(&self) -> bool {
+    pub(crate) const fn is_decided(&self) -> bool {
         self.decided.is_some()
     }
 
     /// Returns whether the final status is `Held`.
-    #[must_use]
-    pub const fn has_held(&self) -> bool {
+    pub(crate) const fn has_held(&self) -> bool {
         matches!(self.decided, Some((ConditionStatus::Held, _)))
     }
 
     /// Returns whether the condition has held, or has no time qualifier and is currently true.
-    #[must_use]
-    pub fn is_met(&self) -> bool {
+    pub(crate) fn is_met(&self) -> bool {
         let is_true = self.last.as_ref().is_some_and(|(_, holds)| *holds);
         self.has_held() || (self.condition.timing == TimeQualifier::AtEnd && is_true)
     }
 
     /// Returns the current state for display.
-    #[must_use]
-    pub fn live(&self) -> LiveCondition {
+    pub(crate) fn live(&self) -> LiveCondition {
         let ConditionResult { condition, observed, .. } = self.result();
         let status = self.decided.map(|(status, _)| status);
         let is_true = self.last.as_ref().is_some_and(|(_, holds)| *holds);
@@ -146,8 +139,7 @@ impl ConditionWatch {
     }
 
     /// Returns the result, assuming that no more samples follow.
-    #[must_use]
-    pub fn result(&self) -> ConditionResult {
+    pub(crate) fn result(&self) -> ConditionResult {
         let at_end = match (self.condition.timing, &self.last) {
             (_, None) => ConditionStatus::Unknown,
             (TimeQualifier::AtEnd | TimeQualifier::Always, Some((_, true))) => ConditionStatus::Held,

@@ -14,7 +14,7 @@ use crate::raft::NodeId;
 
 const CLUSTER_TOKEN: &str = "raft-tui";
 
-pub struct EtcdServer;
+pub(crate) struct EtcdServer;
 
 impl LocalServer for EtcdServer {
     fn program(&self) -> &'static str {

@@ -103,7 +103,7 @@ impl Ports {
 }
 
 #[derive(Debug)]
-pub struct DataDir {
+pub(crate) struct DataDir {
     pub path: PathBuf,
     /// The random cluster ID, which is recorded in every node's store.
     pub cluster_id: u128,
@@ -122,7 +122,7 @@ pub struct DataDir {
 
 impl DataDir {
     /// Opens or creates the data directory of a cluster. Returns `None` for an in-memory cluster.
-    pub fn open(disks: &Disks, nodes: u64) -> Result<Option<Self>, ClusterError> {
+    pub(crate) fn open(disks: &Disks, nodes: u64) -> Result<Option<Self>, ClusterError> {
         match disks {
             Disks::Memory => Ok(None),
             Disks::Directory(path) => Self::open_at(path.clone(), nodes, None).map(Some),
@@ -147,8 +147,7 @@ impl DataDir {
     }
 
     /// Returns the path for display, with a note if the directory is temporary.
-    #[must_use]
-    pub fn display_path(&self) -> String {
+    pub(crate) fn display_path(&self) -> String {
         let path = self.path.display();
         if self.temporary.is_some() { format!("{path} (removed on exit)") } else { path.to_string() }
     }

@@ -45,7 +45,8 @@ use crate::transport::timer::Timer;
 use crate::util::sync::lock;
 
 /// The refusal for operations that require a simulated cluster, such as rewinding.
-pub const NOT_SIMULATED: Supported = Supported::No("only a simulated cluster can do that: raft-tui sim --screen");
+pub(crate) const NOT_SIMULATED: Supported =
+    Supported::No("only a simulated cluster can do that: raft-tui sim --screen");
 
 /// The capabilities of an in-process cluster, whose nodes cannot be paused individually.
 pub const CAPABILITIES: Capabilities = Capabilities {

@@ -34,7 +34,7 @@ impl ReplyFuture for PendingReply {
 }
 
 /// A transport for the control protocol to one node.
-pub trait ControlPort: Send + Sync + 'static {
+pub(crate) trait ControlPort: Send + Sync + 'static {
     fn snapshot(&self) -> NodeSnapshot;
 
     /// Returns the node's term if it is reachable and claims to be the leader.
@@ -78,7 +78,7 @@ struct Native {
 }
 
 /// Wraps a control port in a node handle.
-pub fn handle(port: impl ControlPort) -> Arc<dyn NodeHandle> {
+pub(crate) fn handle(port: impl ControlPort) -> Arc<dyn NodeHandle> {
     Arc::new(Native { port: Box::new(port), identity: Mutex::default(), state: Mutex::default() })
 }
 
@@ -184,8 +184,7 @@ struct RemotePort {
 
 /// Returns a function that connects to control ports with the settings in `spec`, ignoring its
 /// address.
-#[must_use]
-pub fn dialer(spec: ConnectionSpec) -> Dial {
+pub(crate) fn dialer(spec: ConnectionSpec) -> Dial {
     Arc::new(move |address| {
         let connection = Connection::open(ConnectionSpec { address: address.to_owned(), ..spec.clone() });
         handle(RemotePort { client: connection.client(), connection: Mutex::new(connection) })
@@ -228,7 +227,7 @@ impl ControlPort for RemotePort {
 }
 
 /// A direct connection to a node in this process.
-pub struct Direct {
+pub(crate) struct Direct {
     console: LocalConsole,
     /// The cached handshake message of the node's current incarnation.
     welcome: Mutex<Option<Arc<Welcome>>>,
@@ -236,8 +235,7 @@ pub struct Direct {
 }
 
 impl Direct {
-    #[must_use]
-    pub fn new(console: LocalConsole) -> Self {
+    pub(crate) fn new(console: LocalConsole) -> Self {
         Self { console, welcome: Mutex::default(), opened: Instant::now() }
     }
 

@@ -16,12 +16,15 @@ mod spec;
 mod tests;
 
 pub use in_process::start;
-pub use processes::{ProcessSpec, start as start_processes, trace_file};
+pub use processes::trace_file;
+pub(crate) use processes::{ProcessSpec, start as start_processes};
 #[cfg(feature = "console")]
-pub use simulated::exact::{BranchScripts, RunScript, RunScriptError, SeedPlan, start_replayable};
+pub(crate) use simulated::exact::SeedPlan;
 #[cfg(feature = "console")]
-pub use simulated::start as start_simulated;
+pub use simulated::exact::{BranchScripts, RunScript, RunScriptError, start_replayable};
+#[cfg(feature = "console")]
+pub(crate) use simulated::start as start_simulated;
 pub use spec::{Disks, Spec};
 
 /// The prefix of the environment variables that configure `raft-tui node`.
-pub const NODE_VARIABLE_PREFIX: &str = "RAFT_TUI_NODE_";
+pub(crate) const NODE_VARIABLE_PREFIX: &str = "RAFT_TUI_NODE_";

@@ -77,7 +77,7 @@ const STDERR_TAIL_BYTES: u64 = 4 << 10;
 
 /// The configuration of a cluster of child processes.
 #[derive(Clone)]
-pub struct ProcessSpec {
+pub(crate) struct ProcessSpec {
     /// The path of the `raft-tui` executable.
     pub program: PathBuf,
     /// The settings that are shared with in-process clusters.
@@ -95,7 +95,7 @@ pub struct ProcessSpec {
 
 /// The details that another console needs to attach to the cluster, displayed as a shell command.
 #[derive(Clone, Debug)]
-pub struct AttachHint {
+pub(crate) struct AttachHint {
     pub addresses: Vec<String>,
     pub token_file: PathBuf,
 }
@@ -113,7 +113,7 @@ impl std::fmt::Display for AttachHint {
 
 /// Starts the processes. Must be called
 /// within a tokio runtime.
-pub async fn start(spec: ProcessSpec) -> Result<(Session, Guard, AttachHint), ClusterError> {
+pub(crate) async fn start(spec: ProcessSpec) -> Result<(Session, Guard, AttachHint), ClusterError> {
     let nodes = spec.cluster.nodes;
     if nodes == 0 || nodes > NODES_MAX {
         return Err(ClusterError::InvalidNodeCount { nodes, max: NODES_MAX });

@@ -18,7 +18,7 @@ use crate::transport::net::BoxFuture;
 pub(super) const STREAM: &str = "RAFT_TUI";
 pub(super) const SUBJECTS: &str = "raft-tui";
 
-pub struct NatsServer;
+pub(crate) struct NatsServer;
 
 impl LocalServer for NatsServer {
     fn program(&self) -> &'static str {

@@ -12,11 +12,11 @@ use crate::model::{AlarmKind, Cause, PeerContact};
 use crate::raft::Role;
 
 /// The reply of `/raftz`: groups by account and by their internal name.
-pub type Raftz = BTreeMap<String, BTreeMap<String, RaftzGroup>>;
+pub(crate) type Raftz = BTreeMap<String, BTreeMap<String, RaftzGroup>>;
 
 /// One server's view of one group.
 #[derive(Clone, Debug, Deserialize)]
-pub struct RaftzGroup {
+pub(crate) struct RaftzGroup {
     pub(super) id: String,
     state: String,
     pub(super) quorum_needed: usize,
@@ -47,7 +47,7 @@ struct Peer {
 
 /// The reply of `/routez`. It can list several routes to the same server.
 #[derive(Debug, Deserialize)]
-pub struct Routez {
+pub(crate) struct Routez {
     #[serde(default)]
     pub server_name: String,
     pub(super) routes: Vec<Route>,
@@ -64,7 +64,7 @@ pub(super) struct Route {
 
 /// The servers to which one server has a route.
 #[derive(Debug)]
-pub struct Routes {
+pub(crate) struct Routes {
     peers: BTreeSet<String>,
     /// Whether `peers` lists every reachable server. If not, others may be reachable through NATS
     /// gateways or leaf nodes.
@@ -72,8 +72,7 @@ pub struct Routes {
 }
 
 impl Routes {
-    #[must_use]
-    pub fn new(routez: &Routez, is_complete: bool) -> Self {
+    pub(crate) fn new(routez: &Routez, is_complete: bool) -> Self {
         Self { peers: routez.routes.iter().map(|route| peer_id(&route.remote_name)).collect(), is_complete }
     }
 
@@ -83,8 +82,7 @@ impl Routes {
 }
 
 /// The Raft id that a server derives from its name.
-#[must_use]
-pub fn peer_id(name: &str) -> String {
+pub(crate) fn peer_id(name: &str) -> String {
     const DIGITS: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
     digest(&SHA256, name.as_bytes()).as_ref()[..8]
         .iter()
@@ -111,8 +109,7 @@ impl RaftzGroup {
     ///
     /// A leader that has lost its majority keeps reporting `LEADER` for up to 20 s. The reading
     /// shows such a server as a follower without a leader, and includes an alarm.
-    #[must_use]
-    pub fn reading(&self, name: &str, routes: &Routes) -> SourceReading {
+    pub(crate) fn reading(&self, name: &str, routes: &Routes) -> SourceReading {
         let is_connected = |id: &str| routes.may_reach(id);
         let peers = || self.peers.iter().filter(|(id, _)| **id != self.id);
         let age_us = |id: &str| go_duration(self.peers.get(id)?.last_seen.as_deref()?);

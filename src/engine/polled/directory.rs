@@ -48,8 +48,7 @@ pub(in crate::engine) fn sanitize_name(name: &str) -> String {
 
 impl Directory {
     /// Creates a directory. Members that the console has started keep their node IDs, such as `n1`.
-    #[must_use]
-    pub fn new(options: &EngineOptions) -> Self {
+    pub(crate) fn new(options: &EngineOptions) -> Self {
         let entry = |(native_id, id): &(String, NodeId)| {
             (
                 native_id.clone(),
@@ -73,7 +72,7 @@ impl Directory {
 
     /// Returns a member's `NodeId`, and assigns one if needed. Returns `None` if the directory is
     /// full.
-    pub fn id(&mut self, native_id: &str) -> Option<NodeId> {
+    pub(crate) fn id(&mut self, native_id: &str) -> Option<NodeId> {
         if let Some((id, _)) = self.members.get(native_id) {
             return Some(*id);
         }
@@ -92,14 +91,13 @@ impl Directory {
     }
 
     /// Returns whether a member has a name that differs from its ID.
-    #[must_use]
-    pub fn is_named(&self, native_id: &str) -> bool {
+    pub(crate) fn is_named(&self, native_id: &str) -> bool {
         self.members.get(native_id).is_some_and(|(_, label)| label.name != label.native_id)
     }
 
     /// Sets a member's name. `is_shared` means that another member has the same name. The first
     /// four characters of the ID are then appended to tell them apart.
-    pub fn set_name(&mut self, native_id: &str, name: &str, is_shared: bool) {
+    pub(crate) fn set_name(&mut self, native_id: &str, name: &str, is_shared: bool) {
         let verbatim = Some((native_id.to_owned(), name.to_owned()));
         let suffix: String = native_id.chars().take(4).collect();
         let name = sanitize_name(&if is_shared { format!("{name}-{suffix}") } else { name.to_owned() });
@@ -113,13 +111,12 @@ impl Directory {
     }
 
     /// Whether some member has this name.
-    #[must_use]
-    pub fn has_name(&self, name: &str) -> bool {
+    pub(crate) fn has_name(&self, name: &str) -> bool {
         self.members.values().any(|(_, label)| label.name == name)
     }
 
     /// Registers a member list. New members get their IDs in name order.
-    pub fn register(&mut self, members: &[ListedMember]) {
+    pub(crate) fn register(&mut self, members: &[ListedMember]) {
         let mut sorted: Vec<_> = members.iter().collect();
         // By length first, so that `node-10` follows `node-9`.
         sorted.sort_by_key(|member| (member.name.is_empty(), member.name.len(), &member.name));
@@ -134,13 +131,11 @@ impl Directory {
         }
     }
 
-    #[must_use]
-    pub const fn last_listed(&self) -> Option<NodeId> {
+    pub(crate) const fn last_listed(&self) -> Option<NodeId> {
         self.last_listed
     }
 
-    #[must_use]
-    pub fn label(&self, native_id: &str) -> Option<(NodeId, MemberLabel)> {
+    pub(crate) fn label(&self, native_id: &str) -> Option<(NodeId, MemberLabel)> {
         self.members.get(native_id).cloned()
     }
 }

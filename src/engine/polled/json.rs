@@ -18,7 +18,7 @@ pub(in crate::engine) fn channel(options: &EngineOptions, address: &str) -> Chan
     Channel::new(options, address, Protocol::Http1, "; it may be frozen or overloaded")
 }
 
-pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, SourceError> {
+pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, SourceError> {
     serde_json::from_slice(body)
         .map_err(|_| SourceError::malformed("it is not the expected JSON; check the scheme and the port"))
 }
@@ -34,8 +34,7 @@ impl Reply {
 }
 
 /// Parses a duration as Go prints it (`1m2.5s`, `552µs`) into microseconds.
-#[must_use]
-pub fn go_duration(mut text: &str) -> Option<u64> {
+pub(crate) fn go_duration(mut text: &str) -> Option<u64> {
     let is_number = |c: char| c.is_ascii_digit() || c == '.';
     let mut us = (!text.is_empty()).then_some(0.0)?;
     while !["", "0"].contains(&text) {

@@ -62,8 +62,7 @@ pub struct SourceReading {
 
 impl SourceReading {
     /// Identifies the cluster by its name, for engines that report no id.
-    #[must_use]
-    pub fn with_cluster_name(self, name: String) -> Self {
+    pub(crate) fn with_cluster_name(self, name: String) -> Self {
         Self { cluster: Some(xxhash_rust::xxh3::xxh3_128(name.as_bytes())), cluster_name: Some(name), ..self }
     }
 }
@@ -184,19 +183,16 @@ impl SourceError {
     }
 
     /// Returns the error for a member that responds, but reports why it has no Raft state.
-    #[must_use]
-    pub fn reported(cause: Cause, message: impl Into<String>) -> Self {
+    pub(crate) fn reported(cause: Cause, message: impl Into<String>) -> Self {
         Self::new(ConnectFailure::Reported(cause), message)
     }
 
     /// Returns the error for an unparsable or unexpected reply.
-    #[must_use]
-    pub fn malformed(message: impl std::fmt::Display) -> Self {
+    pub(crate) fn malformed(message: impl std::fmt::Display) -> Self {
         Self::new(ConnectFailure::Other, format!("unexpected reply: {message}"))
     }
 
-    #[must_use]
-    pub fn persistent(self) -> Self {
+    pub(crate) fn persistent(self) -> Self {
         Self { is_persistent: true, ..self }
     }
 }

@@ -12,7 +12,7 @@ const SOURCE: SourceSpec = SourceSpec { name: "snapshot", provides: "the positio
 
 /// Builds the view. `absence` returns the error for a member without a reading, or `None` if no
 /// endpoint leads to that member.
-pub fn view(
+pub(crate) fn view(
     spec: &TrackerConfig,
     directory: &mut Directory,
     mut readings: Vec<SourceReading>,

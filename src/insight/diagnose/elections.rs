@@ -203,8 +203,7 @@ impl Evidence<'_> {
 }
 
 /// Returns the number of recent unplanned elections, if it reaches a flapping threshold.
-#[must_use]
-pub fn flapping(view: &ClusterView) -> Option<usize> {
+pub(crate) fn flapping(view: &ClusterView) -> Option<usize> {
     let evidence = Evidence::of(view);
     let handed_over = EventKind::SteppedDown { why: StepDownReason::HandedOver };
     FLAPPING.into_iter().find_map(|(limit, window_us)| {

@@ -81,15 +81,13 @@ impl Evidence<'_> {
 
 /// Whether a polled cluster has an endpoint that belongs to none of its members. Such an endpoint
 /// may be part of another cluster.
-#[must_use]
-pub fn endpoints_disagree(view: &ClusterView) -> bool {
+pub(crate) fn endpoints_disagree(view: &ClusterView) -> bool {
     view.is_polled() && view.alarms.iter().any(|alarm| alarm.kind == AlarmKind::OtherCluster { is_member: false })
 }
 
 /// Returns a warning for each member whose clients may have reached a different cluster. Either
 /// another cluster responds at the member's address, or the member has formed a second cluster.
-#[must_use]
-pub fn second_clusters(view: &ClusterView) -> Vec<String> {
+pub(crate) fn second_clusters(view: &ClusterView) -> Vec<String> {
     let evidence = Evidence::of(view);
     let finding = |node: &NodeView| {
         let id = node.id;

@@ -25,7 +25,7 @@ const PROBES_MIN: u8 = 5;
 
 /// The measured state of a link in one direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reachability {
+pub(crate) enum Reachability {
     /// There is no measurement, because a node is down, does not report or sends no probes.
     Unknown,
     /// Messages arrive, possibly with some loss.
@@ -39,7 +39,7 @@ pub enum Reachability {
 
 /// The measurements of a directed link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MeasuredLink {
+pub(crate) struct MeasuredLink {
     pub reachability: Reachability,
     /// The round-trip time, in cluster time.
     pub round_trip_us: Option<u64>,
@@ -48,8 +48,7 @@ pub struct MeasuredLink {
 }
 
 /// Returns the measurements of the link from one node to another.
-#[must_use]
-pub fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink {
+pub(crate) fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink {
     let evidence = Evidence::of(view);
     let round_trip_us = [(from, to), (to, from)].into_iter().find_map(|(one, other)| {
         let (probed, now_us) = evidence.link_measurements(view.node(one)?, other)?;
@@ -64,8 +63,7 @@ pub fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink {
 }
 
 /// Groups the live nodes into connected components. More than one group indicates a partition.
-#[must_use]
-pub fn connected_groups(view: &ClusterView) -> Vec<Vec<NodeId>> {
+pub(crate) fn connected_groups(view: &ClusterView) -> Vec<Vec<NodeId>> {
     let evidence = Evidence::of(view);
     let mut groups: Vec<Vec<NodeId>> = Vec::new();
     for node in view.nodes.iter().filter(|node| !evidence.presence(node).is_gone()).map(|node| node.id) {
@@ -82,8 +80,7 @@ pub fn connected_groups(view: &ClusterView) -> Vec<Vec<NodeId>> {
 
 /// Describes the links that are blocked without an injected fault. The text is empty if there are
 /// none.
-#[must_use]
-pub fn broken_links(view: &ClusterView) -> String {
+pub(crate) fn broken_links(view: &ClusterView) -> String {
     describe_problems(&Evidence::of(view).broken_links(None))
 }
 

@@ -48,21 +48,18 @@ pub struct Explanation {
 
 impl Explanation {
     /// Formats the reason and the suggested command as sanitized text.
-    #[must_use]
-    pub fn message(&self) -> String {
+    pub(crate) fn message(&self) -> String {
         let reason = safe(&self.reason.to_string());
         self.remedy_line().map_or_else(|| reason.clone(), |line| format!("{reason}; try `{line}`"))
     }
 
     /// Formats the explanation, followed by the suggested next step.
-    #[must_use]
-    pub fn with_next_step(&self) -> String {
+    pub(crate) fn with_next_step(&self) -> String {
         self.next_step.as_ref().map_or_else(|| self.message(), |next| format!("{}; next: {next}", self.message()))
     }
 
     /// Returns an error code if the requested node or entry does not exist.
-    #[must_use]
-    pub const fn refusal(&self) -> Option<RefusalCode> {
+    pub(crate) const fn refusal(&self) -> Option<RefusalCode> {
         match self.reason {
             Reason::NoSuchNode { .. } => Some(RefusalCode::UnknownNode),
             Reason::NotWritten { .. } => Some(RefusalCode::OutOfBounds),
@@ -71,8 +68,7 @@ impl Explanation {
     }
 
     /// Formats the suggested operation as a command line.
-    #[must_use]
-    pub fn remedy_line(&self) -> Option<String> {
+    pub(crate) fn remedy_line(&self) -> Option<String> {
         self.remedy.as_ref().map(|remedy| safe(&grammar::print(remedy)))
     }
 }
@@ -103,8 +99,7 @@ pub fn explain(view: &ClusterView) -> Option<Explanation> {
 }
 
 /// Describes the node problems that are not evident from a node's run state or silence.
-#[must_use]
-pub fn node_warnings(view: &ClusterView) -> Vec<(NodeId, String)> {
+pub(crate) fn node_warnings(view: &ClusterView) -> Vec<(NodeId, String)> {
     let evidence = Evidence::of(view);
     let is_concern = |(_, problem): &(NodeId, NodeProblem)| {
         matches!(

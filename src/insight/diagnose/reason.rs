@@ -462,8 +462,7 @@ pub enum Reason {
 
 impl NodeProblem {
     /// Returns the stable name used in JSON output.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
+    pub(crate) const fn name(&self) -> &'static str {
         match self {
             Self::Down | Self::NotJoined => "down",
             Self::Paused => "paused",
@@ -512,8 +511,7 @@ impl NodeProblem {
 
 impl Reason {
     /// Returns the stable name used in JSON output.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
+    pub(crate) const fn name(&self) -> &'static str {
         match self {
             Self::Healthy { .. } => "good",
             Self::EndpointsDisagree { .. } => "endpoints-disagree",
@@ -564,8 +562,7 @@ impl Reason {
     }
 
     /// Whether the diagnosis describes a healthy state.
-    #[must_use]
-    pub const fn is_healthy(&self) -> bool {
+    pub(crate) const fn is_healthy(&self) -> bool {
         matches!(
             self,
             Self::Healthy { .. }
@@ -580,8 +577,7 @@ impl Reason {
     }
 
     /// Whether the condition is likely to resolve unaided, as an election in progress does.
-    #[must_use]
-    pub const fn is_transient(&self) -> bool {
+    pub(crate) const fn is_transient(&self) -> bool {
         matches!(
             self,
             Self::Electing { .. }
@@ -595,8 +591,7 @@ impl Reason {
     }
 
     /// Returns the nodes named in the diagnosis, each with its problem.
-    #[must_use]
-    pub fn problems(&self) -> &[(NodeId, NodeProblem)] {
+    pub(crate) fn problems(&self) -> &[(NodeId, NodeProblem)] {
         match self {
             Self::Healthy { problems, .. }
             | Self::TooFewRunning { problems, .. }

@@ -14,14 +14,12 @@ const PEER_REPORT_TIMEOUT: Duration = Duration::from_secs(15);
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// Returns how long to wait for a reliable member count. This never waits for an election to end.
-#[must_use]
-pub fn time_to_count_members(view: &ClusterView) -> Duration {
+pub(crate) fn time_to_count_members(view: &ClusterView) -> Duration {
     if verdict(view).is_healthy() { time_to_diagnose(view) } else { Duration::ZERO }
 }
 
 /// The longest time to watch before giving a diagnosis; zero if waiting would add nothing.
-#[must_use]
-pub fn time_to_diagnose(view: &ClusterView) -> Duration {
+pub(crate) fn time_to_diagnose(view: &ClusterView) -> Duration {
     let evidence = Evidence::of(view);
     let elections = |count: u64| Duration::from_micros(evidence.max_election_timeout_us.saturating_mul(count));
     let awaits_peers = |node: &NodeView| {

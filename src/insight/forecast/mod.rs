@@ -34,8 +34,7 @@ const COMMIT_US: u64 = 20_000;
 
 /// Predicts the effect of an operation, given the active faults. Returns `None` if the operation
 /// changes nothing or would be refused.
-#[must_use]
-pub fn forecast(view: &ClusterView, operation: &Operation) -> Option<Forecast> {
+pub(crate) fn forecast(view: &ClusterView, operation: &Operation) -> Option<Forecast> {
     let operation = impact::resolve(view, operation.clone());
     let mut projected = project(view, &operation)?;
     let changes = (&projected.nodes, &projected.links, &projected.faults, &projected.members)

@@ -23,8 +23,7 @@ const FORECASTS_MAX: usize = 32;
 const SETTLE_TIMEOUTS: u64 = 4;
 
 /// Compares a forecast with the observed outcome.
-#[must_use]
-pub fn evaluate_forecast(forecast: &Forecast, observed: ObservedOutcome) -> ForecastEvaluation {
+pub(crate) fn evaluate_forecast(forecast: &Forecast, observed: ObservedOutcome) -> ForecastEvaluation {
     let is_predicted = observed.leader.is_none_or(|(leader, _)| forecast.can_lead.contains(&leader));
     let stayed = observed.leader.is_some() && observed.leader == forecast.leader;
     let (leader, writes) = match forecast.writes {
@@ -61,7 +60,7 @@ struct PendingForecast {
 
 /// Tracks a session's forecasts and their accuracy.
 #[derive(Debug, Default)]
-pub struct ForecastTracker {
+pub(crate) struct ForecastTracker {
     forecast_log: Arc<ForecastLog>,
     pending: Option<PendingForecast>,
     forecast_count: u64,
@@ -83,7 +82,7 @@ fn matches_projection(now: &ClusterView, projected: &ClusterView) -> bool {
 
 impl ForecastTracker {
     /// Creates and records the forecast for an operation that is starting.
-    pub fn start(&mut self, id: OperationId, view: &ClusterView, operation: &Operation) -> Option<PastForecast> {
+    pub(crate) fn start(&mut self, id: OperationId, view: &ClusterView, operation: &Operation) -> Option<PastForecast> {
         let forecast = forecast(view, operation)?;
         let projected = project(view, &forecast.operation)?;
         if self.pending.is_some() {
@@ -109,14 +108,14 @@ impl ForecastTracker {
     }
 
     /// Discards the forecast for an operation that was refused.
-    pub fn cancel(&mut self, id: OperationId) {
+    pub(crate) fn cancel(&mut self, id: OperationId) {
         if self.pending.take_if(|pending| pending.operation == id).is_some() {
             Arc::make_mut(&mut self.forecast_log).forecasts.pop();
         }
     }
 
     /// Records commit times for the pending forecast.
-    pub fn record_event(&mut self, event: &ClusterEvent) {
+    pub(crate) fn record_event(&mut self, event: &ClusterEvent) {
         let (Some(pending), ClusterEventKind::Node { event: raft_event, .. }) = (&mut self.pending, &event.kind) else {
             return;
         };
@@ -131,7 +130,7 @@ impl ForecastTracker {
 
     /// Attaches the forecast log to a view. Returns the pending forecast if the view decides its
     /// outcome.
-    pub fn record_view(&mut self, view: &mut ClusterView) -> Option<PastForecast> {
+    pub(crate) fn record_view(&mut self, view: &mut ClusterView) -> Option<PastForecast> {
         let judgement = self.pending.as_ref().and_then(|pending| pending.evaluate(view));
         let decided = judgement.and_then(|judgement| self.close(judgement));
         view.forecast_log = Arc::clone(&self.forecast_log);

@@ -10,7 +10,7 @@ use crate::raft::NodeId;
 
 /// The predicted effect of an operation, in its JSON form.
 #[derive(Clone, Debug, Serialize)]
-pub struct ForecastDocument {
+pub(crate) struct ForecastDocument {
     version: u32,
     operation: String,
     /// Whether the forecast relies only on reports from remote nodes.
@@ -38,8 +38,7 @@ struct RiskDocument {
 }
 
 impl ForecastDocument {
-    #[must_use]
-    pub fn of(view: &ClusterView, forecast: &Forecast) -> Self {
+    pub(crate) fn of(view: &ClusterView, forecast: &Forecast) -> Self {
         let names = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect();
         let wait_us = match forecast.writes {
             ExpectedWrites::Wait { min_us, max_us } => Some([min_us, max_us]),

@@ -13,7 +13,7 @@ use serde::{Serialize, Serializer};
 use crate::util::codec::EXACT_MAX;
 
 /// The `version` of all JSON that commands write. New fields do not raise it.
-pub const VERSION: u32 = 2;
+pub(crate) const VERSION: u32 = 2;
 
 /// An integer that is serialized as a string if a double cannot represent it exactly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

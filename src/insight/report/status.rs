@@ -274,8 +274,7 @@ impl StatusDocument {
     }
 
     /// Builds the response to the `status` operation, including its deprecated fields.
-    #[must_use]
-    pub fn for_answer(view: &ClusterView) -> Self {
+    pub(crate) fn for_answer(view: &ClusterView) -> Self {
         let mut document = Self::of(view);
         for (status, node) in document.nodes.iter_mut().zip(&view.nodes) {
             status.deprecated = Some(AnswerNodeFields::of(node));
@@ -284,8 +283,7 @@ impl StatusDocument {
     }
 
     /// Builds a line of `watch` output, including its deprecated fields.
-    #[must_use]
-    pub fn for_watch(view: &ClusterView) -> Self {
+    pub(crate) fn for_watch(view: &ClusterView) -> Self {
         Self { deprecated: Some(TopLevelFields::of_watch(view)), ..Self::of(view) }
     }
 }

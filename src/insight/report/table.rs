@@ -14,7 +14,7 @@ use crate::util::text::{clip, width};
 use crate::util::units::{age, checks, clock, counted, duration, or_dash, percent, size};
 
 /// The maximum line width, which leaves two columns for a prefix in an 80-column terminal.
-pub const COLUMNS: usize = 78;
+pub(crate) const COLUMNS: usize = 78;
 
 /// Returns the lines of the status table: a summary, one row per node, and notes about problems.
 #[must_use]

@@ -42,8 +42,7 @@ impl WhyDocument {
     }
 
     /// The document for an explanation, with `prefix` before its text.
-    #[must_use]
-    pub fn new(view: &ClusterView, topic: Topic, explanation: &Explanation, prefix: &str) -> Self {
+    pub(crate) fn new(view: &ClusterView, topic: Topic, explanation: &Explanation, prefix: &str) -> Self {
         let missing = explanation.reason.problems().iter();
         let command = explanation.next_step.as_ref().and_then(|next| next.command.clone());
         Self {

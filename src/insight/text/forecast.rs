@@ -19,8 +19,7 @@ fn interval(min_us: u64, max_us: u64) -> String {
 }
 
 /// Summarizes the predicted leader and the effect on writes.
-#[must_use]
-pub fn forecast_without_times(forecast: &Forecast) -> String {
+pub(crate) fn forecast_without_times(forecast: &Forecast) -> String {
     let can_lead = format_node_ids(&forecast.can_lead);
     match (forecast.writes, forecast.can_lead.len()) {
         (ExpectedWrites::Continue, _) => format!("{can_lead} stays leader, writes continue"),
@@ -33,8 +32,7 @@ pub fn forecast_without_times(forecast: &Forecast) -> String {
 }
 
 /// Summarizes a forecast, including the length of the write pause, within 80 columns.
-#[must_use]
-pub fn brief_forecast(forecast: &Forecast) -> String {
+pub(crate) fn brief_forecast(forecast: &Forecast) -> String {
     let outcome = forecast_without_times(forecast);
     let ExpectedWrites::Wait { min_us, max_us } = forecast.writes else { return outcome };
     format!("{outcome}, writes pause {}", interval(min_us, max_us))
@@ -59,8 +57,7 @@ fn risk(at_risk: &EntriesAtRisk) -> String {
 }
 
 /// Formats a complete forecast as sanitized text.
-#[must_use]
-pub fn describe_forecast(view: &ClusterView, forecast: &Forecast) -> String {
+pub(crate) fn describe_forecast(view: &ClusterView, forecast: &Forecast) -> String {
     let list_nodes = |wanted: &dyn Fn(&NodeView) -> bool| {
         let nodes: Vec<_> = view.nodes.iter().filter(|node| wanted(node)).map(|node| node.id).collect();
         (!nodes.is_empty()).then(|| format_node_ids(&nodes))
@@ -80,8 +77,7 @@ pub fn describe_forecast(view: &ClusterView, forecast: &Forecast) -> String {
 }
 
 /// Predicts and describes the effect of an operation. The text is empty if nothing would change.
-#[must_use]
-pub fn describe_expected_effect(view: &ClusterView, operation: &Operation) -> String {
+pub(crate) fn describe_expected_effect(view: &ClusterView, operation: &Operation) -> String {
     forecast(view, operation).map(|forecast| describe_forecast(view, &forecast)).unwrap_or_default()
 }
 
@@ -99,8 +95,7 @@ fn describe_observation(observed: &ObservedOutcome, forecast: &Forecast) -> Stri
 }
 
 /// Describes the outcome of a forecast, without naming the operation.
-#[must_use]
-pub fn describe_forecast_result(past: &PastForecast) -> String {
+pub(crate) fn describe_forecast_result(past: &PastForecast) -> String {
     let forecast = &past.forecast;
     match &past.result {
         None => format!("expected: {}", brief_forecast(forecast)),
@@ -137,14 +132,12 @@ pub fn describe_forecast_result(past: &PastForecast) -> String {
 }
 
 /// Formats an operation followed by its forecast or its outcome, as sanitized text.
-#[must_use]
-pub fn describe_past_forecast(past: &PastForecast) -> String {
+pub(crate) fn describe_past_forecast(past: &PastForecast) -> String {
     format!("{}: {}", safe(&grammar::print(&past.forecast.operation)), describe_forecast_result(past))
 }
 
 /// Formats the forecast accuracy statistics.
-#[must_use]
-pub fn describe_score(score: &ForecastScore) -> String {
+pub(crate) fn describe_score(score: &ForecastScore) -> String {
     let ForecastScore { correct, wrong, inconclusive, pauses: waits, pauses_in_range } = score;
     let pauses = if *waits == 0 {
         String::new()

@@ -11,8 +11,7 @@ use crate::model::{ClusterView, SafetyVerdict};
 use crate::util::units::{counted, or_dash};
 
 /// Formats the membership, such as `3 voters` or `2 voters and 1 learner`.
-#[must_use]
-pub fn describe_membership(view: &ClusterView) -> String {
+pub(crate) fn describe_membership(view: &ClusterView) -> String {
     let voters = counted(view.members.voters().len(), "voter", "voters");
     match view.members.learners().len() {
         0 => voters,
@@ -41,15 +40,13 @@ pub fn summary(view: &ClusterView) -> String {
 
 /// Returns a suffix for `safety ok` that says what was checked on a polled cluster. The suffix is
 /// empty for native nodes, where all rules are checked.
-#[must_use]
-pub fn safety_scope(view: &ClusterView) -> String {
+pub(crate) fn safety_scope(view: &ClusterView) -> String {
     let is_partial = view.is_polled() && view.safety.verdict() == SafetyVerdict::Ok;
     if is_partial { " (terms and indices, not data)".to_owned() } else { String::new() }
 }
 
 /// Summarizes the cluster without volatile values such as ages, rates and write activity.
-#[must_use]
-pub fn stable_summary(view: &ClusterView) -> String {
+pub(crate) fn stable_summary(view: &ClusterView) -> String {
     let verdict = verdict(view);
     let status = if verdict.is_healthy() { "good" } else { verdict.name() };
     let reason = explain(view).map_or("", |explanation| explanation.reason.name());

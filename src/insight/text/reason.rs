@@ -228,8 +228,7 @@ fn describe_vote_refusal(reason: VoteRefusal) -> String {
 }
 
 /// Describes why a leader stepped down.
-#[must_use]
-pub const fn describe_step_down(reason: StepDownReason) -> &'static str {
+pub(crate) const fn describe_step_down(reason: StepDownReason) -> &'static str {
     match reason {
         StepDownReason::HigherTerm => "another node was in a newer term",
         StepDownReason::LostQuorum => "no majority responded within an election timeout",
@@ -242,14 +241,12 @@ pub const fn describe_step_down(reason: StepDownReason) -> &'static str {
 
 impl Reason {
     /// Describes the node problems in this diagnosis. The text is empty if there are none.
-    #[must_use]
-    pub fn problems_text(&self) -> String {
+    pub(crate) fn problems_text(&self) -> String {
         describe_problems(self.problems())
     }
 
     /// Returns a short description that fits beside the write status in 80 columns.
-    #[must_use]
-    pub fn brief(&self) -> String {
+    pub(crate) fn brief(&self) -> String {
         let nodes = || format_node_ids(&self.problems().iter().map(|(node, _)| *node).collect::<Vec<_>>());
         match self {
             Self::NoReports { .. } => "no node is reporting".into(),

@@ -27,10 +27,10 @@ use crate::util::text::sanitize_str;
 use crate::util::units::exact_duration;
 
 /// How long `wait` waits if no timeout is given, in microseconds of real time.
-pub const WAIT_TIMEOUT_US: u64 = 30_000_000;
+pub(crate) const WAIT_TIMEOUT_US: u64 = 30_000_000;
 
 /// How long a console stays armed if no time is given, in microseconds of real time.
-pub const DEFAULT_ARM_US: u64 = 15 * 60 * 1_000_000;
+pub(crate) const DEFAULT_ARM_US: u64 = 15 * 60 * 1_000_000;
 
 /// A syntax error in an operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -43,7 +43,8 @@ pub struct GrammarError {
 }
 
 /// Calls [`Grammar::read_line`] for the default state machine.
-pub fn read_line(line: &str) -> Result<Option<Operation>, GrammarError> {
+#[cfg(test)]
+pub(crate) fn read_line(line: &str) -> Result<Option<Operation>, GrammarError> {
     Grammar::default().read_line(line)
 }
 
@@ -53,8 +54,7 @@ pub fn parse(line: &str) -> Result<Operation, GrammarError> {
 }
 
 /// Calls [`Grammar::print`] for the default state machine.
-#[must_use]
-pub fn print(operation: &Operation) -> String {
+pub(crate) fn print(operation: &Operation) -> String {
     Grammar::default().print(operation)
 }
 
@@ -72,13 +72,11 @@ impl Default for Grammar {
 
 impl Grammar {
     /// Creates a grammar in which `commands` parses the arguments of `submit` and `read`.
-    #[must_use]
-    pub const fn new(commands: &'static dyn CommandSet) -> Self {
+    pub(crate) const fn new(commands: &'static dyn CommandSet) -> Self {
         Self { commands }
     }
 
-    #[must_use]
-    pub const fn commands(self) -> &'static dyn CommandSet {
+    pub(crate) const fn commands(self) -> &'static dyn CommandSet {
         self.commands
     }
 
@@ -105,7 +103,7 @@ impl Grammar {
         if trimmed.is_empty() || trimmed.starts_with('#') { Ok(None) } else { self.parse(line).map(Some) }
     }
 
-    pub fn parse(self, line: &str) -> Result<Operation, GrammarError> {
+    pub(crate) fn parse(self, line: &str) -> Result<Operation, GrammarError> {
         let mut parser = Parser { grammar: self, line, rest: line, example: "status" };
         let Some(verb) = parser.next() else {
             return Err(parser.missing("a command"));
@@ -178,8 +176,7 @@ impl Grammar {
 
     /// Formats an operation in the syntax of [`Grammar::parse`]. The result does not round-trip if
     /// the state machine abbreviates the command or a number is out of range.
-    #[must_use]
-    pub fn print(self, operation: &Operation) -> String {
+    pub(crate) fn print(self, operation: &Operation) -> String {
         match operation {
             Operation::Submit { command, via } => {
                 format!("submit {}{}", via_prefix(*via), self.commands.describe_command(command))

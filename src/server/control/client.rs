@@ -259,7 +259,8 @@ impl Connection {
     }
 
     /// Sends a request and waits for the reply. See [`NodeClient::request`].
-    pub async fn request(
+    #[cfg(test)]
+    pub(crate) async fn request(
         &self,
         request: ControlRequest,
         if_unchanged: Option<Precondition>,

@@ -35,13 +35,13 @@ use crate::util::sync::lock;
 use crate::util::text::utc;
 
 /// The names of the newer and the older journal file in the data directory.
-pub const FILES: [&str; 2] = ["milestones.jsonl", "milestones.old.jsonl"];
+pub(crate) const FILES: [&str; 2] = ["milestones.jsonl", "milestones.old.jsonl"];
 
 /// The maximum combined size of the two journal files.
-pub const BYTES_MAX: u64 = 1 << 20;
+pub(crate) const BYTES_MAX: u64 = 1 << 20;
 
 /// The maximum number of journal entries sent to a console. The newest ones are sent.
-pub const ENTRIES_MAX: usize = 2_000;
+pub(crate) const ENTRIES_MAX: usize = 2_000;
 
 /// The maximum size of the journal lines sent to a console, chosen so that they fit in one frame.
 const SENT_BYTES_MAX: usize = 600 << 10;
@@ -102,7 +102,7 @@ pub struct Journal {
 
 impl Journal {
     /// Opens or creates the journal in the node's data directory.
-    pub fn open(node: NodeId, dir: &Path) -> io::Result<Self> {
+    pub(crate) fn open(node: NodeId, dir: &Path) -> io::Result<Self> {
         let (tasks, receiver) = sync_channel(QUEUE_CAPACITY);
         let missing = Arc::<AtomicU64>::default();
         let write_error = Arc::<Mutex<Option<String>>>::default();
@@ -122,7 +122,7 @@ impl Journal {
     ///
     /// Set `last` if this is the final event before the node stops. Halt and crash events always
     /// count as final.
-    pub fn record(&self, at: ClusterTime, what: ClusterEventKind, last: bool) {
+    pub(crate) fn record(&self, at: ClusterTime, what: ClusterEventKind, last: bool) {
         let ends = |run_state: &RunState| matches!(run_state, RunState::Halted { .. } | RunState::Crashed { .. });
         let last = last || matches!(&what, ClusterEventKind::RunState { run_state, .. } if ends(run_state));
         if self.tasks.try_send(Task::Write { at: SystemTime::now(), at_us: at.as_micros(), what, last }).is_err() {
@@ -132,8 +132,7 @@ impl Journal {
 
     /// Requests the newest journal entries. If the journal thread's queue is full, the returned
     /// channel closes without a reply.
-    #[must_use]
-    pub fn read(&self) -> oneshot::Receiver<JournalPart> {
+    pub(crate) fn read(&self) -> oneshot::Receiver<JournalPart> {
         let (reply_tx, reply_rx) = oneshot::channel();
         // If the queue is full, `reply_tx` is dropped, so the caller sees a closed channel.
         let _ = self.tasks.try_send(Task::Read(reply_tx));
@@ -141,8 +140,7 @@ impl Journal {
     }
 
     /// Returns an alarm message if the journal currently cannot be written.
-    #[must_use]
-    pub fn alarm(&self) -> Option<String> {
+    pub(crate) fn alarm(&self) -> Option<String> {
         let error = lock(&self.write_error).clone()?;
         Some(format!(
             "cannot write the milestone journal ({error}): consoles that attach later will miss current events"
@@ -150,7 +148,7 @@ impl Journal {
     }
 
     /// Waits until all queued events are written, and stops the journal thread.
-    pub fn close(self) {
+    pub(crate) fn close(self) {
         let Self { tasks, thread, .. } = self;
         drop(tasks);
         // The panic hook has already reported any panic in the journal thread.

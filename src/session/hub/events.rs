@@ -102,7 +102,7 @@ impl Responder {
 impl Hub {
     pub(super) fn on_event(&mut self, event: ClusterEvent) {
         self.safety.record_event(&event);
-        let ClusterEvent { at_us, kind: mut kind, .. } = event;
+        let ClusterEvent { at_us, mut kind, .. } = event;
         let masks = self.masks_values();
         let commands = self.commands();
         if let ClusterEventKind::Applied { index, previous_index, command, .. } = &mut kind {

@@ -16,7 +16,7 @@ use crate::sim::host::node_id;
 
 /// Something that happened on a node.
 #[derive(Debug)]
-pub struct HostEvent {
+pub(crate) struct HostEvent {
     pub node: NodeId,
     /// Virtual time in microseconds.
     pub at_us: u64,
@@ -24,7 +24,7 @@ pub struct HostEvent {
 }
 
 /// The kinds of event that a simulated host reports to the driver.
-pub enum HostEventKind {
+pub(crate) enum HostEventKind {
     /// The node has started.
     Started,
     /// The node crashed because of a planned fault.

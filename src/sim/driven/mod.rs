@@ -11,7 +11,7 @@ mod driver;
 use std::collections::BTreeMap;
 
 pub(super) use self::driver::Driver;
-pub use self::driver::{HostEvent, HostEventKind};
+pub(crate) use self::driver::{HostEvent, HostEventKind};
 use super::events::SimEvent;
 use super::host::{DrivenReport, PlannedCrash, host_index, node_id};
 use super::network::{MessageLabel, Received};
@@ -98,7 +98,7 @@ pub(crate) struct NodeProgress {
 }
 
 /// A simulated cluster that advances only when an external driver calls its methods.
-pub struct DrivenWorld {
+pub(crate) struct DrivenWorld {
     world: World<'static>,
     violation: Option<(Violation, NodeId)>,
 }
@@ -114,8 +114,7 @@ impl DrivenWorld {
 
     /// Creates a cluster whose clients and faults come from a seeded plan. Unless the driver
     /// intervenes, the run is identical to [`World::run`] of that plan.
-    #[must_use]
-    pub fn from_plan(plan: RunPlan) -> Self {
+    pub(crate) fn from_plan(plan: RunPlan) -> Self {
         let mut world = World::new(plan, None);
         world.driver = Some(Driver::following_plan());
         world.network.enable_tap();
@@ -143,14 +142,13 @@ impl DrivenWorld {
     }
 
     /// Returns the first violation, if any, and the node that was the last to run before it.
-    #[must_use]
-    pub const fn violation(&self) -> Option<&(Violation, NodeId)> {
+    pub(crate) const fn violation(&self) -> Option<&(Violation, NodeId)> {
         self.violation.as_ref()
     }
 
     /// Returns the hash of all events so far.
-    #[must_use]
-    pub fn fingerprint(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn fingerprint(&self) -> u64 {
         self.world.ctx.trace.fingerprint()
     }
 
@@ -160,7 +158,7 @@ impl DrivenWorld {
     }
 
     /// Runs all events that are due by `now_us`, and advances the virtual time to it.
-    pub fn run_until(&mut self, now_us: u64) {
+    pub(crate) fn run_until(&mut self, now_us: u64) {
         self.change(|world| world.run_until(now_us));
     }
 
@@ -176,7 +174,7 @@ impl DrivenWorld {
     }
 
     /// Returns the events since the last call.
-    pub fn take_events(&mut self) -> Vec<HostEvent> {
+    pub(crate) fn take_events(&mut self) -> Vec<HostEvent> {
         self.world.driver.as_mut().map(Driver::take_events).unwrap_or_default()
     }
 

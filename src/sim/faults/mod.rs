@@ -22,7 +22,7 @@ use crate::transport::faults::LinkRule;
 
 /// Selects the node that a fault hits. The node is determined when the fault happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Victim {
+pub(crate) enum Victim {
     /// The leader of the highest term.
     Leader,
     /// The n-th running node other than the leader, counting from 0 and wrapping around.
@@ -37,7 +37,7 @@ pub enum Victim {
 /// The nodes that stay on the leader's side of a partition. Each variant is a group that a buggy
 /// quorum calculation could mistake for a majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Companions {
+pub(crate) enum Companions {
     /// All non-voters, plus as many voters as possible without forming a majority.
     Learners,
     /// The outgoing voters of the membership change in progress.
@@ -48,7 +48,7 @@ pub enum Companions {
 
 /// A fault of a running node's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DiskFault {
+pub(crate) enum DiskFault {
     Slow {
         latency_us: u64,
     },
@@ -71,7 +71,7 @@ pub enum DiskFault {
 /// Damage done to a disk while its node is down. `permille` is a position in the log, in
 /// thousandths of the log's length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Damage {
+pub(crate) enum Damage {
     /// Corrupts one log entry.
     Entry {
         permille: u64,
@@ -87,7 +87,7 @@ pub enum Damage {
 
 /// A fault that affects a single node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NodeFault {
+pub(crate) enum NodeFault {
     /// Cuts the node's links in one or both directions.
     Isolate {
         inward: bool,
@@ -128,7 +128,7 @@ pub enum NodeFault {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FaultKind {
+pub(crate) enum FaultKind {
     /// Splits the network in two. Bit n of `sides` selects the side of the n-th node.
     Partition {
         sides: u64,
@@ -203,7 +203,7 @@ impl FaultKind {
 
 /// A fault with its start time and duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PlannedFault {
+pub(crate) struct PlannedFault {
     /// The fault's position in the original list. It does not change when other faults are removed.
     pub number: usize,
     pub at_us: u64,
@@ -293,7 +293,7 @@ impl fmt::Display for PlannedFault {
 /// at a random time rarely happens during one of these. A fault with a trigger instead starts
 /// waiting at its planned time, and is injected just after the next matching event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trigger {
+pub(crate) enum Trigger {
     Start,
     Campaign,
     Vote,

@@ -25,7 +25,7 @@ const SCALED_CALLS: usize = 24;
 
 /// The outcome of a client call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CallOutcome {
+pub(crate) enum CallOutcome {
     /// The write was applied, or the read was answered.
     Ok,
     /// The call definitely had no effect.
@@ -36,7 +36,7 @@ pub enum CallOutcome {
 
 /// A read or write sent by this console. Times are cluster time in microseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClientCall {
+pub(crate) struct ClientCall {
     pub id: OperationId,
     /// The sanitized command line.
     pub line: String,
@@ -47,11 +47,11 @@ pub struct ClientCall {
 
 /// The most recent client calls, oldest first.
 #[derive(Clone, Debug, Default)]
-pub struct ClientCalls(VecDeque<ClientCall>);
+pub(crate) struct ClientCalls(VecDeque<ClientCall>);
 
 impl ClientCalls {
     /// Records the start of a read or write. Other operations are ignored.
-    pub fn begin(&mut self, id: OperationId, operation: &Operation, line: &str, now_us: u64) {
+    pub(crate) fn begin(&mut self, id: OperationId, operation: &Operation, line: &str, now_us: u64) {
         if matches!(operation, Operation::Submit { .. } | Operation::Read { .. }) {
             self.0.push_back(ClientCall { id, line: line.to_owned(), from_us: now_us, end: None });
             if self.0.len() > MAX_CALLS {
@@ -61,7 +61,7 @@ impl ClientCalls {
     }
 
     /// Records the outcome of the call with this id.
-    pub fn end(&mut self, id: OperationId, answer: &Answer, now_us: u64) {
+    pub(crate) fn end(&mut self, id: OperationId, answer: &Answer, now_us: u64) {
         let Some(call) = self.0.iter_mut().find(|call| call.id == id) else { return };
         let elapsed_us = match answer {
             Answer::Client { elapsed_us, .. } => *elapsed_us,
@@ -78,7 +78,7 @@ impl ClientCalls {
     }
 
     /// Returns the calls, newest first.
-    pub fn newest(&self) -> impl Iterator<Item = &ClientCall> {
+    pub(crate) fn newest(&self) -> impl Iterator<Item = &ClientCall> {
         self.0.iter().rev()
     }
 }

@@ -17,8 +17,7 @@ pub struct BranchComparison {
 }
 
 impl BranchComparison {
-    #[must_use]
-    pub fn of(names: [String; 2], events: [&EventLog; 2]) -> Self {
+    pub(crate) fn of(names: [String; 2], events: [&EventLog; 2]) -> Self {
         let is_same = |(one, other): &(&EventLine, &EventLine)| (one.at_us, &one.text) == (other.at_us, &other.text);
         let same = events[0].lines.iter().zip(&events[1].lines).take_while(is_same).count();
         let milestones = |events: &EventLog| {

@@ -17,7 +17,7 @@ pub struct DiagnosisPanel {
 }
 
 impl DiagnosisPanel {
-    pub fn set_topic(&mut self, topic: Option<Topic>) {
+    pub(crate) fn set_topic(&mut self, topic: Option<Topic>) {
         self.topic = topic;
     }
 }
@@ -29,14 +29,14 @@ pub(crate) fn open(state: &mut State) {
 
 /// Returns the two topics of the Why page. The first is always writes. The second is the node,
 /// entry or page that the user was viewing.
-pub fn topics(state: &State) -> [Topic; 2] {
+pub(crate) fn topics(state: &State) -> [Topic; 2] {
     let node = Topic::Node(Target::Node(state.panels.nodes.selected()));
     let entry = log::marked_entry(state).filter(|_| state.layout.focus() == Pane::Log).map(Topic::Entry);
     [Topic::Writes, state.panels.diagnosis.topic.or(entry).unwrap_or(node)]
 }
 
 /// Returns the first suggested fix that the session may run, preferring the fix for writes.
-pub fn remedy(state: &State) -> Option<Operation> {
+pub(crate) fn remedy(state: &State) -> Option<Operation> {
     let session = &state.view.session;
     let remedies = topics(state).into_iter().filter_map(|topic| insight::diagnose_topic(&state.view, topic).remedy);
     remedies.into_iter().find(|remedy| policy::required_for(remedy).is_met(session))

@@ -31,7 +31,7 @@ use crate::tui::widgets::{TextView, labeled_lines};
 
 /// How long a new dialog ignores keys, in milliseconds. A key that arrives this soon was meant for
 /// the previous screen.
-pub const INPUT_GUARD_MS: u64 = 200;
+const INPUT_GUARD_MS: u64 = 200;
 
 /// The longest reason or name that can be typed.
 const MAX_INPUT_LEN: usize = 200;
@@ -66,7 +66,7 @@ pub enum Field {
 
 impl Field {
     /// All fields, in tab order.
-    pub const ALL: [Self; 3] = [Self::Access, Self::Reason, Self::Time];
+    pub(crate) const ALL: [Self; 3] = [Self::Access, Self::Reason, Self::Time];
 }
 
 /// The form for arming the session.
@@ -118,8 +118,7 @@ pub enum Choice {
 
 impl Question {
     /// Returns the available choices. The first is the default.
-    #[must_use]
-    pub const fn choices(self) -> &'static [Choice] {
+    pub(crate) const fn choices(self) -> &'static [Choice] {
         match self {
             Self::Disarm => &[Choice::Disarm, Choice::Cancel],
             Self::Quit => &[Choice::Heal, Choice::Leave, Choice::Cancel],
@@ -129,8 +128,7 @@ impl Question {
 
 impl Choice {
     /// Returns the label, whose first letter is the shortcut key.
-    #[must_use]
-    pub const fn label(self) -> &'static str {
+    pub(crate) const fn label(self) -> &'static str {
         match self {
             Self::Disarm => "disarm",
             Self::Heal => "heal all, then quit",
@@ -273,8 +271,7 @@ pub(crate) fn quit(state: &mut State) -> Vec<Effect> {
 }
 
 /// Counts the active faults that this console injected.
-#[must_use]
-pub fn injected_fault_count(view: &ClusterView) -> usize {
+fn injected_fault_count(view: &ClusterView) -> usize {
     view.faults.iter().filter(|fault| fault.is_ours).count()
 }
 

@@ -53,22 +53,19 @@ pub struct DrillsPanel {
 
 impl DrillsPanel {
     /// Lists all built-in drills.
-    #[must_use]
-    pub fn listed() -> Self {
+    pub(crate) fn listed() -> Self {
         Self::matching("")
     }
 
     /// Lists the drills whose name or hypothesis contains every word of `words`.
-    #[must_use]
-    pub fn matching(words: &str) -> Self {
+    pub(crate) fn matching(words: &str) -> Self {
         let all = catalog::DRILLS.iter().filter_map(|(name, text)| Some((*name, file::parse(text).ok()?)));
         let all = all.filter(|(name, drill)| matches_filter(words, &format!("{name} {}", drill.hypothesis)));
         Self { all: Arc::new(all.collect()), selected: 0, shows_plan: false, pauses: false, scroll: 0 }
     }
 
     /// Returns the selected drill and its name.
-    #[must_use]
-    pub fn selected_drill(&self) -> Option<&(&'static str, Drill)> {
+    fn selected_drill(&self) -> Option<&(&'static str, Drill)> {
         self.all.get(self.selected)
     }
 }
@@ -113,7 +110,7 @@ pub struct DrillRequest {
 
 /// A drill's fault, resolved against the current state of the cluster.
 #[derive(Clone, Debug)]
-pub struct FaultPreview {
+pub(crate) struct FaultPreview {
     /// The fault's command line, with roles replaced by node names.
     pub text: String,
     /// The parsed operation, or `None` if the fault is an overload or is invalid.
@@ -126,8 +123,12 @@ pub struct FaultPreview {
 }
 
 /// Previews the faults of `step` as if the step started now.
-#[must_use]
-pub fn preview(view: &ClusterView, capabilities: &Capabilities, grammar: Grammar, step: &Step) -> Vec<FaultPreview> {
+pub(crate) fn preview(
+    view: &ClusterView,
+    capabilities: &Capabilities,
+    grammar: Grammar,
+    step: &Step,
+) -> Vec<FaultPreview> {
     let roles = names::roles(view);
     let new = names::new_node(&view.nodes.iter().map(|node| node.id).collect::<Vec<_>>());
     let one = |text: &String| {
@@ -260,7 +261,7 @@ pub(crate) fn start(state: &mut State, request: DrillRequest) -> Vec<Effect> {
 
 /// Performs the emergency stop: ends the drill and the load, and heals all faults, as far as the
 /// session allows.
-pub fn stop_all(state: &mut State) -> Vec<Effect> {
+pub(crate) fn stop_all(state: &mut State) -> Vec<Effect> {
     if state.replay.is_some() {
         return vec![Effect::StopAll];
     }

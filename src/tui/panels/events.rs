@@ -38,32 +38,31 @@ pub struct EventsPanel {
 }
 
 impl EventsPanel {
-    pub const fn shows_all(&self) -> bool {
+    pub(crate) const fn shows_all(&self) -> bool {
         self.shows_all
     }
 
-    pub fn show_all(&mut self, shows_all: bool) {
+    pub(crate) fn show_all(&mut self, shows_all: bool) {
         self.shows_all = shows_all;
     }
 
-    pub fn filter(&self) -> &str {
+    pub(crate) fn filter(&self) -> &str {
         &self.filter
     }
 
-    pub const fn filter_mut(&mut self) -> &mut String {
+    pub(crate) const fn filter_mut(&mut self) -> &mut String {
         &mut self.filter
     }
 
     /// Copies the filter and the level of detail from `other`.
-    pub fn copy_preferences(&mut self, other: &Self) {
+    pub(crate) fn copy_preferences(&mut self, other: &Self) {
         self.shows_all = other.shows_all;
         self.filter.clone_from(&other.filter);
     }
 }
 
 /// Returns whether an event is shown. A filter searches all events, not only milestones.
-#[must_use]
-pub fn shows_event(state: &State, line: &EventLine) -> bool {
+fn shows_event(state: &State, line: &EventLine) -> bool {
     if state.panels.events.filter.is_empty() {
         state.panels.events.shows_all || line.milestone.is_some()
     } else {
@@ -71,14 +70,12 @@ pub fn shows_event(state: &State, line: &EventLine) -> bool {
     }
 }
 
-#[must_use]
-pub fn event_text<'a>(state: &State, line: &'a EventLine) -> &'a str {
+fn event_text<'a>(state: &State, line: &'a EventLine) -> &'a str {
     line.milestone.as_ref().filter(|_| !state.panels.events.shows_all).unwrap_or(&line.text)
 }
 
 /// Returns the serial number of the newest event that is shown.
-#[must_use]
-pub fn newest_event(state: &State) -> Option<u64> {
+pub(crate) fn newest_event(state: &State) -> Option<u64> {
     state.events.lines.iter().rfind(|line| shows_event(state, line)).map(|line| line.serial)
 }
 

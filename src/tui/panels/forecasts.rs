@@ -14,7 +14,7 @@ use crate::util::units::clock;
 pub(crate) const WIDTH: u16 = 116;
 
 /// Returns whether the forecast turned out to be wrong.
-pub fn is_wrong(past: &PastForecast) -> bool {
+pub(crate) fn is_wrong(past: &PastForecast) -> bool {
     matches!(past.result, Some(ForecastEvaluation::Wrong { .. }))
 }
 

@@ -22,7 +22,7 @@ use crate::tui::widgets::{ListView, selection_marker};
 use crate::util::text::{clip, columns};
 
 /// Returns the groups that match the filter of the open list.
-pub fn matching_groups(state: &State) -> Vec<&GroupHealth> {
+fn matching_groups(state: &State) -> Vec<&GroupHealth> {
     let (InputMode::Groups(list), Some(Ok(groups))) = (&state.mode, state.session.groups()) else {
         return Vec::new();
     };
@@ -44,7 +44,7 @@ pub(crate) fn open(state: &mut State) {
 }
 
 /// Replaces the list of groups. The selection follows its group, unless the top row is selected.
-pub fn replace(state: &mut State, groups: SurveyResult) {
+pub(crate) fn replace(state: &mut State, groups: SurveyResult) {
     let name = selected(state);
     state.session.set_groups(groups);
     state.display.invalidate();

@@ -58,7 +58,7 @@ const WIDTH: u16 = 100;
 
 /// An entry in the help.
 #[derive(Clone, Debug)]
-pub enum HelpEntry {
+pub(crate) enum HelpEntry {
     Key(&'static Binding),
     /// An operation's syntax and description.
     Operation(&'static str, Cow<'static, str>),
@@ -70,8 +70,7 @@ pub enum HelpEntry {
 
 impl HelpEntry {
     /// Returns the heading under which the entry is listed.
-    #[must_use]
-    pub fn heading(&self) -> &'static str {
+    pub(crate) fn heading(&self) -> &'static str {
         match self {
             Self::Key(row) if main_key_rank(row).is_some() => "Main keys",
             Self::Key(row) => row.context.title(),
@@ -141,8 +140,7 @@ fn glossary() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 /// Returns the entries that match every word of `filter`, by description or by key.
-#[must_use]
-pub fn find(state: &State, filter: &str) -> Vec<HelpEntry> {
+pub(crate) fn find(state: &State, filter: &str) -> Vec<HelpEntry> {
     let concerns = |row: &&Binding| {
         let needs_mode = matches!(row.requirement, Requirement::Arm | Requirement::Pause | Requirement::Simulation);
         (!needs_mode || row.requirement.is_hinted(state.session.capabilities()))

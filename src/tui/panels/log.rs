@@ -41,28 +41,28 @@ pub struct LogPanel {
 }
 
 impl LogPanel {
-    pub const fn scroll(&self) -> LogScroll {
+    pub(crate) const fn scroll(&self) -> LogScroll {
         self.scroll
     }
 
     #[cfg(test)]
-    pub fn set_scroll(&mut self, scroll: LogScroll) {
+    pub(crate) fn set_scroll(&mut self, scroll: LogScroll) {
         self.scroll = scroll;
     }
 
-    pub const fn cursor(&self) -> Option<Index> {
+    pub(crate) const fn cursor(&self) -> Option<Index> {
         self.cursor
     }
 
     #[cfg(test)]
-    pub fn set_cursor(&mut self, cursor: Option<Index>) {
+    pub(crate) fn set_cursor(&mut self, cursor: Option<Index>) {
         self.cursor = cursor;
     }
 }
 
 /// The scroll position of the log pane.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum LogScroll {
+pub(crate) enum LogScroll {
     #[default]
     Follow,
     /// The pane starts at this log index.
@@ -71,7 +71,7 @@ pub enum LogScroll {
 
 /// One column of the log pane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LogColumn {
+pub(crate) struct LogColumn {
     /// The entry's index, or `None` for a gap of omitted entries.
     pub index: Option<u64>,
     /// The width in terminal cells, including the leading space.
@@ -79,7 +79,7 @@ pub struct LogColumn {
 }
 
 /// Returns columns for as many of `indexes` as fit in `available`.
-pub fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, mut available: u16) -> Vec<LogColumn> {
+pub(crate) fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, mut available: u16) -> Vec<LogColumn> {
     let view = &state.view;
     let term = view.nodes.iter().filter_map(|node| node.last).map(|last| last.term.0).max().unwrap_or(0);
     let min = (digits(term) + 2).max(digits(layout::log_end(state)).min(4)) + 1;
@@ -96,8 +96,7 @@ pub fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, mut availa
 
 /// Returns the columns that fit in `available`. While the pane follows the end of the log, an older
 /// conflict stays pinned at the left.
-#[must_use]
-pub fn visible_columns(state: &State, available: u16) -> Vec<LogColumn> {
+pub(crate) fn visible_columns(state: &State, available: u16) -> Vec<LogColumn> {
     let end = layout::log_end(state);
     if let LogScroll::From(first) = state.panels.log.scroll {
         return fit_columns(state, first.0.max(1)..=end, available);
@@ -119,16 +118,14 @@ pub fn visible_columns(state: &State, available: u16) -> Vec<LogColumn> {
 }
 
 /// Returns the indexes of the visible log entries.
-#[must_use]
-pub fn visible_indexes(state: &State) -> Vec<u64> {
+pub(crate) fn visible_indexes(state: &State) -> Vec<u64> {
     let available = state.areas().log_cells_width(state);
     visible_columns(state, available).into_iter().filter_map(|column| column.index).collect()
 }
 
 /// Returns the entry under the cursor. Without a cursor, returns the selected node's first visible
 /// entry that is conflicting or uncommitted.
-#[must_use]
-pub fn marked_entry(state: &State) -> Option<Index> {
+pub(crate) fn marked_entry(state: &State) -> Option<Index> {
     let standout = || {
         let node = state.selected_node()?;
         let leader = state.view.leader();
@@ -139,8 +136,7 @@ pub fn marked_entry(state: &State) -> Option<Index> {
 }
 
 /// Returns the entry that Enter opens: the marked one, or the last.
-#[must_use]
-pub fn selected_entry(state: &State) -> Option<Index> {
+pub(crate) fn selected_entry(state: &State) -> Option<Index> {
     marked_entry(state).or_else(|| Some(Index(layout::log_end(state))).filter(|end| *end > Index::ZERO))
 }
 

@@ -51,8 +51,7 @@ pub enum MemberStatus {
 impl MemberStatus {
     /// Returns the status of `node`. In a joint configuration, this is the status before the
     /// change.
-    #[must_use]
-    pub fn of(node: NodeId, members: &Configuration) -> Self {
+    pub(crate) fn of(node: NodeId, members: &Configuration) -> Self {
         let voters = if members.is_joint() { members.outgoing() } else { members.voters() };
         if voters.contains(&node) {
             Self::Voter
@@ -66,7 +65,7 @@ impl MemberStatus {
 
 /// A row of the members editor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MemberRow {
+pub(crate) struct MemberRow {
     pub node: NodeId,
     /// The node's current status.
     pub current: MemberStatus,
@@ -88,8 +87,7 @@ pub struct MembersDraft {
 
 impl MembersDraft {
     /// Returns the members, and the new nodes of the draft, by id.
-    #[must_use]
-    pub fn rows(&self, view: &ClusterView) -> Vec<MemberRow> {
+    pub(crate) fn rows(&self, view: &ClusterView) -> Vec<MemberRow> {
         let members = &view.members;
         let mut nodes = members.members();
         nodes.extend(self.edits.keys().copied().filter(|node| !members.is_member(*node) && *node >= members.next_id()));
@@ -101,15 +99,8 @@ impl MembersDraft {
         nodes.into_iter().map(row).collect()
     }
 
-    /// Returns the selected row.
-    #[must_use]
-    pub fn picked(&self, view: &ClusterView) -> Option<MemberRow> {
-        let rows = self.rows(view);
-        rows.get(self.cursor.min(rows.len().saturating_sub(1))).copied()
-    }
-
     /// Requests a status for a node, or drops the edit if the node already has that status.
-    pub fn set_status(&mut self, row: MemberRow, planned: MemberStatus) {
+    fn set_status(&mut self, row: MemberRow, planned: MemberStatus) {
         if row.current == planned {
             self.edits.remove(&row.node);
         } else {
@@ -118,7 +109,7 @@ impl MembersDraft {
     }
 
     /// Adds a new voter to the draft and returns its id. A draft can add only one node.
-    pub fn add(&mut self, view: &ClusterView) -> NodeId {
+    pub(crate) fn add(&mut self, view: &ClusterView) -> NodeId {
         let new = view.members.next_id();
         self.edits.entry(new).or_insert(MemberStatus::Voter);
         new
@@ -126,7 +117,7 @@ impl MembersDraft {
 
     /// Returns the operation that applies the draft, or `None` if nothing changes. Fails if no
     /// single operation can apply the draft.
-    pub fn operation(&self, view: &ClusterView) -> Result<Option<MemberOperation>, String> {
+    pub(crate) fn operation(&self, view: &ClusterView) -> Result<Option<MemberOperation>, String> {
         if view.members.is_joint() {
             return if self.edits.is_empty() { Ok(None) } else { Err(ChangeRefusal::UnderWay.to_string()) };
         }

@@ -88,22 +88,20 @@ pub struct Menu {
 
 impl Menu {
     /// Returns the items that match the filter.
-    pub fn matching_items(&self) -> impl Iterator<Item = &MenuItem> {
+    fn matching_items(&self) -> impl Iterator<Item = &MenuItem> {
         let filter = self.filter.as_deref().unwrap_or_default();
         self.items.iter().filter(move |item| matches_filter(filter, &format!("{} {}", item.name, item.help)))
     }
 
     /// Returns the menu's area within `body`, including the frame.
-    #[must_use]
-    pub fn area(&self, body: Rect) -> Rect {
+    pub(crate) fn area(&self, body: Rect) -> Rect {
         let rows = u16::try_from(self.items.len() + 2).unwrap_or(u16::MAX);
         let Position { x, y } = self.at.unwrap_or_else(|| Position { x: body.x, y: body.bottom() });
         Rect { x, y, width: WIDTH, height: rows }.clamp(body)
     }
 
     /// Returns the scroll offset that keeps the selected item within `rows` rows.
-    #[must_use]
-    pub fn scroll_offset(&self, rows: u16) -> usize {
+    fn scroll_offset(&self, rows: u16) -> usize {
         (self.selected + 1).saturating_sub(usize::from(rows))
     }
 }
@@ -117,16 +115,14 @@ impl MenuItem {
 
 impl Menu {
     /// Creates a menu of the keys that can follow `prefix`.
-    #[must_use]
-    pub fn for_prefix(state: &State, context: Context, prefix: Key) -> Self {
+    pub(crate) fn for_prefix(state: &State, context: Context, prefix: Key) -> Self {
         let items = state.keymap.continuations(context, prefix);
         let items = items.into_iter().map(|(key, row)| MenuItem::for_action(state, key, row)).collect();
         Self { title: prefix.to_string(), items, filter: None, selected: 0, at: None }
     }
 
     /// Creates a menu of the actions for the selected node.
-    #[must_use]
-    pub fn for_node(state: &State, at: Option<Position>) -> Self {
+    pub(crate) fn for_node(state: &State, at: Option<Position>) -> Self {
         let node = state.panels.nodes.selected();
         let actions = NODE_ACTIONS.into_iter().filter_map(|(key, action)| {
             Some(MenuItem::for_action(state, Key::char(key), action::binding(Action::Browse(action))?))

@@ -51,7 +51,7 @@ pub struct NodesPanel {
 }
 
 impl NodesPanel {
-    pub fn new(selected: NodeId) -> Self {
+    pub(crate) fn new(selected: NodeId) -> Self {
         Self {
             selected,
             selects_leader: false,
@@ -62,49 +62,50 @@ impl NodesPanel {
         }
     }
 
-    pub const fn selected(&self) -> NodeId {
+    pub(crate) const fn selected(&self) -> NodeId {
         self.selected
     }
 
-    pub fn select(&mut self, selected: NodeId) {
+    pub(crate) fn select(&mut self, selected: NodeId) {
         self.selected = selected;
     }
 
-    pub const fn selects_leader(&self) -> bool {
+    pub(crate) const fn selects_leader(&self) -> bool {
         self.selects_leader
     }
 
-    pub fn set_selects_leader(&mut self, selects_leader: bool) {
+    pub(crate) fn set_selects_leader(&mut self, selects_leader: bool) {
         self.selects_leader = selects_leader;
     }
 
-    pub fn filter(&self) -> &str {
+    pub(crate) fn filter(&self) -> &str {
         &self.filter
     }
 
-    pub const fn order(&self) -> NodeOrder {
+    #[cfg(test)]
+    pub(crate) const fn order(&self) -> NodeOrder {
         self.order
     }
 
-    pub fn columns(&self) -> &[String] {
+    pub(crate) fn columns(&self) -> &[String] {
         &self.columns
     }
 
-    pub fn set_columns(&mut self, columns: Vec<String>) {
+    pub(crate) fn set_columns(&mut self, columns: Vec<String>) {
         self.columns = columns;
     }
 
-    pub const fn filter_mut(&mut self) -> &mut String {
+    pub(crate) const fn filter_mut(&mut self) -> &mut String {
         &mut self.filter
     }
 
     /// Pins or unpins the selected node.
-    pub fn toggle_pin(&mut self) {
+    pub(crate) fn toggle_pin(&mut self) {
         filters::toggle_pin(&mut self.pins, self.selected, NodeId::eq);
     }
 
     /// Copies the filter and order from `other`, and the selection if `view` has that node.
-    pub fn copy_preferences(&mut self, other: &Self, view: &ClusterView) {
+    pub(crate) fn copy_preferences(&mut self, other: &Self, view: &ClusterView) {
         self.filter.clone_from(&other.filter);
         self.order = other.order;
         if view.node(other.selected).is_some() {
@@ -115,7 +116,7 @@ impl NodesPanel {
 
 /// The order of the nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum NodeOrder {
+pub(crate) enum NodeOrder {
     #[default]
     Id,
     /// The leader, then nodes that are missing or not trusted, then the others.
@@ -126,8 +127,7 @@ pub enum NodeOrder {
 
 impl NodeOrder {
     /// Returns the label shown in the table's frame, which is empty for the default order.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Id => "",
             Self::Health => "by health",
@@ -136,8 +136,7 @@ impl NodeOrder {
     }
 
     /// Returns the next sort order in the cycle.
-    #[must_use]
-    pub const fn next(self) -> Self {
+    pub(crate) const fn next(self) -> Self {
         match self {
             Self::Id => Self::Health,
             Self::Health => Self::Lag,
@@ -147,8 +146,7 @@ impl NodeOrder {
 }
 
 /// Returns the nodes that match the filter, in display order.
-#[must_use]
-pub fn sorted_nodes(state: &State) -> Vec<&NodeView> {
+pub(crate) fn sorted_nodes(state: &State) -> Vec<&NodeView> {
     let view = &state.view;
     let mut nodes: Vec<_> = view.nodes.iter().filter(|node| shows_node(state, node)).collect();
     let leader = view.leader().map(|leader| leader.id);
@@ -177,8 +175,7 @@ fn shows_node(state: &State, node: &NodeView) -> bool {
 
 /// Returns the nodes to show in `rows` rows. The selected node and the leader take priority, then
 /// pinned nodes.
-#[must_use]
-pub fn visible_nodes(state: &State, rows: usize) -> Vec<&NodeView> {
+pub(crate) fn visible_nodes(state: &State, rows: usize) -> Vec<&NodeView> {
     let mut pinned = sorted_nodes(state);
     let count = pinned.partition_point(|node| state.panels.nodes.pins.contains(&node.id)).min(rows.saturating_sub(2));
     let all = pinned.split_off(count);
@@ -202,8 +199,7 @@ pub fn visible_nodes(state: &State, rows: usize) -> Vec<&NodeView> {
 }
 
 /// Returns the scroll offset that centers the selected node in `rows` rows.
-#[must_use]
-pub fn first_row(state: &State, all: &[&NodeView], rows: usize) -> usize {
+fn first_row(state: &State, all: &[&NodeView], rows: usize) -> usize {
     let index = all.iter().position(|node| node.id == state.panels.nodes.selected).unwrap_or(0);
     index.saturating_sub(rows / 2).min(all.len().saturating_sub(rows))
 }

@@ -27,7 +27,7 @@ use crate::tui::widgets::writer::LineWriter;
 use crate::tui::widgets::{TableColumn, TableRow, TableView};
 
 /// The number of groups, which are named a to f.
-pub const GROUPS: usize = 6;
+pub(crate) const GROUPS: usize = 6;
 
 const LETTERS: [&str; GROUPS] = ["A", "B", "C", "D", "E", "F"];
 
@@ -55,10 +55,10 @@ pub enum Preset {
 
 impl Preset {
     /// All presets, in the order in which the editor cycles through them.
-    pub const ALL: [Self; 4] = [Self::LeaderInMinority, Self::LeaderInMajority, Self::LeaderAlone, Self::ThreeWay];
+    pub(crate) const ALL: [Self; 4] =
+        [Self::LeaderInMinority, Self::LeaderInMajority, Self::LeaderAlone, Self::ThreeWay];
 
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::LeaderInMinority => "leader in the minority",
             Self::LeaderInMajority => "leader in the majority",
@@ -70,7 +70,7 @@ impl Preset {
 
 /// The voting strength of one side of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Strength {
+pub(crate) struct Strength {
     pub members: usize,
     /// The number of members that are running and not quarantined.
     pub available: usize,
@@ -82,8 +82,7 @@ pub struct Strength {
 
 impl Strength {
     /// Returns whether the group can elect a leader and commit.
-    #[must_use]
-    pub const fn has_quorum(self) -> bool {
+    const fn has_quorum(self) -> bool {
         self.available >= self.quorum
     }
 }
@@ -106,8 +105,7 @@ pub struct PartitionDraft {
 impl PartitionDraft {
     /// Creates a draft of the current partition. Nodes that are connected, even indirectly, share a
     /// group.
-    #[must_use]
-    pub fn from_view(view: &ClusterView) -> Self {
+    pub(crate) fn from_view(view: &ClusterView) -> Self {
         let ids: Vec<NodeId> = view.nodes.iter().map(|node| node.id).collect();
         let cut = |from, to| view.is_cut(from, to);
         let mut group: Vec<Option<usize>> = vec![None; ids.len()];
@@ -132,7 +130,7 @@ impl PartitionDraft {
     }
 
     /// Puts all nodes into one group.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         for (_, side) in &mut self.assignments {
             *side = Side::Group(0);
         }
@@ -140,7 +138,7 @@ impl PartitionDraft {
     }
 
     /// Applies the next preset in the cycle.
-    pub fn next_preset(&mut self, view: &ClusterView) {
+    fn next_preset(&mut self, view: &ClusterView) {
         let next =
             self.preset.and_then(|preset| Preset::ALL.iter().position(|one| *one == preset)).map_or(0, |at| at + 1);
         let preset = Preset::ALL[next % Preset::ALL.len()];
@@ -164,28 +162,24 @@ impl PartitionDraft {
     }
 
     /// Members of a side, by id.
-    #[must_use]
-    pub fn members(&self, wanted: Side) -> Vec<NodeId> {
+    pub(crate) fn members(&self, wanted: Side) -> Vec<NodeId> {
         self.assignments.iter().filter(|(_, side)| *side == wanted).map(|(id, _)| *id).collect()
     }
 
     /// Returns the non-empty sides and their members. Each isolated node is a side of its own.
-    #[must_use]
-    pub fn sides(&self) -> Vec<(Side, Vec<NodeId>)> {
+    pub(crate) fn sides(&self) -> Vec<(Side, Vec<NodeId>)> {
         let groups = (0..GROUPS).map(Side::Group).map(|side| (side, self.members(side)));
         let alone = self.members(Side::Alone).into_iter().map(|id| (Side::Alone, vec![id]));
         groups.filter(|(_, members)| !members.is_empty()).chain(alone).collect()
     }
 
     /// Returns the non-empty groups for a partition operation. Nodes in no group are isolated.
-    #[must_use]
-    pub fn groups(&self) -> Vec<Vec<NodeId>> {
+    pub(crate) fn groups(&self) -> Vec<Vec<NodeId>> {
         (0..GROUPS).map(|group| self.members(Side::Group(group))).filter(|members| !members.is_empty()).collect()
     }
 
     /// Returns whether the draft cuts any link.
-    #[must_use]
-    pub fn cuts(&self) -> bool {
+    pub(crate) fn cuts(&self) -> bool {
         let first = self.assignments.first().map(|(_, side)| *side);
         self.assignments
             .iter()
@@ -193,8 +187,7 @@ impl PartitionDraft {
     }
 
     /// Returns the voting strength of `members` when cut off from the other nodes.
-    #[must_use]
-    pub fn strength(members: &[NodeId], view: &ClusterView) -> Strength {
+    fn strength(members: &[NodeId], view: &ClusterView) -> Strength {
         let available = |id: &&NodeId| view.node(**id).is_some_and(|node| node.is_running() && !node.is_quarantined());
         Strength {
             members: members.len(),
@@ -207,7 +200,7 @@ impl PartitionDraft {
 
 /// The geometry of the partition editor, shared by drawing and mouse handling.
 #[derive(Clone, Copy, Debug)]
-pub struct EditorLayout {
+pub(crate) struct EditorLayout {
     /// The editor's area, including its frame.
     pub area: Rect,
     /// The width of a node's selection marker, name and role.
@@ -219,11 +212,10 @@ pub struct EditorLayout {
 
 impl EditorLayout {
     /// The width of a group's column.
-    pub const GROUP: u16 = 4;
+    pub(crate) const GROUP: u16 = 4;
 
     /// Lays out the editor within `body`. `names` is the width of the longest node name.
-    #[must_use]
-    pub fn new(draft: &PartitionDraft, body: Rect, names: u16) -> Self {
+    pub(crate) fn new(draft: &PartitionDraft, body: Rect, names: u16) -> Self {
         let count = u16::try_from(draft.assignments.len()).unwrap_or(u16::MAX);
         let below = u16::try_from(draft.sides().len()).unwrap_or(0) + 4;
         // Position the editor as if the partition had two groups. More groups extend it downward,
@@ -235,15 +227,13 @@ impl EditorLayout {
     }
 
     /// Returns the index of the node at a screen position.
-    #[must_use]
-    pub fn node_at(&self, x: u16, y: u16) -> Option<usize> {
+    pub(crate) fn node_at(&self, x: u16, y: u16) -> Option<usize> {
         let row = usize::from(y.checked_sub(self.area.y + 2)?);
         (self.area.contains(Position { x, y }) && row < self.rows).then_some(self.first + row)
     }
 
     /// Returns the side whose column contains `x`.
-    #[must_use]
-    pub fn side_at(&self, x: u16) -> Option<Side> {
+    fn side_at(&self, x: u16) -> Option<Side> {
         match usize::from(x.checked_sub(self.area.x + 1 + self.label)? / Self::GROUP) {
             group if group < GROUPS => Some(Side::Group(group)),
             column => (column < GROUPS + 2).then_some(Side::Alone),

@@ -49,16 +49,14 @@ pub struct Presentation {
 
 impl Presentation {
     /// Starts at the first scene. Returns `None` if there are no scenes.
-    #[must_use]
-    pub fn begin(scenes: Vec<Scene>) -> Option<Self> {
+    pub(crate) fn begin(scenes: Vec<Scene>) -> Option<Self> {
         let show = (!scenes.is_empty()).then(|| Show::new(Arc::new(scenes)))?;
         Some(Self { show, is_active: true, shows_selection: false, notes: String::new() })
     }
 }
 
 /// Returns the running presentation, if it is on screen.
-#[must_use]
-pub fn active_show(state: &State) -> Option<&Show> {
+pub(crate) fn active_show(state: &State) -> Option<&Show> {
     state.presentation.as_ref().filter(|presentation| presentation.is_active).map(|presentation| &presentation.show)
 }
 

@@ -24,10 +24,10 @@ use crate::tui::widgets::writer::{LineWriter, draw_input};
 use crate::util::text::is_safe;
 
 /// The maximum number of lines in each prompt history.
-pub const MAX_HISTORY: usize = 200;
+const MAX_HISTORY: usize = 200;
 
 /// The load rate used when the prompt is left empty, in commands per second.
-pub const DEFAULT_LOAD_RATE: &str = "20";
+const DEFAULT_LOAD_RATE: &str = "20";
 
 /// The maximum line length, which fits an escaped value of 64 KiB.
 const MAX_LINE_LEN: usize = 200_000;
@@ -50,11 +50,10 @@ pub enum PromptKind {
 
 impl PromptKind {
     /// All prompt kinds. Each has its own history.
-    pub const ALL: [Self; 5] = [Self::Submit, Self::Read, Self::Load, Self::Command, Self::Filter];
+    pub(crate) const ALL: [Self; 5] = [Self::Submit, Self::Read, Self::Load, Self::Command, Self::Filter];
 
     /// Returns the label shown before the input.
-    #[must_use]
-    pub const fn label(self) -> &'static str {
+    pub(crate) const fn label(self) -> &'static str {
         match self {
             Self::Submit => "submit",
             Self::Read => "read",
@@ -65,8 +64,7 @@ impl PromptKind {
     }
 
     /// Returns example input, shown while the line is empty.
-    #[must_use]
-    pub fn placeholder(self, grammar: Grammar) -> Cow<'static, str> {
+    pub(crate) fn placeholder(self, grammar: Grammar) -> Cow<'static, str> {
         match self {
             Self::Submit => grammar.commands().command_examples().join(" | ").into(),
             Self::Read => grammar.commands().query_examples().first().copied().unwrap_or_default().into(),
@@ -78,8 +76,7 @@ impl PromptKind {
 
     /// Each kind of prompt has its own input history. Returns the index of the history for this
     /// kind.
-    #[must_use]
-    pub const fn slot(self) -> usize {
+    pub(crate) const fn slot(self) -> usize {
         match self {
             Self::Submit => 0,
             Self::Read => 1,
@@ -431,15 +428,13 @@ pub(crate) fn paste(state: &mut State, text: &str) {
 }
 
 /// Splits a line before its last word. The word is empty if the line ends in a space.
-#[must_use]
-pub fn split_last_word(line: &str) -> (&str, &str) {
+fn split_last_word(line: &str) -> (&str, &str) {
     line.split_at(line.rfind(' ').map_or(0, |space| space + 1))
 }
 
 /// Returns the completions for the last word of `line`, in help order. They come from the grammar's
 /// usage lines, so new operations need no code here.
-#[must_use]
-pub fn candidates(grammar: Grammar, view: &ClusterView, line: &str) -> Vec<String> {
+pub(crate) fn candidates(grammar: Grammar, view: &ClusterView, line: &str) -> Vec<String> {
     let line = line.to_lowercase();
     let (before, begun) = split_last_word(&line);
     let typed: Vec<&str> = before.split_whitespace().collect();

@@ -29,7 +29,7 @@ use crate::util::text::utc;
 use crate::util::units::{age, clock, duration, exact_duration, or_dash, rate};
 
 /// The zoom levels, each as a duration in microseconds and a label.
-pub const SPANS: [(u64, &str); 6] = [
+const SPANS: [(u64, &str); 6] = [
     (5_000_000, "5 s"),
     (15_000_000, "15 s"),
     (60_000_000, "1 min"),
@@ -39,7 +39,7 @@ pub const SPANS: [(u64, &str); 6] = [
 ];
 
 /// The maximum number of timeline marks. A further mark replaces the oldest.
-pub const MARKS_MAX: usize = 20;
+pub(crate) const MARKS_MAX: usize = 20;
 
 /// The number of cursor steps across the visible period.
 const STEPS: i64 = 60;
@@ -61,7 +61,7 @@ pub struct TimelinePanel {
 }
 
 impl TimelinePanel {
-    pub fn marks(&self) -> &[(u64, i64)] {
+    pub(crate) fn marks(&self) -> &[(u64, i64)] {
         &self.marks
     }
 }
@@ -77,22 +77,19 @@ pub struct Timeline {
 
 impl Timeline {
     /// Opens with the shortest span that shows the whole session, up to five minutes.
-    #[must_use]
-    pub fn opened(now_us: u64, has_earlier_events: bool) -> Self {
+    pub(crate) fn opened(now_us: u64, has_earlier_events: bool) -> Self {
         let is_too_short = |(us, _): &&(u64, &str)| *us < 300_000_000 && (has_earlier_events || *us < now_us);
         Self { span: SPANS.iter().take_while(is_too_short).count(), at_us: None }
     }
 
     /// Returns the visible duration, in microseconds.
-    #[must_use]
-    pub fn span_us(&self) -> i64 {
+    pub(crate) fn span_us(&self) -> i64 {
         SPANS.get(self.span).map_or(60_000_000, |(us, _)| us.cast_signed())
     }
 
     /// Returns the start and end of the visible period. The period ends now, unless that would put
     /// the cursor in its first quarter.
-    #[must_use]
-    pub fn window(&self, now_us: u64) -> (i64, i64) {
+    pub(crate) fn window(&self, now_us: u64) -> (i64, i64) {
         let span_us = self.span_us();
         let now_us = now_us.cast_signed();
         let to_us = self.at_us.map_or(now_us, |at_us| now_us.min(at_us + span_us / 4 * 3));
@@ -100,7 +97,7 @@ impl Timeline {
     }
 
     /// Moves the cursor by `by_us`. On reaching the present, the timeline follows live data again.
-    pub fn move_cursor(&mut self, by_us: i64, now_us: u64, oldest_us: i64) {
+    pub(crate) fn move_cursor(&mut self, by_us: i64, now_us: u64, oldest_us: i64) {
         let now_us = now_us.cast_signed();
         let at_us = self.at_us.unwrap_or(now_us).saturating_add(by_us).max(oldest_us);
         self.at_us = (at_us < now_us).then_some(at_us);

@@ -47,14 +47,12 @@ pub struct Tour {
 }
 
 impl Tour {
-    #[must_use]
-    pub fn at(step: TourStep, view: &ClusterView) -> Self {
+    pub(crate) fn at(step: TourStep, view: &ClusterView) -> Self {
         Self { step, leader: view.leader().map(|leader| leader.id), lost: None, applied: view.clients.applied }
     }
 
     /// Returns the next step, if the cluster shows that this one is done.
-    #[must_use]
-    pub fn next(&self, view: &ClusterView) -> Option<Self> {
+    pub(crate) fn next(&self, view: &ClusterView) -> Option<Self> {
         let is_settled = view.leader().is_some() && logs::find_anomalies(view).is_empty();
         let successor = view
             .leader()
@@ -81,7 +79,7 @@ impl Tour {
 }
 
 /// Starts the tour, or says why this cluster does not suit it.
-pub fn begin(state: &mut State) {
+pub(crate) fn begin(state: &mut State) {
     if state.view.session.hosting == Hosting::Attached || state.view.is_polled() || state.view.nodes.len() < 3 {
         let reason = "the tour needs its own cluster of at least 3 raft-tui nodes: run raft-tui --tour";
         return toast(state, Tone::Warn, reason.to_owned());

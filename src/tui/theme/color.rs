@@ -3,8 +3,7 @@
 use ratatui::style::Color;
 
 /// Returns the components of an RGB color, or `None` for a palette color.
-#[must_use]
-pub const fn rgb(color: Color) -> Option<(u8, u8, u8)> {
+pub(crate) const fn rgb(color: Color) -> Option<(u8, u8, u8)> {
     match color {
         Color::Rgb(r, g, b) => Some((r, g, b)),
         _ => None,
@@ -12,8 +11,7 @@ pub const fn rgb(color: Color) -> Option<(u8, u8, u8)> {
 }
 
 /// Converts an sRGB channel to linear intensity between 0 and 1.
-#[must_use]
-pub fn linear(channel: u8) -> f64 {
+pub(crate) fn linear(channel: u8) -> f64 {
     let value = f64::from(channel) / 255.0;
     if value <= 0.040_45 { value / 12.92 } else { ((value + 0.055) / 1.055).powf(2.4) }
 }
@@ -23,8 +21,7 @@ fn luminance((r, g, b): (u8, u8, u8)) -> f64 {
 }
 
 /// Contrast of two colors as WCAG 2 computes it: 1 to 21.
-#[must_use]
-pub fn contrast(one: (u8, u8, u8), other: (u8, u8, u8)) -> f64 {
+pub(crate) fn contrast(one: (u8, u8, u8), other: (u8, u8, u8)) -> f64 {
     let (one, other) = (luminance(one), luminance(other));
     (one.max(other) + 0.05) / (one.min(other) + 0.05)
 }
@@ -44,8 +41,7 @@ fn oklab((r, g, b): (u8, u8, u8)) -> [f64; 3] {
 
 /// Returns the perceptual distance between two colors, from 0 for equal colors to 1 for black and
 /// white.
-#[must_use]
-pub fn difference(one: (u8, u8, u8), other: (u8, u8, u8)) -> f64 {
+pub(crate) fn difference(one: (u8, u8, u8), other: (u8, u8, u8)) -> f64 {
     distance(one, other).sqrt()
 }
 
@@ -54,8 +50,7 @@ fn distance(one: (u8, u8, u8), other: (u8, u8, u8)) -> f64 {
 }
 
 /// Returns the color of the 256-color table that looks nearest.
-#[must_use]
-pub fn nearest_indexed(color: Color) -> Color {
+pub(crate) fn nearest_indexed(color: Color) -> Color {
     let Some(wanted) = rgb(color) else { return color };
     let nearest =
         (16..=255u8).min_by(|one, other| distance(wanted, indexed(*one)).total_cmp(&distance(wanted, indexed(*other))));
@@ -93,22 +88,19 @@ const SIXTEEN: [(Color, (u8, u8, u8)); 16] = [
 ];
 
 /// Returns the nearest of the 16 ANSI colors. This is a fallback for themes that specify none.
-#[must_use]
-pub fn nearest_sixteen(color: Color) -> Color {
+pub(crate) fn nearest_sixteen(color: Color) -> Color {
     let Some(wanted) = rgb(color) else { return color };
     let far = |entry: &&(Color, (u8, u8, u8))| distance(wanted, entry.1);
     SIXTEEN.iter().min_by(|one, other| far(one).total_cmp(&far(other))).map_or(color, |entry| entry.0)
 }
 
 /// Returns the index of one of the 16 ANSI colors, or `None` for any other color.
-#[must_use]
-pub fn ansi_number(color: Color) -> Option<u8> {
+pub(crate) fn ansi_number(color: Color) -> Option<u8> {
     SIXTEEN.iter().position(|(one, _)| *one == color).and_then(|place| u8::try_from(place).ok())
 }
 
 /// Returns the RGB value that most terminals show for `color`, or `None` for the default color.
-#[must_use]
-pub fn usual_rgb(color: Color) -> Option<(u8, u8, u8)> {
+pub(crate) fn usual_rgb(color: Color) -> Option<(u8, u8, u8)> {
     match color {
         Color::Rgb(r, g, b) => Some((r, g, b)),
         Color::Indexed(number) if number >= 16 => Some(indexed(number)),

@@ -98,7 +98,7 @@ const ANSI: [(&str, Color); 16] = [
 ];
 
 /// Returns a `, did you mean …` suffix if one of `names` is similar to `word`.
-pub fn did_you_mean<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> String {
+pub(crate) fn did_you_mean<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> String {
     let near = names.map(|name| (distance(word, name), name)).min();
     match near {
         Some((far, name)) if far <= 2 || far * 3 <= word.len() => format!(", did you mean \"{name}\""),
@@ -268,7 +268,7 @@ impl ThemeFile {
     }
 
     /// Parses a parent theme, replacing its palette colors with those in `overrides`.
-    pub fn parse_with_overrides(
+    pub(crate) fn parse_with_overrides(
         source: &str,
         text: &str,
         overrides: &BTreeMap<String, Color>,

@@ -13,12 +13,11 @@ const GRAPHIC_SLOTS: [Slot; 5] =
     [Slot::Border, Slot::BorderFocus, Slot::TimerRest, Slot::TimerElapsed, Slot::EntryMissing];
 /// The slots whose colors carry meaning. They must differ from each other, from the info color and
 /// from the term colors.
-pub const STATUS_SLOTS: [Slot; 5] = [Slot::Leader, Slot::Candidate, Slot::Down, Slot::Warn, Slot::Ok];
+pub(crate) const STATUS_SLOTS: [Slot; 5] = [Slot::Leader, Slot::Candidate, Slot::Down, Slot::Warn, Slot::Ok];
 
 /// Returns one message per readability problem. Only RGB colors are checked, because palette colors
 /// depend on the terminal.
-#[must_use]
-pub fn lint(theme: &Theme) -> Vec<String> {
+pub(crate) fn lint(theme: &Theme) -> Vec<String> {
     let ground = |slot: Slot| Some((slot.name(), theme.style(slot).bg.and_then(rgb)?));
     let backgrounds: Vec<_> =
         [Slot::Background, Slot::Selection, Slot::Overlay, Slot::Bar].into_iter().filter_map(ground).collect();

@@ -33,8 +33,7 @@ pub enum Depth {
 
 impl Depth {
     /// Detects the color depth from the environment. `env_var` reads a variable.
-    #[must_use]
-    pub fn detect(env_var: impl Fn(&str) -> Option<String>) -> Self {
+    pub(crate) fn detect(env_var: impl Fn(&str) -> Option<String>) -> Self {
         let is_set = |name: &str| env_var(name).is_some_and(|value| !value.is_empty());
         if is_set("NO_COLOR") {
             return Self::Mono;
@@ -58,15 +57,14 @@ macro_rules! slots {
     ($($variant:ident $name:literal,)+) => {
         /// A semantic role to which a theme assigns a style.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Slot { $($variant),+ }
+        pub(crate) enum Slot { $($variant),+ }
 
         impl Slot {
             /// All slots, in documentation order.
-            pub const ALL: &'static [Self] = &[$(Self::$variant),+];
+            pub(crate) const ALL: &'static [Self] = &[$(Self::$variant),+];
 
             /// Returns the slot's name in theme files.
-            #[must_use]
-            pub const fn name(self) -> &'static str {
+            pub(crate) const fn name(self) -> &'static str {
                 match self { $(Self::$variant => $name),+ }
             }
         }
@@ -135,8 +133,7 @@ slots! {
 
 impl Slot {
     /// Returns the slot of a group of the partition editor.
-    #[must_use]
-    pub const fn group(group: usize) -> Self {
+    pub(crate) const fn group(group: usize) -> Self {
         match group {
             0 => Self::GroupA,
             1 => Self::GroupB,
@@ -169,7 +166,7 @@ macro_rules! built_in {
 }
 
 /// The names and sources of the built-in themes, general-purpose themes first.
-pub const BUILT_IN: &[(&str, &str)] = built_in![
+pub(crate) const BUILT_IN: &[(&str, &str)] = built_in![
     "default",
     "dark",
     "light",
@@ -206,7 +203,7 @@ pub const BUILT_IN: &[(&str, &str)] = built_in![
 
 /// Why a theme cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum ThemeError {
+pub(crate) enum ThemeError {
     /// No file and no built-in theme has this name.
     #[error("unknown theme `{name}`{hint}; run `raft-tui theme list` to see all themes")]
     NotFound {
@@ -227,8 +224,7 @@ pub enum ThemeError {
 
 /// Returns the default theme directories: `themes` in the config directory, then in the working
 /// directory. `env_var` reads an environment variable.
-#[must_use]
-pub fn default_dirs(env_var: impl Fn(&str) -> Option<String>) -> Vec<PathBuf> {
+pub(crate) fn default_dirs(env_var: impl Fn(&str) -> Option<String>) -> Vec<PathBuf> {
     settings::config_dir(env_var)
         .map(|config| config.join("themes"))
         .into_iter()
@@ -240,7 +236,7 @@ const MAX_INHERITANCE_DEPTH: usize = 8;
 
 impl Theme {
     /// Loads a theme by path, by the name of a `NAME.toml` file in `dirs`, or by built-in name.
-    pub fn load(name: &str, dirs: &[&Path], depth: Depth) -> Result<Self, ThemeError> {
+    pub(crate) fn load(name: &str, dirs: &[&Path], depth: Depth) -> Result<Self, ThemeError> {
         let mut chain: Vec<ThemeFile> = Vec::new();
         let mut next = Some(name.to_owned());
         while let Some(name) = next.take() {
@@ -312,20 +308,17 @@ impl Theme {
     }
 
     /// Returns a slot's style, which is meant to be applied on top of a cell's existing style.
-    #[must_use]
-    pub fn style(&self, slot: Slot) -> Style {
+    pub(crate) fn style(&self, slot: Slot) -> Style {
         self.styles.get(slot as usize).copied().unwrap_or_default()
     }
 
     /// Returns the style of a Raft term. The colors repeat in a cycle.
-    #[must_use]
-    pub fn term(&self, term: u64) -> Style {
+    pub(crate) fn term(&self, term: u64) -> Style {
         self.terms.get(usize::try_from(term).unwrap_or(0) % self.terms.len().max(1)).copied().unwrap_or_default()
     }
 
     /// Returns the cycle of styles for Raft terms.
-    #[must_use]
-    pub fn terms(&self) -> &[Style] {
+    pub(crate) fn terms(&self) -> &[Style] {
         &self.terms
     }
 }
@@ -378,8 +371,7 @@ fn is_path(name: &str) -> bool {
 
 /// Resolves a theme name found in the settings file `file`. A relative path is relative to that
 /// file. Also returns a warning if the path exists only in the working directory.
-#[must_use]
-pub fn resolve_name(file: &Path, name: &str) -> (String, Option<String>) {
+pub(crate) fn resolve_name(file: &Path, name: &str) -> (String, Option<String>) {
     if !is_path(name) {
         return (name.to_owned(), None);
     }
@@ -388,7 +380,7 @@ pub fn resolve_name(file: &Path, name: &str) -> (String, Option<String>) {
 }
 
 /// Returns the path and the contents of a theme.
-pub fn find(name: &str, dirs: &[&Path]) -> Result<(String, String), ThemeError> {
+pub(crate) fn find(name: &str, dirs: &[&Path]) -> Result<(String, String), ThemeError> {
     let candidates: Vec<PathBuf> = if is_path(name) {
         vec![name.into()]
     } else {
@@ -408,8 +400,7 @@ pub fn find(name: &str, dirs: &[&Path]) -> Result<(String, String), ThemeError> 
 }
 
 /// Returns the sorted theme names in a directory, or an empty list if the directory is unreadable.
-#[must_use]
-pub fn names_in(dir: &Path) -> Vec<String> {
+pub(crate) fn names_in(dir: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let name = |path: PathBuf| {
         let is_theme = path.extension().is_some_and(|end| end == "toml");

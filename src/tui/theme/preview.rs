@@ -11,8 +11,7 @@ const PER_ROW: u16 = 4;
 const COLUMNS: u16 = 19;
 
 /// Renders the sample sheet, which is 78 columns wide.
-#[must_use]
-pub fn preview(theme: &Theme) -> Buffer {
+pub(crate) fn preview(theme: &Theme) -> Buffer {
     let slots = Slot::ALL.iter().map(|slot| (slot.name().to_owned(), theme.style(*slot)));
     let terms = (1..).zip(theme.terms()).map(|(number, style)| (format!("term_cycle.{number}"), *style));
     let samples: Vec<(String, Style)> = slots.chain(terms).collect();

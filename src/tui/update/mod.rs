@@ -90,8 +90,7 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
 }
 
 /// Returns the key binding context of an input mode.
-#[must_use]
-pub fn key_context(mode: &InputMode) -> Context {
+pub(crate) fn key_context(mode: &InputMode) -> Context {
     match mode {
         InputMode::Browse => Context::Browse,
         InputMode::Prompt(_) => Context::Prompt,
@@ -259,13 +258,13 @@ fn on_tick(state: &mut State, now_ms: u64) {
 }
 
 /// Shows a short message.
-pub fn toast(state: &mut State, tone: Tone, text: String) {
+pub(crate) fn toast(state: &mut State, tone: Tone, text: String) {
     state.toast = Some(Toast { text, tone, until_ms: state.clock.now_ms() + TOAST_MS });
     state.display.invalidate();
 }
 
 /// Resumes a simulated cluster from an earlier time.
-pub fn rewind(state: &mut State, to_us: u64) -> Vec<Effect> {
+pub(crate) fn rewind(state: &mut State, to_us: u64) -> Vec<Effect> {
     match state.session.capabilities().simulation {
         Supported::Yes => send(state, Operation::Simulation(SimulationOperation::Rewind { to_us, branch: None })),
         Supported::No(reason) => warn(state, reason),

@@ -29,7 +29,7 @@ const FONT: [(char, [&str; 5]); 23] = [
 
 /// How one pixel of a large letter is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PixelSize {
+pub(crate) enum PixelSize {
     /// Half a cell per pixel, for letters three rows high.
     Half,
     /// Two cells per pixel, for letters five rows high.
@@ -40,14 +40,12 @@ pub enum PixelSize {
 
 impl PixelSize {
     /// Returns the smallest size that the character set supports.
-    #[must_use]
-    pub const fn of(ascii: bool) -> Self {
+    pub(crate) const fn of(ascii: bool) -> Self {
         if ascii { Self::Ascii } else { Self::Half }
     }
 
     /// Returns the height of a letter in rows.
-    #[must_use]
-    pub const fn rows(self) -> u16 {
+    pub(crate) const fn rows(self) -> u16 {
         match self {
             Self::Half => 3,
             Self::Double | Self::Ascii => 5,
@@ -57,8 +55,7 @@ impl PixelSize {
 
 /// Renders `text` as rows, from top to bottom. Letters are capitalized, except the `n` of node
 /// names.
-#[must_use]
-pub fn rows(text: &str, pixel_size: PixelSize) -> Vec<String> {
+pub(crate) fn rows(text: &str, pixel_size: PixelSize) -> Vec<String> {
     let letters = text
         .chars()
         .filter_map(|c| FONT.iter().find(|(known, _)| *known == if c == 'n' { c } else { c.to_ascii_uppercase() }));

@@ -151,7 +151,6 @@ pub(crate) fn spacer(columns: u16) -> Span {
 ///
 /// Safe text is returned unchanged, because it may quote values that are already escaped, and
 /// escaping those again would double their backslashes.
-#[must_use]
-pub fn sanitize(message: &str) -> String {
+pub(crate) fn sanitize(message: &str) -> String {
     if text::is_safe(message) { message.to_owned() } else { text::sanitize_str(message) }
 }

@@ -16,7 +16,7 @@ use crate::cli::headless::outcome::OperationOutcome;
 
 /// An open history file.
 #[derive(Debug)]
-pub struct HistoryFile {
+pub(crate) struct HistoryFile {
     file: BufWriter<File>,
     name: String,
     recorder: Recorder,
@@ -27,7 +27,7 @@ pub struct HistoryFile {
 
 impl HistoryFile {
     /// Creates or truncates the history file for the given number of clients.
-    pub fn create(path: &Path, clients: u64) -> anyhow::Result<Self> {
+    pub(crate) fn create(path: &Path, clients: u64) -> anyhow::Result<Self> {
         let name = path.display().to_string();
         let file = crate::util::output::create(path).with_context(|| format!("opening the history {name}"))?;
         let mut file = BufWriter::new(file);
@@ -44,7 +44,7 @@ impl HistoryFile {
     }
 
     /// Records the start of an operation and returns its id.
-    pub fn invoke(&mut self, client: usize, picked: &Picked) -> Option<u64> {
+    pub(crate) fn invoke(&mut self, client: usize, picked: &Picked) -> Option<u64> {
         let Picked::Keyed { key, call, .. } = picked else { return None };
         let record = self.recorder.invoke(self.now(), client, key.clone(), call.clone(), None)?;
         self.write(&record);
@@ -52,7 +52,7 @@ impl HistoryFile {
     }
 
     /// Records the outcome of an operation.
-    pub fn end(&mut self, op: u64, outcome: &OperationOutcome) {
+    pub(crate) fn end(&mut self, op: u64, outcome: &OperationOutcome) {
         let now = self.now();
         if let Some(record) = self.recorder.end(now, op, outcome.to_history_event()) {
             self.write(&record);
@@ -60,7 +60,7 @@ impl HistoryFile {
     }
 
     /// Records operations without an answer as unknown, and closes the file.
-    pub fn close(&mut self) -> anyhow::Result<()> {
+    pub(crate) fn close(&mut self) -> anyhow::Result<()> {
         let now = self.now();
         for record in self.recorder.close(now, "the load stopped before the response arrived") {
             self.write(&record);

@@ -20,7 +20,7 @@ use crate::util::codec::base64;
 use crate::util::text::sanitize_str;
 
 /// The limit on operations per key in a history, which keeps linearizability checks fast.
-pub const MAX_OPERATIONS_PER_KEY: u64 = 400;
+pub(crate) const MAX_OPERATIONS_PER_KEY: u64 = 400;
 
 /// The size of the pool of random text that pads values. It is much larger than the blocks that a
 /// file system compresses, so reused padding does not compress.
@@ -47,7 +47,7 @@ pub struct Mix {
 }
 
 /// The default mix, which includes every kind of operation.
-pub const DEFAULT: &str = "set=50,get=40,cas=5,incr=3,del=2";
+pub(crate) const DEFAULT: &str = "set=50,get=40,cas=5,incr=3,del=2";
 
 impl Default for Mix {
     fn default() -> Self {
@@ -79,7 +79,7 @@ impl FromStr for Mix {
 
 /// An operation to send.
 #[derive(Clone, Debug)]
-pub enum Picked {
+pub(crate) enum Picked {
     /// An operation on the key-value store.
     Keyed {
         key: Bytes,
@@ -92,14 +92,12 @@ pub enum Picked {
 }
 
 impl Picked {
-    #[must_use]
-    pub const fn is_read(&self) -> bool {
+    pub(crate) const fn is_read(&self) -> bool {
         matches!(self, Self::Keyed { call: Call::Get, .. })
     }
 
     /// Returns the operation to send to the session.
-    #[must_use]
-    pub fn operation(&self) -> Operation {
+    pub(crate) fn operation(&self) -> Operation {
         match self {
             Self::Keyed { key, call, .. } => operation(key.clone(), call.clone(), None),
             Self::Generated(command) => Operation::Submit { command: command.clone(), via: None },
@@ -118,7 +116,7 @@ struct Slot {
 
 /// Chooses the next operation.
 #[derive(Clone, Debug)]
-pub struct Picker {
+pub(crate) struct Picker {
     mix: Mix,
     /// The slots of the text keys, followed by the slots of the numeric keys that INCR needs.
     slots: Vec<Slot>,
@@ -137,8 +135,7 @@ pub struct Picker {
 
 impl Picker {
     /// Creates a picker. `custom` is the command set of a custom state machine, if any.
-    #[must_use]
-    pub fn new(arguments: &LoadArguments, history: bool, custom: Option<&'static dyn CommandSet>) -> Self {
+    pub(crate) fn new(arguments: &LoadArguments, history: bool, custom: Option<&'static dyn CommandSet>) -> Self {
         let random = RandomState::new().hash_one("load");
         let keys = arguments.keys as usize;
         let mut rng = Rng::new(random);
@@ -168,7 +165,7 @@ impl Picker {
         value.into()
     }
 
-    pub fn pick(&mut self) -> Picked {
+    pub(crate) fn pick(&mut self) -> Picked {
         if let Some(commands) = self.custom {
             self.values += 1;
             return Picked::Generated(commands.generate(self.values - 1));
@@ -214,7 +211,7 @@ impl Picker {
     }
 
     /// Remembers the outcome, so that a later CAS can succeed.
-    pub fn learn(&mut self, picked: Picked, outcome: &OperationOutcome) {
+    pub(crate) fn learn(&mut self, picked: Picked, outcome: &OperationOutcome) {
         let Picked::Keyed { call, slot, .. } = picked else { return };
         let HistoryEvent::Ok { result, .. } = outcome.to_history_event() else { return };
         let Some(slot) = self.slots.get_mut(slot) else { return };

@@ -35,7 +35,7 @@ use mix::{Mix, Picked, Picker};
 use tally::Tally;
 
 /// The examples shown at the end of `--help`.
-pub const EXAMPLE: &str = "Examples:
+pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui load --clients 64 --duration 30s
   raft-tui load --rate 500/s --mix set=20,get=80 --history history.jsonl
   raft-tui load --endpoints lab:5 --json

@@ -19,7 +19,7 @@ const PERCENTILES: [(&str, f64); 4] = [("p50", 50.0), ("p90", 90.0), ("p99", 99.
 
 /// Counts and latencies.
 #[derive(Debug)]
-pub struct Tally {
+pub(crate) struct Tally {
     writes: Histogram<u64>,
     reads: Histogram<u64>,
     failed: u64,
@@ -29,13 +29,13 @@ pub struct Tally {
 }
 
 impl Tally {
-    pub fn new() -> anyhow::Result<Self> {
+    pub(crate) fn new() -> anyhow::Result<Self> {
         let empty = || Histogram::new_with_bounds(1, LATENCY_MAX_US, 3).context("creating histograms");
         Ok(Self { writes: empty()?, reads: empty()?, failed: 0, unknown: 0, first_error: None })
     }
 
     /// Adds a completed operation.
-    pub fn add(&mut self, is_read: bool, outcome: &OperationOutcome, elapsed: Duration) {
+    pub(crate) fn add(&mut self, is_read: bool, outcome: &OperationOutcome, elapsed: Duration) {
         match outcome {
             OperationOutcome::Ok { .. } => {
                 let us = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
@@ -54,13 +54,12 @@ impl Tally {
     }
 
     /// Counts all operations without an outcome as unknown. `sent` is the total number sent.
-    pub fn close(&mut self, sent: u64) {
+    pub(crate) fn close(&mut self, sent: u64) {
         self.unknown = sent.saturating_sub(self.ok() + self.failed);
     }
 
     /// Number of successful operations.
-    #[must_use]
-    pub fn ok(&self) -> u64 {
+    pub(crate) fn ok(&self) -> u64 {
         self.writes.len() + self.reads.len()
     }
 
@@ -69,8 +68,7 @@ impl Tally {
     }
 
     /// Formats the progress line shown while the load runs.
-    #[must_use]
-    pub fn progress(&self, elapsed: Duration) -> String {
+    pub(crate) fn progress(&self, elapsed: Duration) -> String {
         let seconds = elapsed.as_secs_f64();
         let ok = self.ok();
         let rate = Self::per_second(ok, elapsed);
@@ -78,8 +76,7 @@ impl Tally {
     }
 
     /// Formats the summary as a table.
-    #[must_use]
-    pub fn table(&self, clients: u64, elapsed: Duration, interrupted: bool) -> String {
+    pub(crate) fn table(&self, clients: u64, elapsed: Duration, interrupted: bool) -> String {
         let early = if interrupted { ", interrupted" } else { "" };
         let of = if clients == 1 { "client" } else { "clients" };
         let seconds = elapsed.as_secs_f64();
@@ -101,8 +98,7 @@ impl Tally {
     }
 
     /// Formats the summary as JSON.
-    #[must_use]
-    pub fn json(&self, clients: u64, elapsed: Duration, interrupted: bool) -> Value {
+    pub(crate) fn json(&self, clients: u64, elapsed: Duration, interrupted: bool) -> Value {
         let of = |latencies: &Histogram<u64>| {
             let at = |percentile| (!latencies.is_empty()).then(|| latencies.value_at_percentile(percentile));
             json!({

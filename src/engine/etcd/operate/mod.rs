@@ -82,8 +82,7 @@ pub struct StepResult {
 }
 
 impl StepResult {
-    #[must_use]
-    pub const fn new(ok: bool, text: String) -> Self {
+    pub(crate) const fn new(ok: bool, text: String) -> Self {
         Self { ok, text, backup: None }
     }
 }

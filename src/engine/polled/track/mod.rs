@@ -86,7 +86,7 @@ impl Slot {
 
 /// The state of the connection to a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Contact {
+pub(crate) enum Contact {
     /// The first calls are in progress.
     Connecting,
     /// The member responds. The fields are the start and end times of the call that returned its
@@ -114,8 +114,7 @@ pub struct TrackerConfig {
 }
 
 impl TrackerConfig {
-    #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         engine: &str,
         options: &EngineOptions,
         default_election_timeout_us: u64,
@@ -131,8 +130,7 @@ impl TrackerConfig {
     }
 
     /// A message if a server's version is not supported.
-    #[must_use]
-    pub fn too_old(&self, version: &str) -> Option<String> {
+    pub(crate) fn too_old(&self, version: &str) -> Option<String> {
         let Self { engine, oldest_version, .. } = self;
         is_older(version, oldest_version)
             .then(|| format!("{engine} {version} is older than {oldest_version}, the oldest supported version"))
@@ -176,7 +174,7 @@ struct History {
 
 /// Tracks the readings of the member at one address.
 #[derive(Debug)]
-pub struct MemberTracker {
+pub(crate) struct MemberTracker {
     spec: TrackerConfig,
     slots: Vec<Slot>,
     history: History,
@@ -187,8 +185,7 @@ pub struct MemberTracker {
 }
 
 impl MemberTracker {
-    #[must_use]
-    pub fn new(spec: TrackerConfig, sources: impl IntoIterator<Item = SourceSpec>) -> Self {
+    pub(crate) fn new(spec: TrackerConfig, sources: impl IntoIterator<Item = SourceSpec>) -> Self {
         let slot = |spec| Slot { spec, last: None, began_us: 0, ended_us: 0, pending_us: None, failing_us: None };
         let slots = sources.into_iter().map(slot).collect();
         Self { spec, slots, history: History::default(), epoch: Epoch(1), connected_us: 0, changes: Vec::new() }
@@ -203,8 +200,7 @@ impl MemberTracker {
         self.slots.iter().filter(move |slot| slot.spec.role == role)
     }
 
-    #[must_use]
-    pub fn election_timeout_us(&self) -> u64 {
+    pub(crate) fn election_timeout_us(&self) -> u64 {
         let reported = || self.first(|reading| reading.election_timeout_us);
         let us = self.spec.election_timeout_us.or_else(reported).unwrap_or(self.spec.default_election_timeout_us);
         // Use at least half the polling interval, because polling cannot observe anything shorter.
@@ -212,12 +208,12 @@ impl MemberTracker {
     }
 
     /// Records the start of a call.
-    pub fn begin(&mut self, source: usize, now_us: u64) {
+    pub(crate) fn begin(&mut self, source: usize, now_us: u64) {
         self.slots[source].pending_us = Some(now_us);
     }
 
     /// Records the result of a call.
-    pub fn end(
+    pub(crate) fn end(
         &mut self,
         source: usize,
         now_us: u64,
@@ -443,8 +439,7 @@ impl MemberTracker {
         history.position = Some((source, now));
     }
 
-    #[must_use]
-    pub fn contact(&self) -> Contact {
+    pub(crate) fn contact(&self) -> Contact {
         if let Some(error) = self
             .slots
             .iter()
@@ -475,14 +470,13 @@ impl MemberTracker {
     }
 
     /// Changes that were seen since the last call, with their times.
-    pub fn take_changes(&mut self) -> Vec<(u64, String)> {
+    pub(crate) fn take_changes(&mut self) -> Vec<(u64, String)> {
         std::mem::take(&mut self.changes)
     }
 
     /// Returns whether the member may have a problem, and its role and leader. A change in the
     /// result speeds up polling.
-    #[must_use]
-    pub fn condition(&self, now_us: u64) -> (bool, Option<(Role, Option<String>)>) {
+    pub(crate) fn condition(&self, now_us: u64) -> (bool, Option<(Role, Option<String>)>) {
         let history = &self.history;
         let is_long = |since_us: u64| now_us.saturating_sub(since_us) > self.election_timeout_us() / 2;
         let position = history.position.as_ref().map(|(_, position)| position);

@@ -15,7 +15,7 @@ use crate::session::member::{MemberIdentity, MemberState, PolledState};
 
 impl MemberTracker {
     /// Returns the member's identity and state, or `None` if the member is not responding.
-    pub fn state(&self, now_us: u64, directory: &mut Directory) -> Option<(MemberIdentity, MemberState)> {
+    pub(crate) fn state(&self, now_us: u64, directory: &mut Directory) -> Option<(MemberIdentity, MemberState)> {
         let Contact::Live { ended_us, .. } = self.contact() else { return None };
         let (own_id, (_, position)) = self.history.member.as_ref().zip(self.history.position.as_ref())?;
         if let Some(name) = self.first(|reading| reading.name.as_ref()).filter(|_| !directory.is_named(own_id)) {

@@ -48,7 +48,7 @@ impl Default for EventBus {
 
 impl EventBus {
     /// Broadcasts an event to all subscribers without blocking.
-    pub fn emit(&self, at: ClusterTime, kind: ClusterEventKind) {
+    pub(crate) fn emit(&self, at: ClusterTime, kind: ClusterEventKind) {
         if journal::is_milestone(&kind) {
             self.write_journal(at, kind.clone(), false);
         }
@@ -70,7 +70,7 @@ impl EventBus {
     }
 
     /// Opens or creates the journal in the node's data directory, unless it is already open.
-    pub fn open_journal(&self, node: NodeId, dir: &Path) {
+    pub(crate) fn open_journal(&self, node: NodeId, dir: &Path) {
         let mut journal = lock(&self.0.journal);
         if journal.is_none() {
             match Journal::open(node, dir) {
@@ -89,7 +89,7 @@ impl EventBus {
     }
 
     /// Waits until all queued journal entries are written, and closes the journal.
-    pub fn close_journal(&self) {
+    pub(crate) fn close_journal(&self) {
         let journal = lock(&self.0.journal).take();
         if let Some(journal) = journal {
             journal.close();

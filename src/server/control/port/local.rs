@@ -28,7 +28,7 @@ use crate::util::sync::lock;
 const MAX_EVENT_BATCH: usize = 1_024;
 
 /// An in-process console with full access.
-pub struct LocalConsole {
+pub(crate) struct LocalConsole {
     server: Arc<ServerState>,
     peer: Peer,
     requests: AtomicU64,

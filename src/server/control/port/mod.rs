@@ -41,7 +41,7 @@ use crate::transport::admission::{HandshakeLimits, PendingHandshakes};
 use crate::transport::faults::Rules;
 use crate::transport::net::{self, BoxFuture, Net, Wire};
 pub use events::EventBus;
-pub use local::LocalConsole;
+pub(crate) use local::LocalConsole;
 pub use reply::ReplyTo;
 pub use state::ServerState;
 

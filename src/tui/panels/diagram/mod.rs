@@ -36,20 +36,20 @@ pub struct DiagramPanel {
 }
 
 impl DiagramPanel {
-    pub fn flights(&self) -> &Flights {
+    pub(crate) fn flights(&self) -> &Flights {
         &self.flights
     }
 
-    pub fn set_flights(&mut self, flights: Flights) {
+    pub(crate) fn set_flights(&mut self, flights: Flights) {
         self.flights = flights;
     }
 
-    pub fn ring_order(&self) -> &RingOrder {
+    pub(crate) fn ring_order(&self) -> &RingOrder {
         &self.ring_order
     }
 
     /// Updates the diagram from a new view. Messages are tracked only while the diagram is visible.
-    pub fn observe(&mut self, view: &ClusterView, is_visible: bool) {
+    pub(crate) fn observe(&mut self, view: &ClusterView, is_visible: bool) {
         self.ring_order.observe(view);
         if is_visible {
             self.flights.observe(view);
@@ -57,7 +57,7 @@ impl DiagramPanel {
     }
 
     /// Advances the animation by `elapsed_ms` of real time.
-    pub fn advance(&mut self, elapsed_ms: u64) {
+    pub(crate) fn advance(&mut self, elapsed_ms: u64) {
         self.flights.advance(elapsed_ms);
     }
 }

@@ -25,7 +25,7 @@ const TILES: [u16; 4] = [26, 17, 9, 5];
 /// Clusters with more nodes than this are drawn as a heat grid.
 const TILES_MAX: usize = 30;
 /// The width of a heat grid's row label, which names the row's first node.
-pub const HEAT_LABEL: u16 = 6;
+pub(crate) const HEAT_LABEL: u16 = 6;
 
 /// The minimum height at which the diagram has a caption.
 const CAPTION_MIN_HEIGHT: u16 = 9;
@@ -33,16 +33,15 @@ const CAPTION_MIN_HEIGHT: u16 = 9;
 /// The order of the nodes in the diagram. A new node is placed next to a crashed one, so that a
 /// replacement ends up in the same position.
 #[derive(Clone, Debug, Default)]
-pub struct RingOrder(Vec<NodeId>);
+pub(crate) struct RingOrder(Vec<NodeId>);
 
 impl RingOrder {
     /// Remembers the present order.
-    pub fn observe(&mut self, view: &ClusterView) {
+    pub(crate) fn observe(&mut self, view: &ClusterView) {
         self.0 = self.order(view).iter().map(|node| node.id).collect();
     }
 
-    #[must_use]
-    pub fn order<'a>(&self, view: &'a ClusterView) -> Vec<&'a NodeView> {
+    pub(crate) fn order<'a>(&self, view: &'a ClusterView) -> Vec<&'a NodeView> {
         let mut seated: Vec<_> = self.0.iter().filter_map(|id| view.node(*id)).collect();
         let is_vacant =
             |id: &NodeId| view.node(*id).is_none_or(|node| matches!(node.run_state, RunState::Crashed { .. }));
@@ -54,7 +53,7 @@ impl RingOrder {
 
 /// The area of each node in the diagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Placement {
+pub(crate) enum Placement {
     /// Cards, clockwise from the top.
     Ring(Vec<Rect>),
     /// Cards in rows, without links between them.
@@ -68,23 +67,20 @@ pub enum Placement {
 
 impl Placement {
     /// Returns the areas, in node order.
-    #[must_use]
-    pub fn all(&self) -> &[Rect] {
+    pub(crate) fn all(&self) -> &[Rect] {
         let (Self::Ring(all) | Self::Grid(all) | Self::Tiles(all) | Self::Heat(all)) = self;
         all
     }
 }
 
 /// Returns the part of the diagram that is available for nodes, excluding the caption.
-#[must_use]
-pub const fn node_area(inner: Rect) -> Rect {
+pub(crate) const fn node_area(inner: Rect) -> Rect {
     let caption = if inner.height >= CAPTION_MIN_HEIGHT { 1 } else { 0 };
     Rect { height: inner.height - caption, ..inner }
 }
 
 /// Lays out `count` nodes within `area`.
-#[must_use]
-pub fn place_nodes(area: Rect, count: usize) -> Placement {
+pub(crate) fn place_nodes(area: Rect, count: usize) -> Placement {
     if count > TILES_MAX {
         return Placement::Heat(heat(area, count));
     }
@@ -159,15 +155,13 @@ fn in_rows(area: Rect, count: usize, width: u16, columns: usize) -> Vec<Rect> {
 }
 
 /// Returns the cells of the link from one card to another, outside both.
-#[must_use]
-pub fn path(from: Rect, to: Rect) -> Vec<Position> {
+pub(crate) fn path(from: Rect, to: Rect) -> Vec<Position> {
     route(from, to).into_iter().filter(|cell| !from.contains(*cell) && !to.contains(*cell)).collect()
 }
 
 /// Returns a path of cells from the center of one card to the center of another. Each step is
 /// horizontal or vertical. Both directions use the same cells.
-#[must_use]
-pub fn route(from: Rect, to: Rect) -> Vec<Position> {
+pub(crate) fn route(from: Rect, to: Rect) -> Vec<Position> {
     if (to.x, to.y) < (from.x, from.y) {
         return route(to, from).into_iter().rev().collect();
     }

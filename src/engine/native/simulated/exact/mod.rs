@@ -19,7 +19,8 @@ use tokio::sync::{mpsc, watch};
 pub use branches::BranchScripts;
 use branches::{Branches, Console};
 use run::Run;
-pub use script::{RunScript, RunScriptError, SeedPlan};
+pub(crate) use script::SeedPlan;
+pub use script::{RunScript, RunScriptError};
 
 use crate::engine::native::Spec;
 use crate::node::driver::HaltReason;

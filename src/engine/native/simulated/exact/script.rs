@@ -29,7 +29,7 @@ pub(super) struct ScriptedOperation {
 
 /// The settings for generating clients and faults from a seed, as `raft-tui sim` does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SeedPlan {
+pub(crate) struct SeedPlan {
     pub profile: Profile,
     pub limits: Limits,
 }
@@ -79,15 +79,13 @@ impl RunScript {
     }
 
     /// Creates a script whose clients and faults are generated from the seed.
-    #[must_use]
-    pub fn from_seed(seed: u64, seed_plan: SeedPlan, pace: Pace) -> Self {
+    pub(crate) fn from_seed(seed: u64, seed_plan: SeedPlan, pace: Pace) -> Self {
         let nodes = seed_plan.plan(seed).nodes;
         Self { seed_plan: Some(seed_plan), ..Self::new(seed, nodes, pace) }
     }
 
     /// Truncates the script at `at`, measured in real time since the run began.
-    #[must_use]
-    pub fn until(mut self, at: Duration) -> Self {
+    pub(crate) fn until(mut self, at: Duration) -> Self {
         let from_ms = u64::try_from(at.as_millis()).unwrap_or(u64::MAX);
         self.from_ms = Some(from_ms);
         self.operations.retain(|entry| entry.at_ms < from_ms);
@@ -105,8 +103,7 @@ impl RunScript {
     }
 
     /// Returns the initial speed of cluster time.
-    #[must_use]
-    pub const fn pace(&self) -> Pace {
+    pub(crate) const fn pace(&self) -> Pace {
         Pace { cluster: self.pace.0, real: self.pace.1 }
     }
 }
