@@ -20,7 +20,8 @@ excluded=(
   --skip processes::injectors::disabled_injector_makes_process_drill_inconclusive
   --skip processes::monitoring::prometheus_raises
   # Other tests start these in a child process.
-  --skip the_chosen_bug
+  --skip engine::native::tests::replay::breakpoint_stops_at_violation_of_enabled_mutant
+  --skip session::tests::safety::enabled_mutant_violates_a_safety_rule
   # A maintenance tool, not a test.
   --skip find_a_seed_for_each_rare_situation
 )
