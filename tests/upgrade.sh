@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Upgrades a cluster of an earlier release to this checkout, node by node, while clients write.
 #
-#   tests/upgrade.sh [COMMIT]      default: ea9f5ac8
+#   tests/upgrade.sh [COMMIT]      default: ea9f5ac8 (release 0.2.0)
 #
 # The earlier release is built from the git history, into target/releases/.
 set -euo pipefail
