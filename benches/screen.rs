@@ -19,9 +19,9 @@ const FRAME: &[u8] = b"\x1b[?2026h";
 const CASES: [(&str, &str, &str, bool); 5] = [
     ("idle, 3 processes, real pace", "--processes --nodes 3 --pace real", "", false),
     ("clock stopped", "", " ", false),
-    ("picture with load", "", "a\r", false),
-    ("picture with load, over SSH", "", "a\r", true),
-    ("picture with load, no motion", "--no-motion", "a\r", false),
+    ("diagram with load", "", "a\r", false),
+    ("diagram with load, over SSH", "", "a\r", true),
+    ("diagram with load, no motion", "--no-motion", "a\r", false),
 ];
 
 /// Reads the given `/proc` file for every thread of a process.

@@ -417,8 +417,8 @@ async fn console_bytes(nodes: &Nodes) -> u64 {
 }
 
 fn consoles(runtime: &Runtime, size: &Size) {
-    println!("\n## What attached consoles cost: three nodes, {WATCHED_RATE} writes a second");
-    println!("\nThe load is a console too: what it asks and is told is in the bytes of the first row.");
+    println!("\n## What attached consoles cost: three nodes, {WATCHED_RATE} writes per second");
+    println!("\nThe load is a console too: its traffic is included in the first row.");
     head(&["consoles", "CPU s/s of nodes", "KiB/s of consoles", "CPU s/s a console", "KiB/s a console"]);
     let nodes = Nodes::start(NODES, &[]);
     load_processes(&nodes, 4, size.warm_up);

@@ -44,7 +44,8 @@ pub(crate) async fn count(system: &System, options: &Options, load: Load, round:
     load::run(&connections, Load { duration: Duration::ZERO, ..load }, || ()).await;
     let id = cluster.leader().await?;
     let other = cluster.layout.ids().find(|other| *other != id).context("there is no follower")?;
-    let (leader, follower) = (start(cluster.process_id(id)?).await?, start(cluster.process_id(other)?).await?);
+    let leader = start(cluster.process_id(id)?).await?;
+    let follower = start(cluster.process_id(other)?).await?;
     let (seen, ..) = load::run(&connections, Load { warm_up: Duration::ZERO, ..load }, || ()).await;
     let writes = seen.latencies_us.len();
     ensure!(writes > 0, "nothing was acknowledged: {:?}", seen.failure);
@@ -94,7 +95,7 @@ pub(crate) fn markdown(text: &mut String, all: &[CallCount]) {
     });
     let head =
         ["clients", "bytes", "system", "leader's calls", "a follower's", "leader's context switches", "a follower's"];
-    table(text, "System calls for one acknowledged write", "Counted by perf in runs of their own.", head, rows);
+    table(text, "System calls for one acknowledged write", "Counted by perf in separate runs.", head, rows);
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ pub(crate) const KEYS: u64 = 1_000;
 /// The name of the NATS stream and of its subject.
 const STREAM: &str = "peers";
 /// The timeout for asking a node for the current leader.
-const TOLD_WITHIN: Duration = Duration::from_secs(2);
+const LEADER_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A connection that its clones share. The raft-tui client connects to every node, but writes only
 /// to the leader.
@@ -157,7 +157,7 @@ async fn etcd_leader(layout: &Layout) -> Option<usize> {
             let mut client = etcd_client::Client::connect([layout.client_address(id)], None).await?;
             client.status().await
         };
-        if let Ok(Ok(status)) = timeout(TOLD_WITHIN, asked).await
+        if let Ok(Ok(status)) = timeout(LEADER_QUERY_TIMEOUT, asked).await
             && status.leader() != 0
             && status.header().is_some_and(|header| header.member_id() == status.leader())
         {
@@ -174,7 +174,7 @@ async fn nats_leader(layout: &Layout) -> Option<usize> {
             let stream = context.get_stream(STREAM).await?;
             anyhow::Ok(stream.cached_info().cluster.as_ref().and_then(|cluster| node_id(cluster.leader.as_deref()?)))
         };
-        if let Ok(Ok(Some(leader))) = timeout(TOLD_WITHIN, asked).await {
+        if let Ok(Ok(Some(leader))) = timeout(LEADER_QUERY_TIMEOUT, asked).await {
             return Some(leader);
         }
     }

@@ -16,18 +16,18 @@ use crate::server::{Server, Tracing, free_ports};
 use crate::systems::{self, Kind, Layout, Start};
 
 /// The time within which a new cluster must accept writes.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 /// The timeout for each write attempt while the cluster starts.
 const TRY_WITHIN: Duration = Duration::from_secs(5);
 const TRY_AGAIN: Duration = Duration::from_millis(50);
 /// The prefix of cluster directories. The benchmark's process id and a random suffix follow.
-const FOLDER_PREFIX: &str = "raft-tui-peers-";
+const DIR_PREFIX: &str = "raft-tui-peers-";
 
 /// Removes the directories left behind by benchmark runs that were killed.
 pub(crate) fn remove_left_over(data_dir: &Path) -> anyhow::Result<()> {
     for entry in std::fs::read_dir(data_dir)?.flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
-        let maker = name.strip_prefix(FOLDER_PREFIX).and_then(|rest| rest.split('-').next()?.parse::<u32>().ok());
+        let maker = name.strip_prefix(DIR_PREFIX).and_then(|rest| rest.split('-').next()?.parse::<u32>().ok());
         if maker.is_some_and(|pid| !Path::new(&format!("/proc/{pid}")).exists()) {
             std::fs::remove_dir_all(entry.path())?;
         }
@@ -89,17 +89,19 @@ pub(crate) struct Cluster {
     pub(crate) layout: Layout,
     // Declared before the directory, so that the servers stop writing before it is removed.
     servers: BTreeMap<usize, Server>,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
 impl Cluster {
     /// Starts a cluster and waits until it accepts writes.
     pub(crate) async fn start(system: &System, nodes: u64, data_dir: &Path, tracing: Tracing) -> anyhow::Result<Self> {
-        let prefix = format!("{FOLDER_PREFIX}{}-", std::process::id());
-        let folder = tempfile::Builder::new().prefix(&prefix).tempdir_in(data_dir)?;
-        let layout = Layout { folder: folder.path().to_owned(), ports: free_ports(nodes)? };
-        let (kind, program, flags) = (system.kind, system.program.clone(), system.flags);
-        let mut cluster = Self { kind, program, flags, tracing, layout, servers: BTreeMap::new(), _folder: folder };
+        let prefix = format!("{DIR_PREFIX}{}-", std::process::id());
+        let dir = tempfile::Builder::new().prefix(&prefix).tempdir_in(data_dir)?;
+        let layout = Layout { dir: dir.path().to_owned(), ports: free_ports(nodes)? };
+        let kind = system.kind;
+        let program = system.program.clone();
+        let flags = system.flags;
+        let mut cluster = Self { kind, program, flags, tracing, layout, servers: BTreeMap::new(), _dir: dir };
         for id in cluster.layout.ids() {
             if let Some(config) = systems::config(kind, &cluster.layout, id) {
                 std::fs::write(cluster.layout.config_path(id), config)?;
@@ -119,7 +121,7 @@ impl Cluster {
     pub(crate) fn start_node(&mut self, id: usize, start: Start) -> anyhow::Result<()> {
         let mut arguments = systems::arguments(self.kind, &self.layout, id, start);
         arguments.extend(self.flags.iter().copied().map(str::to_owned));
-        let log = self.layout.folder.join(format!("n{id}.log"));
+        let log = self.layout.dir.join(format!("n{id}.log"));
         self.servers.insert(id, Server::start(&self.program, &arguments, &self.tracing, log)?);
         Ok(())
     }
@@ -138,7 +140,7 @@ impl Cluster {
                 Err(_) => anyhow::anyhow!("no answer"),
             };
             self.check()?;
-            if started.elapsed() > PATIENCE {
+            if started.elapsed() > TIMEOUT {
                 let said: Vec<_> = self.servers.values().map(Server::last_lines).collect();
                 bail!("the cluster takes no writes: {error:#}; its nodes said last: {}", said.join(" || "));
             }
@@ -227,9 +229,9 @@ mod tests {
 
     #[test]
     fn cleanup_removes_only_directories_of_exited_benchmarks() {
-        let data_dir = tempfile::tempdir().expect("a folder");
-        let make = |name: &str| std::fs::create_dir(data_dir.path().join(name)).expect("a folder of our own");
-        let running = format!("{FOLDER_PREFIX}{}-a", std::process::id());
+        let data_dir = tempfile::tempdir().expect("creating a temporary directory");
+        let make = |name: &str| std::fs::create_dir(data_dir.path().join(name)).expect("creating a directory");
+        let running = format!("{DIR_PREFIX}{}-a", std::process::id());
         // No running process can have the id 4000000000.
         [&running, "raft-tui-peers-4000000000-b", "raft-tui-peers-x", "other"].into_iter().for_each(make);
         remove_left_over(data_dir.path()).expect("it may");

@@ -10,7 +10,7 @@ use portable_pty::{Child, CommandBuilder, PtySize, native_pty_system};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::recovery::PATIENCE;
+use crate::recovery::TIMEOUT;
 
 pub(crate) struct Console(Box<dyn Child + Send + Sync>);
 
@@ -29,7 +29,8 @@ impl Console {
         drop(terminal);
         let (tell, shown) = oneshot::channel();
         std::thread::spawn(move || {
-            let (mut drawn, mut buffer) = (Vec::new(), [0; 4_096]);
+            let mut drawn = Vec::new();
+            let mut buffer = [0; 4_096];
             while !String::from_utf8_lossy(&drawn).contains("LEADER") {
                 let Ok(count @ 1..) = screen.read(&mut buffer) else { return };
                 drawn.extend_from_slice(&buffer[..count]);
@@ -38,13 +39,13 @@ impl Console {
             // The copy fails when the console exits.
             let _ = std::io::copy(&mut screen, &mut std::io::sink());
         });
-        timeout(PATIENCE, shown).await.context("the console shows no leader")?.context("the console has ended")?;
+        timeout(TIMEOUT, shown).await.context("the console shows no leader")?.context("the console exited")?;
         Ok(console)
     }
 
     /// Fails if the console has exited unexpectedly.
     pub(crate) fn check(&mut self) -> anyhow::Result<()> {
-        ensure!(self.0.try_wait()?.is_none(), "the console has ended");
+        ensure!(self.0.try_wait()?.is_none(), "the console exited");
         Ok(())
     }
 }

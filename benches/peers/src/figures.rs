@@ -18,7 +18,8 @@ impl Spread {
     pub(crate) fn of(figures: impl IntoIterator<Item = f64>) -> Option<Self> {
         let mut sorted: Vec<_> = figures.into_iter().collect();
         sorted.sort_by(f64::total_cmp);
-        let (min, max) = (*sorted.first()?, *sorted.last()?);
+        let min = *sorted.first()?;
+        let max = *sorted.last()?;
         let middle = sorted.len() / 2;
         let median =
             if sorted.len() % 2 == 1 { sorted[middle] } else { f64::midpoint(sorted[middle - 1], sorted[middle]) };
@@ -35,7 +36,7 @@ pub(crate) fn ratios(ours: &[(u64, f64)], theirs: &[(u64, f64)]) -> Vec<f64> {
 
 /// Latencies in microseconds, exact to three digits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-#[expect(clippy::struct_field_names, reason = "units stand in names")]
+#[expect(clippy::struct_field_names, reason = "the suffix is the unit")]
 pub(crate) struct Latencies {
     pub(crate) p50_us: u64,
     pub(crate) p99_us: u64,

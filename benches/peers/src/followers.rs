@@ -11,7 +11,7 @@ use tokio::time::{interval, sleep, timeout};
 
 use crate::client;
 use crate::cluster::{Cluster, System};
-use crate::recovery::PATIENCE;
+use crate::recovery::TIMEOUT;
 use crate::systems::{Kind, Start};
 
 /// The interval between read attempts. Each uses a new client to avoid client-specific backoff.
@@ -34,10 +34,12 @@ pub(crate) async fn restart(system: &System, cluster: &mut Cluster) -> anyhow::R
 /// Replaces a follower with a new member. Returns the seconds until that member is a voter and
 /// serves a read. In every system, the member is added before its process starts.
 pub(crate) async fn replace(system: &System, cluster: &mut Cluster) -> anyhow::Result<f64> {
-    let (leader, old) = (cluster.leader().await?, cluster.follower().await?);
+    let leader = cluster.leader().await?;
+    let old = cluster.follower().await?;
     cluster.kill(old);
     let new = cluster.add_ports()?;
-    let (leader, address) = (cluster.layout.client_address(leader), cluster.layout.peer_address(new));
+    let leader = cluster.layout.client_address(leader);
+    let address = cluster.layout.peer_address(new);
     let change = async |change: String| {
         let line = format!("ctl member {change} --arm bench --yes --timeout 120s");
         client::run_raft_tui(&system.program, &leader, &line).await
@@ -59,7 +61,11 @@ pub(crate) async fn replace(system: &System, cluster: &mut Cluster) -> anyhow::R
 async fn replace_in_etcd(leader: &str, old: usize, address: &str) -> anyhow::Result<()> {
     let mut client = etcd_client::Client::connect([leader], None).await?;
     let listed = client.member_list().await?;
-    let old = listed.members().iter().find(|member| member.name() == format!("n{old}")).context("it is no member")?;
+    let old = listed
+        .members()
+        .iter()
+        .find(|member| member.name() == format!("n{old}"))
+        .context("the node is not a member")?;
     // etcd refuses membership changes until its members have been connected for a few seconds.
     let changed = async {
         while client.member_remove(old.id()).await.is_err() {
@@ -69,21 +75,24 @@ async fn replace_in_etcd(leader: &str, old: usize, address: &str) -> anyhow::Res
             sleep(TRY_EVERY).await;
         }
     };
-    timeout(PATIENCE, changed).await.context("etcd does not change its members")
+    timeout(TIMEOUT, changed).await.context("etcd does not change its members")
 }
 
 async fn first_read(system: &System, cluster: &Cluster, id: usize) -> anyhow::Result<()> {
-    let (mut asked, mut ticks) = (JoinSet::new(), interval(TRY_EVERY));
+    let mut asked = JoinSet::new();
+    let mut ticks = interval(TRY_EVERY);
     let answered = async {
         loop {
             tokio::select! {
-                _ = ticks.tick() => {
-                    let (kind, program, layout) = (system.kind, system.program.clone(), cluster.layout.clone());
-                    asked.spawn(async move { timeout(TRY_WITHIN, client::read_at(kind, &program, &layout, id)).await });
-                }
-                Some(read) = asked.join_next() => if matches!(read, Ok(Ok(Ok(())))) { return },
-            }
+                            _ = ticks.tick() => {
+                    let kind = system.kind;
+                    let program = system.program.clone();
+                    let layout = cluster.layout.clone();
+                                asked.spawn(async move { timeout(TRY_WITHIN, client::read_at(kind, &program, &layout, id)).await });
+                            }
+                            Some(read) = asked.join_next() => if matches!(read, Ok(Ok(Ok(())))) { return },
+                        }
         }
     };
-    timeout(PATIENCE, answered).await.with_context(|| format!("n{id} answers no read"))
+    timeout(TIMEOUT, answered).await.with_context(|| format!("n{id} answers no read"))
 }

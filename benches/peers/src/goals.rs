@@ -217,6 +217,6 @@ pub(crate) fn markdown(text: &mut String, all: &[Ratio]) {
         let bytes = if *value_bytes == 0 { "-".to_owned() } else { value_bytes.to_string() };
         [what.clone(), bytes, format!("**{median:.2}**"), by_round.join(" "), judged]
     });
-    let about = "raft-tui over what stands behind the colon: operations a second, unless the row names another figure.";
+    let about = "The ratio of raft-tui to the system after the colon, in operations per second unless the row names another metric.";
     table(text, "Ratios and their goals", about, ["what", "bytes", "ratio", "by round", "goal"], rows);
 }

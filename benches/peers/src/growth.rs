@@ -41,13 +41,16 @@ pub(crate) async fn measure(
 ) -> anyhow::Result<Vec<GrowthStep>> {
     let mut cluster = Cluster::start(system, options.nodes, &options.data_dir, Tracing::None).await?;
     let connections = cluster.connections(options.connections).await?;
-    let (a_step, value_bytes) = (writes / STEPS, options.value_bytes[0]);
+    let writes_per_step = writes / STEPS;
+    let value_bytes = options.value_bytes[0];
     let mut steps = Vec::new();
-    let steps_with_new_keys = (KEYS_MAX / a_step.max(1)).clamp(1, STEPS / 2);
+    let steps_with_new_keys = (KEYS_MAX / writes_per_step.max(1)).clamp(1, STEPS / 2);
     for step in 0..STEPS {
-        let (first, began) = (step % steps_with_new_keys * a_step, Instant::now());
-        let times = write_range(&connections, WRITERS, first..first + a_step, value_bytes).await?;
-        let (writes, per_second) = ((step + 1) * a_step, a_step as f64 / began.elapsed().as_secs_f64());
+        let first = step % steps_with_new_keys * writes_per_step;
+        let began = Instant::now();
+        let times = write_range(&connections, WRITERS, first..first + writes_per_step, value_bytes).await?;
+        let writes = (step + 1) * writes_per_step;
+        let per_second = writes_per_step as f64 / began.elapsed().as_secs_f64();
         cluster.check()?;
         crate::say(&format!("{}, growth to {writes} writes, round {round}: {per_second:.0} a second", system.name()));
         steps.push(GrowthStep {
@@ -58,7 +61,7 @@ pub(crate) async fn measure(
             per_second,
             slowest_write_ms: slowest(&times).as_secs_f64() * 1e3,
             memory_kib: cluster.memory_kib(),
-            disk_mib_a_node: bytes_below(&cluster.layout.folder)? as f64 / options.nodes as f64 / f64::from(1 << 20),
+            disk_mib_a_node: bytes_below(&cluster.layout.dir)? as f64 / options.nodes as f64 / f64::from(1 << 20),
         });
     }
     Ok(steps)
@@ -79,6 +82,7 @@ pub(crate) fn markdown(text: &mut String, all: &[GrowthStep]) {
     let about = format!(
         "{WRITERS} clients. The first half of the writes makes new keys, about a million at most; the rest writes them again."
     );
-    let head = ["system", "writes so far", "a second", "slowest write ms", "resident MiB a node", "MiB on disk a node"];
+    let head =
+        ["system", "writes so far", "per second", "slowest write ms", "resident MiB per node", "MiB on disk per node"];
     table(text, &format!("Growth, {value_bytes} B"), &about, head, rows);
 }

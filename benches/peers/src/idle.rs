@@ -31,7 +31,8 @@ pub(crate) struct IdleRun {
 pub(crate) async fn measure(system: &System, options: &Options, seconds: u64, round: u64) -> anyhow::Result<IdleRun> {
     let mut cluster = Cluster::start(system, options.nodes, &options.data_dir, Tracing::None).await?;
     sleep(SETTLE_FOR).await;
-    let (before_us, began) = (cluster.cpu_us(), Instant::now());
+    let before_us = cluster.cpu_us();
+    let began = Instant::now();
     sleep(Duration::from_secs(seconds)).await;
     let cpu_percent = 100.0 * (cluster.cpu_us() - before_us) / began.elapsed().as_micros() as f64;
     let memory_kib = cluster.memory_kib();
@@ -48,5 +49,5 @@ pub(crate) fn markdown(text: &mut String, all: &[IdleRun]) {
     });
     let about =
         format!("No client for {seconds} s. Timers are as shipped, so the systems send heartbeats at different rates.");
-    table(text, "Idle", &about, ["system", "% of a core, all nodes", "resident MiB a node"], rows);
+    table(text, "Idle", &about, ["system", "% of a core, all nodes", "resident MiB per node"], rows);
 }

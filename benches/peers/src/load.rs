@@ -79,7 +79,9 @@ struct Schedule {
 impl Schedule {
     fn new(load: &Load, started: Instant) -> Self {
         let begins = started + load.warm_up;
-        let (per_second, due, taken) = (load.per_second, Semaphore::new(0), AtomicU64::new(0));
+        let per_second = load.per_second;
+        let due = Semaphore::new(0);
+        let taken = AtomicU64::new(0);
         Self { started, begins, ends: begins + load.duration, per_second, due, taken }
     }
 
@@ -163,14 +165,15 @@ async fn client(
     seen
 }
 
-/// Runs a load. `look` is called when measuring begins and when it ends.
-pub(crate) async fn run<T>(connections: &[Connection], load: Load, mut look: impl FnMut() -> T) -> (Seen, T, T) {
+/// Runs a load. `sample` is called when measuring begins and when it ends.
+pub(crate) async fn run<T>(connections: &[Connection], load: Load, mut sample: impl FnMut() -> T) -> (Seen, T, T) {
     let values = Values::new(load.value_bytes);
     let schedule = Arc::new(Schedule::new(&load, Instant::now()));
     let load = Arc::new(load);
     let mut clients = JoinSet::new();
     for (number, connection) in (0..load.clients).zip(connections.iter().cycle()) {
-        let (load, schedule) = (Arc::clone(&load), Arc::clone(&schedule));
+        let load = Arc::clone(&load);
+        let schedule = Arc::clone(&schedule);
         clients.spawn(client(connection.clone(), load, schedule, number, values.fork(number)));
     }
     if let Some(per_second) = load.per_second {
@@ -178,9 +181,9 @@ pub(crate) async fn run<T>(connections: &[Connection], load: Load, mut look: imp
         std::thread::spawn(move || schedule.hand_out(per_second));
     }
     sleep_until(schedule.begins.into()).await;
-    let before = look();
+    let before = sample();
     sleep_until(schedule.ends.into()).await;
-    let after = look();
+    let after = sample();
     let mut seen = Seen::default();
     while let Some(joined) = clients.join_next().await {
         seen.add(joined.expect("a client does not panic"));
@@ -194,7 +197,8 @@ mod tests {
     use super::*;
 
     fn schedule(per_second: Option<f64>) -> Schedule {
-        let (warm_up, duration) = (Duration::from_millis(100), Duration::from_millis(200));
+        let warm_up = Duration::from_millis(100);
+        let duration = Duration::from_millis(200);
         let load = Load { work: Work::Write, clients: 1, value_bytes: 1, per_second, warm_up, duration };
         Schedule::new(&load, Instant::now())
     }
@@ -221,7 +225,7 @@ mod tests {
             assert_eq!(due, schedule.due_at(number, 1_000.0));
             number += 1;
         }
-        thread.join().expect("it ends");
+        thread.join().expect("the thread should not panic");
         assert!(number + schedule.never_sent_us().len() as u64 >= 300, "{number}");
     }
 }

@@ -32,17 +32,18 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// Inspects the machine and the disk that holds `folder`. Fails for an in-memory file system.
-    pub(crate) fn look(folder: &Path) -> anyhow::Result<Self> {
+    /// Inspects the machine and the disk that holds `dir`. Fails for an in-memory file system.
+    pub(crate) fn inspect(dir: &Path) -> anyhow::Result<Self> {
         let read = |path| fs::read_to_string(path).with_context(|| format!("reading {path}; this needs Linux"));
-        let (cpuinfo, meminfo) = (read("/proc/cpuinfo")?, read("/proc/meminfo")?);
-        let folder = folder.canonicalize().with_context(|| format!("--data-dir {}", folder.display()))?;
+        let cpuinfo = read("/proc/cpuinfo")?;
+        let meminfo = read("/proc/meminfo")?;
+        let dir = dir.canonicalize().with_context(|| format!("--data-dir {}", dir.display()))?;
         let file_system =
-            file_system(&read("/proc/self/mounts")?, &folder).context("the folder is on no file system")?;
+            file_system(&read("/proc/self/mounts")?, &dir).context("cannot find the directory's file system")?;
         ensure!(
             !IN_MEMORY.contains(&file_system.as_str()),
-            "{} is on {file_system}, in memory, where syncs cost nothing: choose a folder on a disk with --data-dir",
-            folder.display()
+            "{} is on {file_system}, in memory, where syncs cost nothing: choose a directory on a disk with --data-dir",
+            dir.display()
         );
         let memory_kib = field(&meminfo, "MemTotal").and_then(|text| text.split_whitespace().next()?.parse().ok());
         let load = read("/proc/loadavg")?;
@@ -52,7 +53,7 @@ impl Machine {
             memory_mib: memory_kib.unwrap_or(0_u64) / 1_024,
             kernel: read("/proc/sys/kernel/osrelease")?.trim().to_owned(),
             file_system,
-            disk: disk(&folder)?,
+            disk: disk(&dir)?,
             load_before: load.split_whitespace().next().and_then(|text| text.parse().ok()).unwrap_or(0.0),
         })
     }
@@ -63,20 +64,20 @@ fn field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     text.lines().find_map(|line| Some(line.strip_prefix(name)?.split_once(':')?.1.trim()))
 }
 
-/// Returns the file system type of `folder`. The longest matching mount point wins, and the last
+/// Returns the file system type of `dir`. The longest matching mount point wins, and the last
 /// mount breaks a tie.
-fn file_system(mounts: &str, folder: &Path) -> Option<String> {
+fn file_system(mounts: &str, dir: &Path) -> Option<String> {
     let mounts = mounts.lines().filter_map(|line| {
         let mut words = line.split_whitespace().skip(1);
         // A space in a path is written as its octal number.
         Some((words.next()?.replace("\\040", " "), words.next()?))
     });
-    let above = mounts.filter(|(path, _)| folder.starts_with(path));
+    let above = mounts.filter(|(path, _)| dir.starts_with(path));
     above.max_by_key(|(path, _)| Path::new(path).components().count()).map(|(_, kind)| kind.to_owned())
 }
 
-fn disk(folder: &Path) -> anyhow::Result<Latencies> {
-    let mut file = tempfile::tempfile_in(folder).with_context(|| format!("writing to {}", folder.display()))?;
+fn disk(dir: &Path) -> anyhow::Result<Latencies> {
+    let mut file = tempfile::tempfile_in(dir).with_context(|| format!("writing to {}", dir.display()))?;
     let mut all_us = Vec::new();
     for _ in 0..DISK_WRITES {
         let started = Instant::now();
@@ -130,8 +131,8 @@ mod tests {
         let shared_memory = Path::new("/dev/shm");
         let mounts = fs::read_to_string("/proc/self/mounts").expect("this is Linux");
         if file_system(&mounts, shared_memory).is_some_and(|kind| IN_MEMORY.contains(&kind.as_str())) {
-            let refused = Machine::look(shared_memory).expect_err("it is in memory").to_string();
-            assert!(refused.contains("choose a folder on a disk"), "{refused}");
+            let refused = Machine::inspect(shared_memory).expect_err("it is in memory").to_string();
+            assert!(refused.contains("choose a directory on a disk"), "{refused}");
         }
     }
 

@@ -60,14 +60,15 @@ fn run(options: &Options) -> anyhow::Result<bool> {
     }
     options.check()?;
     let systems = systems(options)?;
-    let machine = Machine::look(&options.data_dir)?;
+    let machine = Machine::inspect(&options.data_dir)?;
     cluster::remove_left_over(&options.data_dir)?;
     let command = std::env::args().collect::<Vec<_>>().join(" ");
     let notes = systems.iter().map(|system| note(system, options.nodes)).collect();
     let mut report = Report::new(command, options, machine, notes);
     // Spawn all processes from this thread, because they are killed when their parent thread exits.
     let finished = tokio::runtime::Runtime::new()?.block_on(async {
-        let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+        let mut interrupt = signal(SignalKind::interrupt())?;
+        let mut terminate = signal(SignalKind::terminate())?;
         let bench = Bench { options, systems: &systems };
         tokio::select! {
             () = bench.run(&mut report) => anyhow::Ok(true),
@@ -113,10 +114,10 @@ fn note(system: &System, nodes: u64) -> SystemNote {
 
 fn write(report: &Report, options: &Options) -> anyhow::Result<()> {
     let text = report.markdown();
-    if let Some(folder) = &options.report {
-        std::fs::create_dir_all(folder)?;
-        std::fs::write(folder.join("report.md"), &text)?;
-        std::fs::write(folder.join("report.json"), report.json()? + "\n")?;
+    if let Some(dir) = &options.report {
+        std::fs::create_dir_all(dir)?;
+        std::fs::write(dir.join("report.md"), &text)?;
+        std::fs::write(dir.join("report.json"), report.json()? + "\n")?;
     }
     std::io::stdout().write_all(text.as_bytes())?;
     Ok(())

@@ -243,7 +243,8 @@ impl Bench<'_> {
         if matches!(step.profile, Profile::Reads | Profile::LeaseReads) {
             recovery::write_keys(&connections, KEYS, step.value_bytes).await?;
         }
-        let (address, home) = (cluster.layout.client_address(1), &cluster.layout.folder);
+        let address = cluster.layout.client_address(1);
+        let home = &cluster.layout.dir;
         let console = match step.profile {
             Profile::Watched => Some(Console::attach(&system.program, &address, home).await?),
             _ => None,
@@ -372,14 +373,16 @@ impl Used {
         let own = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
         // `raft-tui load` is a child of this process.
         let clients_us = cpu_us(&own, UserAndSystem::Own) + cpu_us(&own, UserAndSystem::Children);
-        let (servers_us, machine) = (cluster.cpu_us(), ProcessorTime::now());
+        let servers_us = cluster.cpu_us();
+        let machine = ProcessorTime::now();
         Self { servers_us, clients_us, machine, at: std::time::Instant::now() }
     }
 
     /// Adds the CPU usage since `before` to `run`.
     fn since(self, before: Self, operations: u64, run: Run) -> Run {
         let took_us = (self.at - before.at).as_secs_f64() * 1e6;
-        let (servers_us, clients_us) = (self.servers_us - before.servers_us, self.clients_us - before.clients_us);
+        let servers_us = self.servers_us - before.servers_us;
+        let clients_us = self.clients_us - before.clients_us;
         let busy_us = self.machine.busy_us - before.machine.busy_us;
         let operations = operations.max(1) as f64;
         Run {

@@ -98,7 +98,7 @@ pub(crate) struct Options {
     #[arg(long)]
     pub(crate) system_calls: bool,
 
-    /// Also kill leaders, so many for each system, with timers as shipped and with equal ones [default: 5]
+    /// Also kill leaders, this many for each system, with timers as shipped and with equal ones [default: 5]
     #[arg(long, value_name = "KILLS", num_args = 0..=1, default_missing_value = "5")]
     pub(crate) failover: Option<u64>,
 
@@ -114,7 +114,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "COUNT")]
     pub(crate) snapshot_keys: Option<u64>,
 
-    /// Also measure the processor time of a cluster without clients, for this long [default: 60]
+    /// Also measure the CPU time of a cluster without clients, for this long [default: 60]
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "60", value_parser = clap::value_parser!(u64).range(1..=3_600))]
     pub(crate) idle: Option<u64>,
 
@@ -122,11 +122,11 @@ pub(crate) struct Options {
     #[arg(long)]
     pub(crate) in_memory: bool,
 
-    /// Write report.md and report.json to this folder
+    /// Write report.md and report.json to this directory
     #[arg(long, value_name = "DIR")]
     pub(crate) report: Option<PathBuf>,
 
-    /// Where the nodes keep their data: a folder on a disk, not in memory
+    /// Where the nodes keep their data: a directory on a disk, not in memory
     #[arg(long, value_name = "DIR", default_value = "/var/tmp")]
     pub(crate) data_dir: PathBuf,
 
@@ -186,7 +186,7 @@ impl FromStr for Peer {
         let kind = match name {
             "etcd" => Kind::Etcd,
             "nats" => Kind::Nats,
-            other => anyhow::bail!("`{other}` is not known: use etcd or nats"),
+            other => anyhow::bail!("unknown system `{other}`: use etcd or nats"),
         };
         Ok(Self { kind, program: path.into() })
     }

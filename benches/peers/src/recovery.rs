@@ -27,7 +27,7 @@ const TRY_EVERY: Duration = Duration::from_millis(10);
 /// The timeout for one attempt to connect to all nodes.
 const CONNECT_WITHIN: Duration = Duration::from_millis(300);
 /// The time within which a cluster must recover.
-pub(crate) const PATIENCE: Duration = Duration::from_mins(2);
+pub(crate) const TIMEOUT: Duration = Duration::from_mins(2);
 /// The number of concurrent writers that populate the keys.
 pub(crate) const WRITERS: u64 = 256;
 
@@ -65,7 +65,8 @@ pub(crate) async fn restart(system: &System, options: &Options, keys: u64, round
     let slowest = write_keys(&connections, keys, value_bytes).await?;
     let per_second = keys as f64 / began.elapsed().as_secs_f64();
     drop(connections);
-    let (memory_kib, disk_bytes) = (cluster.peak_memory_kib(), bytes_below(&cluster.layout.folder)?);
+    let memory_kib = cluster.peak_memory_kib();
+    let disk_bytes = bytes_below(&cluster.layout.dir)?;
     let killed = Instant::now();
     cluster.kill_all();
     cluster.start_again()?;
@@ -84,7 +85,7 @@ pub(crate) async fn restart(system: &System, options: &Options, keys: u64, round
             sleep(TRY_EVERY).await;
         }
     };
-    let connections = timeout(PATIENCE, listening).await.context("the nodes do not listen again")?;
+    let connections = timeout(TIMEOUT, listening).await.context("the nodes do not listen again")?;
     first_answer(&connections, Work::Read).await?;
     let seconds = killed.elapsed().as_secs_f64();
     crate::say(&format!("{}, restart with {keys} keys, round {round}: {seconds:.2} s", system.name()));
@@ -128,7 +129,7 @@ async fn first_answer(connections: &[Connection], work: Work) -> anyhow::Result<
             }
         }
     };
-    timeout(PATIENCE, answered).await.context("nothing is answered any more")
+    timeout(TIMEOUT, answered).await.context("nothing is answered any more")
 }
 
 /// Writes the keys `0..keys`, and returns the highest latency.
@@ -151,7 +152,8 @@ pub(crate) async fn write_range(
     let values = Values::new(value_bytes);
     let mut writers = JoinSet::new();
     for (first, connection) in keys.take(clients as usize).zip(connections.iter().cycle()) {
-        let (mut connection, mut values) = (connection.clone(), values.fork(first));
+        let mut connection = connection.clone();
+        let mut values = values.fork(first);
         writers.spawn(async move {
             let mut times = Vec::new();
             for key in (first..end).step_by(clients as usize) {
@@ -170,16 +172,16 @@ pub(crate) async fn write_range(
 }
 
 /// Returns the disk usage of a directory tree.
-pub(crate) fn bytes_below(folder: &Path) -> anyhow::Result<u64> {
+pub(crate) fn bytes_below(dir: &Path) -> anyhow::Result<u64> {
     use std::os::unix::fs::MetadataExt as _;
-    ensure!(folder.is_dir(), "{} is gone", folder.display());
+    ensure!(dir.is_dir(), "{} is gone", dir.display());
     let mut sum = 0;
-    let mut folders = vec![folder.to_owned()];
-    while let Some(folder) = folders.pop() {
+    let mut dirs = vec![dir.to_owned()];
+    while let Some(dir) = dirs.pop() {
         // Ignore files that a node deletes during the scan.
-        for entry in std::fs::read_dir(&folder).into_iter().flatten().flatten() {
+        for entry in std::fs::read_dir(&dir).into_iter().flatten().flatten() {
             match entry.metadata() {
-                Ok(metadata) if metadata.is_dir() => folders.push(entry.path()),
+                Ok(metadata) if metadata.is_dir() => dirs.push(entry.path()),
                 Ok(metadata) => sum += metadata.blocks() * 512,
                 Err(_) => {}
             }

@@ -287,7 +287,7 @@ impl Report {
                 "p99.9 ms",
                 "servers' CPU µs/op",
                 "clients' CPU µs/op",
-                "peak MiB a node",
+                "peak MiB per node",
                 "failed",
                 "other cores",
                 "stolen",
@@ -380,7 +380,7 @@ impl Report {
         if self.syncs.is_empty() {
             return;
         }
-        text.push_str("\n## Syncs for one acknowledged write\n\nCounted by strace in runs of their own.\n\n");
+        text.push_str("\n## Syncs for one acknowledged write\n\nCounted by strace in separate runs.\n\n");
         row(text, &["clients", "bytes", "system", "leader", "a follower"]);
         rule(text, 5);
         let groups: BTreeSet<_> =
@@ -429,8 +429,8 @@ impl Report {
             "a new member s",
             "written a second",
             "slowest write ms",
-            "peak MiB a node",
-            "MiB on disk a node",
+            "peak MiB per node",
+            "MiB on disk per node",
         ];
         let about = format!("{keys} keys with {value_bytes} B each.");
         table(text, "From a restart to the first linearizable read", &about, head, rows);

@@ -90,7 +90,7 @@ impl Server {
     /// Fails with the last log lines if the process has exited.
     pub(crate) fn check(&mut self) -> anyhow::Result<()> {
         let Some(status) = self.child.try_wait()? else { return Ok(()) };
-        bail!("a node ended with {status}: {}", self.last_lines())
+        bail!("a node exited with {status}: {}", self.last_lines())
     }
 
     pub(crate) fn process_id(&self) -> u32 {

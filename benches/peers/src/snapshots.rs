@@ -70,13 +70,13 @@ pub(crate) async fn measure(system: &System, options: &Options, keys: u64, round
     cluster.kill(follower);
     write_keys(&connections, keys, value_bytes).await?;
     cluster.start_node(follower, Start::Again)?;
-    let folders: Vec<_> = cluster.layout.ids().map(|id| cluster.layout.snapshot_folder(id)).collect();
+    let dirs: Vec<_> = cluster.layout.ids().map(|id| cluster.layout.snapshot_dir(id)).collect();
     let writes = write_range(&connections, CLIENTS, 0..keys, value_bytes);
     let both = async { tokio::try_join!(writes, catch_up(system, &cluster, follower, keys)) };
     let mut snapshots = Vec::new();
     let (mut writes, sending) = tokio::select! {
         both = both => both?,
-        error = watch(&folders, &mut snapshots) => return Err(error).context("looking for snapshots"),
+        error = watch(&dirs, &mut snapshots) => return Err(error).context("looking for snapshots"),
     };
     cluster.check()?;
     writes.sort_unstable_by_key(|time| time.end);
@@ -99,12 +99,12 @@ async fn catch_up(system: &System, cluster: &Cluster, id: usize, index: u64) -> 
 }
 
 /// Records the time range of each snapshot. Returns only if a directory cannot be read.
-async fn watch(folders: &[PathBuf], snapshots: &mut Vec<Range<Instant>>) -> std::io::Error {
+async fn watch(dirs: &[PathBuf], snapshots: &mut Vec<Range<Instant>>) -> std::io::Error {
     loop {
         let before = Instant::now();
         tokio::time::sleep(LOOK_EVERY).await;
-        for folder in folders {
-            let mut files = match std::fs::read_dir(folder) {
+        for dir in dirs {
+            let mut files = match std::fs::read_dir(dir) {
                 Ok(files) => files.flatten(),
                 Err(error) => return error,
             };
@@ -159,7 +159,8 @@ mod tests {
     fn write_that_overlaps_a_snapshot_counts_as_during_the_snapshot() {
         let zero = Instant::now();
         let time = |(from, to)| zero + Duration::from_micros(from)..zero + Duration::from_micros(to);
-        let (writes, snapshots) = ([(0, 10), (10, 20), (20, 900), (900, 930)].map(time), [(50, 100)].map(time));
+        let writes = [(0, 10), (10, 20), (20, 900), (900, 930)].map(time);
+        let snapshots = [(50, 100)].map(time);
         let part = |during| Part::of(&writes, |time| touches(&snapshots, time) == during).expect("it has writes");
         assert_eq!((part(true).writes, part(true).longest_gap_us), (1, 880));
         assert_eq!((part(false).writes, part(false).longest_gap_us), (3, 30));

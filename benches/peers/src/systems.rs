@@ -72,7 +72,7 @@ pub(crate) struct Ports {
 /// The ports and directories of a cluster's nodes. Node ids start at 1.
 #[derive(Clone, Debug)]
 pub(crate) struct Layout {
-    pub(crate) folder: PathBuf,
+    pub(crate) dir: PathBuf,
     pub(crate) ports: Vec<Ports>,
 }
 
@@ -103,17 +103,17 @@ impl Layout {
     }
 
     fn data_dir(&self, id: usize) -> String {
-        self.folder.join(format!("n{id}")).display().to_string()
+        self.dir.join(format!("n{id}")).display().to_string()
     }
 
     /// Where a node of raft-tui writes its snapshots.
-    pub(crate) fn snapshot_folder(&self, id: usize) -> PathBuf {
+    pub(crate) fn snapshot_dir(&self, id: usize) -> PathBuf {
         Path::new(&self.data_dir(id)).join("snap")
     }
 
     /// Returns the path of a node's configuration file.
     pub(crate) fn config_path(&self, id: usize) -> PathBuf {
-        self.folder.join(format!("n{id}.conf"))
+        self.dir.join(format!("n{id}.conf"))
     }
 }
 
@@ -156,7 +156,8 @@ fn raft_tui(layout: &Layout, id: usize, start: Start) -> Vec<String> {
 }
 
 fn probe(layout: &Layout, id: usize) -> Vec<String> {
-    let (addresses, data_dir) = (layout.client_addresses().join(","), layout.data_dir(id));
+    let addresses = layout.client_addresses().join(",");
+    let data_dir = layout.data_dir(id);
     ["probe-node", "--id", &id.to_string(), "--addresses", &addresses, "--data-dir", &data_dir]
         .map(str::to_owned)
         .into()
@@ -204,7 +205,7 @@ pub(crate) fn config(kind: Kind, layout: &Layout, id: usize) -> Option<String> {
 /// How the first node of a cluster is started, for the report.
 pub(crate) fn settings(kind: Kind, program: &Path, nodes: u64) -> String {
     let ports = (1..=nodes as u16).map(|id| Ports { clients: 7_000 + id, peers: 7_100 + id }).collect();
-    let layout = Layout { folder: "DIR".into(), ports };
+    let layout = Layout { dir: "DIR".into(), ports };
     let name = program.file_name().unwrap_or_default().to_string_lossy();
     let line = format!("{name} {}", arguments(kind, &layout, 1, Start::First).join(" "));
     config(kind, &layout, 1).map_or_else(|| line.clone(), |config| format!("{line}\n\n{}", config.trim_end()))
@@ -216,7 +217,7 @@ mod tests {
 
     #[test]
     fn bootstrap_flag_is_passed_only_on_first_start() {
-        let layout = Layout { folder: "DIR".into(), ports: vec![Ports { clients: 1, peers: 2 }] };
+        let layout = Layout { dir: "DIR".into(), ports: vec![Ports { clients: 1, peers: 2 }] };
         let has_flag = |start| arguments(Kind::RaftTui, &layout, 1, start).contains(&"--bootstrap".to_owned());
         assert!(has_flag(Start::First) && !has_flag(Start::Again) && !has_flag(Start::InPlaceOf(2)));
     }

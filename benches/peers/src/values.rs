@@ -41,7 +41,8 @@ mod tests {
     #[test]
     fn values_have_requested_size_and_differ_across_writes_and_clients() {
         let values = Values::new(256);
-        let (mut one, mut other) = (values.fork(1), values.fork(2));
+        let mut one = values.fork(1);
+        let mut other = values.fork(2);
         let all = [one.next(), one.next(), other.next(), other.next()];
         assert!(all.iter().all(|value| value.len() == 256));
         let different: std::collections::BTreeSet<_> = all.iter().collect();

@@ -111,10 +111,14 @@ fn command() -> Bytes {
 
 /// Measures the proposals per second after a warm-up.
 async fn cores(cores: anyhow::Result<impl Cores>, proposals: u64, duration: Duration) -> anyhow::Result<f64> {
-    let (mut cores, command, begins) = (cores?, command(), Instant::now() + WARM_UP);
-    let (mut done, mut took) = (0, Duration::ZERO);
+    let mut cores = cores?;
+    let command = command();
+    let begins = Instant::now() + WARM_UP;
+    let mut done = 0;
+    let mut took = Duration::ZERO;
     while took < duration {
-        let (before, began) = (cores.applied(), Instant::now());
+        let before = cores.applied();
+        let began = Instant::now();
         (0..TURNS).try_for_each(|_| cores.turn(proposals, &command))?;
         if began >= begins {
             took += began.elapsed();
@@ -134,7 +138,8 @@ async fn clients(cluster: impl Submit, count: u64, duration: Duration) -> anyhow
     let ends = begins + duration;
     let mut clients = JoinSet::new();
     for _ in 0..count {
-        let (cluster, command) = (cluster.clone(), command());
+        let cluster = cluster.clone();
+        let command = command();
         clients.spawn(async move {
             let mut done = 0;
             loop {
@@ -154,7 +159,7 @@ async fn clients(cluster: impl Submit, count: u64, duration: Duration) -> anyhow
 pub(crate) fn markdown(text: &mut String, all: &[MemoryRun]) {
     let rows = grouped(all, |one| (one.layer, one.in_flight, one.system))
         .map(|((layer, count, system), of)| [layer.name(count), system.to_owned(), spread(&of, |one| one.per_second)]);
-    table(text, "In memory, against raft-rs 0.7 and openraft 0.10", ABOUT, ["what", "library", "a second"], rows);
+    table(text, "In memory, against raft-rs 0.7 and openraft 0.10", ABOUT, ["what", "library", "per second"], rows);
 }
 
 #[cfg(test)]

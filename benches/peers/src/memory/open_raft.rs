@@ -258,7 +258,8 @@ pub(super) async fn cluster(clients: u64, duration: Duration) -> anyhow::Result<
         max_in_snapshot_log_to_keep: ours.keep_entries,
         ..Config::default()
     };
-    let (config, network) = (Arc::new(config.validate()?), Network::default());
+    let config = Arc::new(config.validate()?);
+    let network = Network::default();
     let mut nodes = Vec::new();
     for id in 1..=NODES {
         nodes.push(Node::new(id, Arc::clone(&config), network.clone(), Store::default(), Counter::default()).await?);

@@ -50,7 +50,8 @@ impl Group {
                 return;
             }
             if let Some(SnapshotRequest { last, chain, configuration, proposed_at_us }) = take_snapshot {
-                let (digest, checksum) = (Digest(0), Digest(0));
+                let digest = Digest(0);
+                let checksum = Digest(0);
                 let meta = SnapshotMeta { last, chain, configuration, proposed_at_us, digest, size_bytes: 0, checksum };
                 node.step(self.now_us, Input::SnapshotTaken(meta));
             }
@@ -82,7 +83,8 @@ impl Cores for Group {
     fn turn(&mut self, proposals: u64, command: &Bytes) -> anyhow::Result<()> {
         for _ in 0..proposals {
             self.tickets += 1;
-            let (ticket, kind) = (Ticket(self.tickets), EntryKind::Command);
+            let ticket = Ticket(self.tickets);
+            let kind = EntryKind::Command;
             let proposal = Proposal { ticket, kind, command: command.clone(), proposed_at_us: 0 };
             self.nodes[0].step(self.now_us, Input::Propose(proposal));
         }

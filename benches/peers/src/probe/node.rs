@@ -119,7 +119,9 @@ async fn turns(
     disk: Sender<Vec<Bytes>>,
 ) -> anyhow::Result<()> {
     let mut synced = vec![0; followers.len() + 1];
-    let (mut events, mut unanswered, mut last) = (Vec::new(), VecDeque::new(), 0);
+    let mut events = Vec::new();
+    let mut unanswered = VecDeque::new();
+    let mut last = 0;
     while heard.recv_many(&mut events, usize::MAX).await > 0 {
         let mut batch = Vec::new();
         for event in events.drain(..) {

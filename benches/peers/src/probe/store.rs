@@ -22,8 +22,8 @@ pub(super) struct Store {
 
 impl Store {
     /// Creates the log without filters or compression, to match raft-tui's configuration.
-    pub(super) fn create(folder: &Path, id: usize) -> anyhow::Result<Self> {
-        let database = Database::builder(folder).worker_threads(1).journal_compression(CompressionType::None).open()?;
+    pub(super) fn create(dir: &Path, id: usize) -> anyhow::Result<Self> {
+        let database = Database::builder(dir).worker_threads(1).journal_compression(CompressionType::None).open()?;
         let log = database.keyspace("log", || {
             KeyspaceCreateOptions::default()
                 .max_memtable_size(MEMTABLE_BYTES + id as u64 * MEMTABLE_STEP_BYTES)
