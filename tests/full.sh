@@ -12,15 +12,15 @@ excluded=(
   # .ci/nightly runs these, which take minutes or need large downloads.
   --skip compat::rolling_upgrade
   --skip engines::deployments::live::all_rows
-  --skip engines::etcd_local::a_drill_whose_fault_is_left_out
-  --skip engines::hooks::a_hook_that_does_nothing
+  --skip engines::etcd_local::etcd_drill_with_disabled_injector
+  --skip engines::hooks::no_op_hook
   --skip engines::hooks::shipped_drills
   --skip engines::read_only_servers
   --skip processes::incidents
   --skip processes::injectors::disabled_injector_makes_process_drill_inconclusive
   --skip processes::monitoring::prometheus_raises
   # Other tests start these in a child process.
-  --skip engine::native::tests::replay::breakpoint_stops_at_violation_of_enabled_mutant
+  --skip engine::native::tests::replay::replay_with_mutant_enabled_stops_at_time_of_safety_violation
   --skip session::tests::safety::enabled_mutant_violates_a_safety_rule
   # A maintenance tool, not a test.
   --skip find_a_seed_for_each_rare_situation

@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn temporary_log_avoids_another_users_file() {
+    fn temporary_log_gets_new_path_if_another_user_owns_the_default() {
         let directory = tempfile::tempdir().unwrap();
         let uid = geteuid().as_raw();
         let leftover = temporary_file(directory.path(), uid);

@@ -361,7 +361,7 @@ const REAL_TIME_CALLS: &[&str] =
     &["Instant::now", ".elapsed()", "time::sleep", "time::timeout", "time::interval", "SystemTime"];
 
 #[test]
-fn hub_uses_only_launcher_clock() {
+fn session_hub_source_never_reads_the_real_time_clock() {
     check_lines(
         |name| name.starts_with("session/hub/"),
         |_, line| {

@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn percentiles_are_right_to_three_digits() {
+    fn latency_percentiles_are_accurate_to_one_part_in_a_thousand() {
         let latencies = Latencies::of(1..=100_000).expect("there are some");
         for (got, wanted) in [
             (latencies.p50_us, 50_000_u64),

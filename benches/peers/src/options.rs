@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn an_even_number_of_nodes_is_refused() {
+    fn nodes_option_rejects_even_count_and_suggests_odd_ones() {
         let options = parse(&["--nodes", "4"]).expect("it parses");
         assert!(options.check().expect_err("4 is refused").to_string().contains("use 3, 5 or 7"));
     }

@@ -29,7 +29,7 @@ fn report(runs: Vec<Run>) -> Report {
 }
 
 #[test]
-fn a_ratio_is_the_median_of_the_ratios_by_round() {
+fn report_compares_two_systems_by_median_of_per_round_ratios() {
     let rates = [(1, 100.0, 50.0), (2, 300.0, 100.0), (3, 90.0, 90.0)];
     let runs = rates
         .iter()
@@ -41,7 +41,7 @@ fn a_ratio_is_the_median_of_the_ratios_by_round() {
 }
 
 #[test]
-fn rates_show_their_median_and_spread() {
+fn report_shows_median_and_range_of_throughput_across_rounds() {
     let runs = vec![run("raft-tui", 1, 1, 100.0), run("raft-tui", 2, 1, 300.0), run("raft-tui", 3, 1, 200.0)];
     let text = report(runs).markdown();
     assert!(text.contains("| 1 | raft-tui | 200 (100–300) |"), "{text}");
@@ -102,7 +102,7 @@ fn report_shows_ratio_to_probe_with_its_goal() {
 }
 
 #[test]
-fn lease_reads_are_compared_with_reads_and_overload_with_the_peak_of_its_round() {
+fn report_compares_lease_reads_to_plain_reads_and_overload_to_peak_rate() {
     let of = |profile, round, clients, rate| Run { profile, ..run("raft-tui", round, clients, rate) };
     let mut runs = vec![of(Profile::Reads, 1, 1, 100.0), of(Profile::LeaseReads, 1, 1, 200.0)];
     runs.extend([of(Profile::Writes, 1, 64, 100.0), of(Profile::Overload, 1, 256, 90.0)]);

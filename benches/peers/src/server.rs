@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn peak_memory_is_the_high_water_mark() {
+    fn peak_memory_is_parsed_from_vmhwm_line_of_proc_status() {
         assert_eq!(peak_memory_kib("VmPeak:\t  900 kB\nVmHWM:\t    512 kB\nVmRSS:\t 100 kB"), Some(512));
         assert_eq!(peak_memory_kib("VmRSS:\t 100 kB"), None);
     }

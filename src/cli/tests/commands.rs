@@ -85,7 +85,7 @@ async fn client_finishes_pending_requests_after_input_ends() {
 }
 
 #[test]
-fn arguments_are_quoted_only_when_needed() {
+fn joining_command_words_quotes_only_those_that_need_it() {
     let line = |words: &[&str]| {
         default_commands().join_words(&words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>())
     };

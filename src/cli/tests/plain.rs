@@ -184,7 +184,7 @@ async fn settle() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn first_line_describes_cluster() {
+async fn first_output_line_shows_version_cluster_size_pace_seed_and_storage() {
     let harness = Harness::new(LineFormat::Text);
     settle().await;
     let expected =
@@ -194,7 +194,7 @@ async fn first_line_describes_cluster() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn commands_run_sequentially_while_events_print() {
+async fn next_command_waits_for_previous_answer_while_events_keep_printing() {
     let mut harness = Harness::new(LineFormat::Text);
     harness.write("# who leads?\n\nwait leader\nsubmit SET a 1\n").await;
     let wait = harness.request().await;

@@ -45,7 +45,7 @@ fn repeated_event_prints_at_powers_of_four_and_with_final_count() {
 }
 
 #[test]
-fn unrelated_events_are_not_collapsed() {
+fn events_are_not_collapsed_across_nodes_kinds_or_long_gaps() {
     let mut repeats = EventCollapser::new(LineFormat::Text);
     // Another node, a long gap or an unrelated event each start a new series.
     assert_eq!(lines(&mut repeats, attempts(3, 3_000, 3)).len(), 2);

@@ -131,7 +131,7 @@ fn status_table_names_member_that_blocks_log_upgrade() {
 }
 
 #[test]
-fn status_table_lists_nodes_with_fault_injection() {
+fn status_shows_which_nodes_have_fault_injection_enabled() {
     let with = |on: [Option<bool>; 3], allowed: bool| {
         let mut view = healthy(3);
         view.session.hosting = Hosting::Attached;
@@ -219,7 +219,7 @@ fn check_warns_about_missing_or_lagging_nodes() {
 }
 
 #[test]
-fn a_critical_threshold_outranks_a_warning() {
+fn check_is_critical_when_lag_exceeds_warning_and_critical_thresholds() {
     let verdict =
         run_check(&troubled(), |arguments| (arguments.lag_warning, arguments.lag_critical) = (Some(9), Some(40)));
     assert_eq!(verdict.exit, Exit::Critical);

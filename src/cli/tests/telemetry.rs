@@ -7,7 +7,7 @@ use crate::cli::telemetry::{DEFAULT_LEVEL, Telemetry, TelemetryError, default_fi
 use crate::util::text::is_safe;
 
 #[test]
-fn parse_level_accepts_only_valid_filters() {
+fn log_level_parser_accepts_valid_filters_and_quotes_invalid_ones() {
     for level in [DEFAULT_LEVEL, "debug", "off", "warn,raft_tui::node=trace"] {
         assert!(parse_level(level).is_ok(), "{level}");
     }

@@ -229,7 +229,7 @@ impl Drill {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn always_forbidden_fault_is_a_contradiction() {
+    fn drill_is_contradictory_if_a_step_always_violates_its_never_list() {
         for (never, fault, is_impossible) in [
             ("crash", "Crash follower", true),
             ("overload", "overload 5x", true),

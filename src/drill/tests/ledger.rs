@@ -61,7 +61,7 @@ fn run(seed: u64) -> (Ledger, Vec<HistoryRecord>) {
 }
 
 #[test]
-fn compact_and_full_history_give_same_result() {
+fn compact_history_gets_same_linearizability_verdict_as_full_history() {
     let is_violated = |seed: &u64| {
         let (mut ledger, records) = run(*seed);
         let expected = check_history(&records).map(|summary| summary.undecided.len());
@@ -73,7 +73,7 @@ fn compact_and_full_history_give_same_result() {
 }
 
 #[test]
-fn outage_and_failures_count_from_step_start() {
+fn outage_and_failed_write_metrics_exclude_time_before_step_start() {
     let mut ledger = Ledger::new(1, "a drill", 7, 7);
     let mut write = |at_us, is_ok, since_us| {
         for _ in ["write", "read"] {

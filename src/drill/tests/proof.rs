@@ -33,7 +33,7 @@ fn proof(fault: &str, change: impl FnOnce(&mut Measurements)) -> FaultProof {
 }
 
 #[test]
-fn cut_is_verified_by_receiver_counts() {
+fn link_cut_is_verified_only_if_previously_busy_link_delivers_nothing() {
     let silent = proof("cut n3>n1", |_| ());
     assert!(silent.verified && silent.evidence.contains("had carried 40 messages"), "{silent:?}");
     let leaks = proof("cut n3>n1", |measured| measured.late = take_readings(&received(61)));
@@ -131,7 +131,7 @@ fn bandwidth_limit_is_unverified_under_low_load() {
 }
 
 #[test]
-fn crash_is_verified_by_downtime_and_restart() {
+fn crash_fault_is_verified_only_if_node_went_down_and_restarted() {
     let state = |down: bool, epoch: u64| {
         let mut view = received(0);
         views::change(&mut view.nodes[0], |native| native.status.epoch = Epoch(epoch));
@@ -153,7 +153,7 @@ fn crash_is_verified_by_downtime_and_restart() {
 }
 
 #[test]
-fn pause_is_verified_by_missing_reports() {
+fn pause_fault_is_verified_only_if_node_stops_reporting() {
     let pause = |age_us| {
         proof("pause n1", |measured| {
             let mut view = received(0);
@@ -238,7 +238,7 @@ fn clock_skew_is_verified_by_reported_time() {
 }
 
 #[test]
-fn flipped_byte_is_verified_by_startup_note() {
+fn byte_flip_is_verified_only_if_restarted_node_reports_log_damage() {
     let started = |epoch: u64, notes: &[&str]| {
         let mut view = views::healthy(3);
         views::change(&mut view.nodes[0], |native| {

@@ -82,7 +82,7 @@ async fn unmet_expectation_fails_drill() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn manual_step_waits_for_enter_and_records_metrics() {
+async fn manual_drill_step_waits_for_enter_and_reports_requested_metrics() {
     let step = "manual = true\nfault = \"isolate follower\"\nttl = \"2s\"\nexpect = [\"leaders == 1 always\"]\n\
                 figures = [\"writes\", \"role target\"]";
     let drill = drill("", step);
@@ -176,7 +176,7 @@ async fn ineffective_fault_makes_drill_inconclusive() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn forbidden_or_unsupported_drill_is_refused() {
+async fn drill_that_is_forbidden_or_impossible_is_refused_before_any_step() {
     for (extra, fault, expected) in [
         ("cluster = \"prod\"", "crash leader", "is restricted to the cluster `prod`"),
         ("nodes = \">=5\"", "crash leader", "needs 5 nodes"),

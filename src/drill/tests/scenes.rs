@@ -51,7 +51,7 @@ fn scene_parse_errors_include_hint() {
 }
 
 #[test]
-fn continuing_scene_includes_its_predecessor() {
+fn selecting_a_scene_also_selects_the_scene_it_continues() {
     let titles = |names: &[&str]| -> Vec<String> {
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
         find(&names).expect("the scenes should exist").into_iter().map(|scene| scene.title).collect()
@@ -64,7 +64,7 @@ fn continuing_scene_includes_its_predecessor() {
 }
 
 #[test]
-fn every_built_in_caption_has_a_fact() {
+fn every_statement_in_built_in_scene_captions_has_a_checked_condition() {
     let mut unchecked = Vec::new();
     for (name, text) in catalog::SCENES {
         let scene: toml::Table = text.parse().expect("the scene should be valid TOML");
@@ -123,7 +123,7 @@ fn play_step(step: &str) -> Result<(), String> {
 
 #[test]
 #[ignore = "slow"]
-fn rehearsal_fails_unless_facts_stay_true() {
+fn scene_rehearsal_fails_if_caption_is_never_or_only_briefly_true() {
     let never = play_step("say = 'Rome is safe.'\nfacts.safe = ['Rome is committed on all']");
     assert!(never.as_ref().is_err_and(|reason| reason.contains("Rome is committed on all")), "{never:?}");
     let briefly = "say = 'Nobody leads.'\nrun = ['crash s1']\nfacts.Nobody = ['claimants == 0']";

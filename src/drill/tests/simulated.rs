@@ -189,7 +189,7 @@ fn time_limit_aborts_hanging_preparation() {
 }
 
 #[test]
-fn prompt_pauses_virtual_time_and_time_limit() {
+fn manual_step_prompt_suspends_virtual_time_and_drill_time_limit() {
     let drill = one_step("time_box = \"1m\"", "isolate follower");
     let drill = Drill { steps: vec![Step { manual: true, ..drill.steps[0].clone() }], ..drill };
     let report = in_virtual_time(async {
@@ -254,7 +254,7 @@ fn same_seed_gives_identical_events_and_report() {
 }
 
 #[test]
-fn guess_is_scored_without_affecting_verdict() {
+fn wrong_user_guess_is_marked_failed_but_drill_still_passes() {
     let text = "[drill]\nname = \"test\"\nhypothesis = \"another node leads\"\n[baseline]\nfor = \"500ms\"\n\
                 [forecast]\nask = \"Who leads then?\"\n\
                 [[step]]\nfault = \"crash leader\"\nttl = \"3s\"\nexpect = [\"leader != target within 3s\"]\n";

@@ -104,7 +104,7 @@ fn conditions_round_trip_through_display() {
 }
 
 #[test]
-fn impossible_conditions_are_rejected() {
+fn conditions_that_can_never_hold_or_name_unknown_nodes_are_rejected() {
     let view = views::healthy(3);
     let check = |text: &str| text.parse::<DrillCondition>().expect(text).check(&view);
     assert!(check("up == 3").is_ok() && check("lag n3 == 0").is_ok());
@@ -116,7 +116,7 @@ fn impossible_conditions_are_rejected() {
 }
 
 #[test]
-fn roles_resolve_to_node_ids() {
+fn role_names_in_drill_faults_are_replaced_with_node_ids() {
     // n3 leads.
     let roles = names::roles(&views::healthy(5));
     assert_eq!(roles, [3, 4, 5, 1, 2].map(NodeId));

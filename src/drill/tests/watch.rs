@@ -22,7 +22,7 @@ fn status(text: &str, up: &[u64]) -> ConditionStatus {
 }
 
 #[test]
-fn time_qualifier_determines_condition_status() {
+fn within_for_and_always_conditions_hold_only_if_true_at_required_times() {
     for (condition, up, expected) in [
         ("up == 3", vec![1, 3], ConditionStatus::Held),
         ("up == 3", vec![3, 1], ConditionStatus::Failed),

@@ -776,7 +776,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn halt_phrases_match_released_versions() {
+    fn disk_fault_verification_expects_messages_that_released_nodes_print() {
         assert_eq!([HALT_DISK_FAILED, HALT_DISK_FULL], ["injected fault", "the disk is full"]);
         assert_eq!(NOTE_DAMAGED, "damaged");
     }

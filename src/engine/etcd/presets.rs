@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_come_from_settings_if_database_is_invalid() {
+    fn client_addresses_fall_back_to_initial_cluster_if_database_is_invalid() {
         let members = "a=https://10.0.0.1:2380,b=https://[fd00::2]:2380";
         for text in [
             format!("    - --initial-cluster-state=existing\r\n    - \"--initial-cluster={members}\"\r\n"),

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn only_steadily_rising_counters_are_reported() {
+    fn etcd_failure_counters_are_reported_only_while_steadily_rising() {
         for (line, cause) in [
             ("etcd_server_proposals_failed_total $", Cause::FailedProposals),
             ("etcd_server_slow_apply_total $", Cause::SlowRequests),
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_is_slow_only_if_all_its_links_are() {
+    fn slow_network_is_reported_only_if_all_peer_round_trips_are_slow() {
         let name = "etcd_network_peer_round_trip_time_seconds";
         let link = |peer, sum| format!("{name}_sum{{To=\"{peer}\"}} {sum}\n{name}_count{{To=\"{peer}\"}} $\n");
         let both = link("a", 0.4) + &link("b", 0.4);

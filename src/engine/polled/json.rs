@@ -52,7 +52,7 @@ pub(crate) fn go_duration(mut text: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn durations_are_read_as_go_prints_them() {
+    fn go_duration_strings_parse_to_microseconds_or_none_if_invalid() {
         let read = ["0", "552µs", "1m2.5s", "never", "", "5"].map(super::go_duration);
         assert_eq!(read, [Some(0), Some(552), Some(62_500_000), None, None, None]);
     }

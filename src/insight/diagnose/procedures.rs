@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn unsafe_name_yields_no_command() {
+    fn no_shell_command_is_suggested_for_empty_or_shell_unsafe_name() {
         assert_eq!(["", "-force", "a\nb", "\x1b[0m", "a`id`"].map(command), [const { None }; 5]);
     }
 }

@@ -440,7 +440,7 @@ fn finished_outage_is_split_into_phases() {
 }
 
 #[test]
-fn history_size_is_bounded() {
+fn leader_and_outage_history_stays_bounded_over_many_elections() {
     let mut history = HistoryTracker::default();
     let mut view = healthy(3);
     for round in 0..500u64 {

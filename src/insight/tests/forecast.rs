@@ -25,7 +25,7 @@ fn crashed(mut view: ClusterView, nodes: &[usize]) -> ClusterView {
 }
 
 #[test]
-fn predicts_leader_and_effect_on_writes() {
+fn forecast_names_possible_leaders_write_impact_and_remedy_per_fault() {
     // The cluster has five nodes, and n3 is the leader.
     let view = healthy(5);
     for (line, writes, can_lead, remedy) in [
@@ -59,7 +59,7 @@ fn predicts_leader_and_effect_on_writes() {
 }
 
 #[test]
-fn forecast_accounts_for_active_faults() {
+fn forecast_counts_already_crashed_nodes_against_the_majority() {
     let two_down = crashed(healthy(5), &[1, 2]);
     assert_eq!(forecast_for(&two_down, "crash n4").map(|forecast| forecast.writes), Some(ExpectedWrites::Stop));
     let mut three_down = crashed(healthy(5), &[1, 2, 3]);
@@ -73,7 +73,7 @@ fn forecast_accounts_for_active_faults() {
 }
 
 #[test]
-fn unreplicated_leader_entries_are_at_risk() {
+fn forecast_of_leader_loss_lists_unreplicated_entries_as_at_risk() {
     let mut view = healthy(3);
     change(&mut view.nodes[2], |report| report.status.last = LogPosition::new(133, 7));
     let risk = |line: &str| {
@@ -197,7 +197,7 @@ fn restart_forecast_ignores_probes_missed_while_down() {
 /// When all disks stall, the leader keeps its role. Its commits from before the stall must not be
 /// taken as a sign that writes continue.
 #[test]
-fn disk_stall_forecast_is_right_although_leader_stays() {
+fn forecast_that_stalling_all_disks_stops_writes_is_scored_correct() {
     let before = healthy(3);
     let stall = grammar::parse("stall-disk all").expect("the operation should parse");
     let mut tracker = ForecastTracker::default();

@@ -107,7 +107,7 @@ fn partition_splits_nodes_into_connected_groups() {
 }
 
 #[test]
-fn maintenance_warnings_include_measured_values() {
+fn disk_certificate_and_clock_warnings_include_measured_values() {
     let mut view = healthy(3);
     probe(&mut view);
     assert!(maintenance_metrics(&view).iter().all(|one| one.warnings(&MaintenanceLimits::default()).is_empty()));

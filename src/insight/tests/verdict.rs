@@ -70,7 +70,7 @@ fn leader_unreachable_only_from_console_counts_as_up() {
 }
 
 #[test]
-fn node_presence_depends_on_leader_contact() {
+fn node_counts_as_up_by_contact_with_leader_rather_than_console() {
     let mut view = attached();
     change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = 200);
     assert!(matches!(presence(&view, &view.nodes[0]), Presence::Silent { for_us: 2_000_000.. }));
@@ -111,7 +111,7 @@ fn impaired_nodes_reduce_fault_tolerance() {
 }
 
 #[test]
-fn stall_duration_comes_from_former_leader() {
+fn write_stall_is_timed_from_leader_step_down_before_followers_notice() {
     let mut view = healthy(3);
     change(&mut view.nodes[2], |report| {
         report.status.role = Role::Follower;
@@ -207,7 +207,7 @@ fn assert_explanation(view: &ClusterView, expected: &str, remedy: Option<Operati
 }
 
 #[test]
-fn write_stalls_have_message_and_remedy() {
+fn write_stall_explanation_names_cause_and_remedy_if_one_exists() {
     assert_explanation(&stopped(), "the cluster's clock is stopped", Some(Operation::Resume));
     assert_explanation(&ClusterView::default(), "no node reports to this console; the cluster may be working", None);
 
@@ -275,7 +275,7 @@ fn explain_topic(view: &ClusterView, topic_text: &str) -> String {
 }
 
 #[test]
-fn explains_individual_nodes_and_entries() {
+fn why_with_node_or_entry_argument_describes_its_current_state() {
     let view = healthy(3);
     assert_eq!(explain_topic(&view, ""), "writes ok, 9.8/s");
     assert_eq!(explain_topic(&view, "n1"), "n1 is up and has every entry");

@@ -36,7 +36,7 @@ const fn delay(delay_us: u64, jitter_us: u64) -> LinkRule {
 }
 
 #[test]
-fn parses_documented_operations() {
+fn documented_command_lines_parse_to_expected_operations() {
     let one = Links::One { from: N3, to: N2 };
     let table = [
         ("wait leader", wait(Condition::Leader)),
@@ -119,7 +119,7 @@ fn check_errors(table: &[(&str, usize, &str)]) {
 }
 
 #[test]
-fn errors_name_word_expectation_and_example() {
+fn parse_errors_point_at_offending_word_and_say_what_was_expected() {
     check_errors(&[
         ("", 0, "the line is empty: expected a command, for example `status`"),
         ("crsh leader", 0, "`crsh` is not a command: did you mean `crash`?"),
@@ -413,7 +413,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_input_gives_sanitized_errors(line in "\\PC{0,40}|(cut|delay|loss|wait|load|pace|partition|read|submit)[ -~\u{1b}é]{0,30}") {
+    fn parse_error_for_arbitrary_line_is_terminal_safe_with_valid_offset(line in "\\PC{0,40}|(cut|delay|loss|wait|load|pace|partition|read|submit)[ -~\u{1b}é]{0,30}") {
         if let Err(error) = parse(&line) {
             prop_assert!(crate::util::text::is_safe(&error.message), "{:?}", error.message);
             prop_assert!(error.offset <= line.len());
@@ -482,7 +482,7 @@ fn disk_and_network_faults_round_trip() {
 }
 
 #[test]
-fn message_type_may_precede_link() {
+fn message_breakpoint_parses_the_same_with_type_before_or_after_link() {
     let read = |line| parse(line).expect("the operation should parse");
     assert_eq!(read("break message RequestVote n2>n4"), read("break message n2>n4 type=RequestVote"));
 }

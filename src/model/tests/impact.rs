@@ -4,7 +4,7 @@ use crate::model::{RunState, grammar, impact};
 use crate::support::views::healthy;
 
 #[test]
-fn predicts_loss_of_leader_or_quorum() {
+fn impact_estimate_says_whether_each_fault_loses_leader_or_quorum() {
     // The cluster has five nodes, and n3 is the leader.
     let view = healthy(5);
     for (line, leader, quorum) in [

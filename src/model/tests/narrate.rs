@@ -32,7 +32,7 @@ fn check(table: Vec<(EventKind, Severity, &str)>) {
 }
 
 #[test]
-fn formats_election_events() {
+fn election_events_have_expected_text_and_severity() {
     check(vec![
         (
             EventKind::Started { epoch: Epoch(1), last: LogPosition::ZERO, snapshot: Index(0), quarantined: false },
@@ -87,7 +87,7 @@ fn formats_election_events() {
 }
 
 #[test]
-fn formats_step_down_and_vote_refusal_reasons() {
+fn step_down_and_vote_refusal_events_state_their_reason() {
     let refused = |pre, why| EventKind::VoteRefused { candidate: N2, pre, why };
     check(vec![
         (
@@ -146,7 +146,7 @@ fn formats_step_down_and_vote_refusal_reasons() {
 }
 
 #[test]
-fn formats_replication_events() {
+fn replication_events_have_expected_text_and_severity() {
     check(vec![
         (EventKind::Appended { first: LogPosition::new(1, 8), last: LogPosition::new(2, 8) }, Info, ""),
         (
@@ -198,7 +198,7 @@ fn formats_replication_events() {
 }
 
 #[test]
-fn formats_snapshot_events() {
+fn snapshot_events_have_expected_text_and_severity() {
     check(vec![
         (
             EventKind::SnapshotTaken { last: LogPosition::new(50, 7), size_bytes: 900 },
@@ -234,7 +234,7 @@ fn formats_snapshot_events() {
 }
 
 #[test]
-fn formats_failure_events() {
+fn quarantine_ignore_and_violation_events_have_expected_text_and_severity() {
     let ignored = |why| EventKind::Ignored { from: N2, message: MessageKind::AppendEntries, why };
     check(vec![
         (
@@ -264,7 +264,7 @@ fn formats_failure_events() {
 }
 
 #[test]
-fn formats_cluster_events() {
+fn cluster_events_have_expected_text_and_severity() {
     let dropped = |kind| ClusterEventKind::Dropped { from: N3, to: N2, kind, count: 4 };
     let table = [
         (ClusterEventKind::RunState { node: N2, run_state: RunState::Starting }, Info, ""),

@@ -102,7 +102,7 @@ fn node_lists_parse_and_reject_duplicates() {
 }
 
 #[test]
-fn splits_first_word_and_suggests_spelling() {
+fn line_splits_after_first_word_and_typo_gets_closest_suggestion() {
     assert_eq!(split_first_word("  submit  SET k v \n"), ("submit", "SET k v"));
     assert_eq!((split_first_word("heal"), split_first_word(" ")), (("heal", ""), ("", "")));
     assert_eq!(did_you_mean("isolte", &["crash", "isolate"]), Some("isolate"));
@@ -112,7 +112,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(512) })]
 
     #[test]
-    fn arbitrary_values_give_sanitized_errors(word in prop_oneof!["\\PC{0,20}", "[0-9.,/>n%smux\u{1b}]{0,12}"]) {
+    fn value_parsers_give_terminal_safe_errors_for_arbitrary_input(word in prop_oneof!["\\PC{0,20}", "[0-9.,/>n%smux\u{1b}]{0,12}"]) {
         let errors = [
             duration(&word).err(), rate(&word).err(), percent(&word).err(), pace(&word).err(),
             nodes(&word).err(), groups(&word).err(), link(&word).err(),

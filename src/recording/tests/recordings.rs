@@ -148,7 +148,7 @@ fn shown(replay: &Replay) -> State {
 }
 
 #[test]
-fn seek_restores_recorded_state() {
+fn seeking_in_replay_shows_nodes_and_events_as_of_that_time() {
     let mut replay = Replay::from_recording(recorder(1 << 20, 300).recording(), Grammar::default());
     for tenth in [0_u64, 7, 10, 25, 59, 60, 123, 299, 3, 298, 11] {
         replay.seek(Seek::First);
@@ -164,7 +164,7 @@ fn seek_restores_recorded_state() {
 }
 
 #[test]
-fn step_moves_between_events() {
+fn stepping_a_replay_jumps_to_next_or_previous_event() {
     let mut replay = Replay::from_recording(recorder(1 << 20, 300).recording(), Grammar::default());
     let mut versions = Vec::new();
     while replay.seek(Seek::Step { forward: true }) && versions.len() < 9 {
@@ -193,7 +193,7 @@ fn playback_follows_speed_and_stops_at_end() {
 }
 
 #[test]
-fn replay_sends_no_operations() {
+fn fault_and_write_keys_send_no_requests_while_replaying_a_recording() {
     let replay = Replay::from_recording(recorder(1 << 20, 60).recording(), Grammar::default());
     let mut screen = Screen::new(120, 40, views::healthy(5));
     replay.show(&mut screen.state);
@@ -205,7 +205,7 @@ fn replay_sends_no_operations() {
 }
 
 #[test]
-fn recorder_continues_after_truncation() {
+fn truncating_recorder_drops_later_records_and_accepts_new_ones() {
     for moment in [0, 1, 99, 100, 101, 250, 299, 400] {
         let mut recorder = recorder(1 << 20, 300);
         recorder.truncate_after(moment * 100_000 + 50_000);
@@ -307,7 +307,7 @@ fn loaded_log_entries_are_truncated_and_sanitized() {
 }
 
 #[test]
-fn idle_views_are_kept_on_both_sides_of_an_event() {
+fn recorder_keeps_idle_views_just_before_and_after_an_event() {
     let mut recorder = SessionRecorder::new(1 << 20);
     for tenth in 0..10 {
         recorder.record_idle(tenth * 100, &at(tenth));

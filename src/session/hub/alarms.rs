@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn alarm_keeps_its_number_until_cleared() {
+    fn alarm_keeps_its_number_as_text_changes_and_gets_new_one_if_it_recurs() {
         let mut log = AlarmLog::default();
         let alarm = |seconds: u64| Alarm::new(NodeId(2), format!("waits for {seconds} s"));
         let at = |ms: u64| ms * 1_000;

@@ -267,7 +267,7 @@ async fn foreign_node_and_duplicate_leaders_raise_alarms() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mask_values_hides_values_in_events() {
+async fn mask_values_option_replaces_values_with_their_size_in_applied_events() {
     for (mask_values, expected) in [(Some(true), "SET a ‹1 byte›"), (None, "SET a 1")] {
         let node = ScriptedNode::new().await;
         let addresses = [node.address().to_string()];

@@ -128,7 +128,7 @@ fn header_shows_cluster_and_session_mode() {
 }
 
 #[test]
-fn countdowns_advance_between_views() {
+fn arming_and_fault_countdowns_keep_running_without_cluster_updates() {
     let mut screen = Screen::new(80, 24, views::drill());
     screen.tick(60_000);
     assert!(screen.shows(&["DRILL 08:58 left"]), "{}", screen.text());
@@ -273,7 +273,7 @@ fn pasted_arm_reason_is_sanitized() {
 }
 
 #[test]
-fn armed_session_can_be_disarmed() {
+fn arm_key_in_armed_session_sends_disarm_only_after_enter() {
     let mut screen = armed("A");
     assert!(screen.shows(&["(disarm)"]) && screen.shows(&["DRILL 09:57 left"]), "{}", screen.text());
     screen.keys("<esc>");
@@ -341,7 +341,7 @@ fn empty_or_cancelled_confirmation_sends_nothing() {
 }
 
 #[test]
-fn new_dialog_ignores_keys_briefly() {
+fn confirmation_dialog_ignores_keys_for_200_ms_after_opening() {
     let mut screen = Screen::new(80, 24, views::drill());
     screen.tick(5_000);
     screen.keys("3cn3<enter><esc>");
@@ -438,7 +438,7 @@ fn every_fault_that_loses_leader_needs_confirmation() {
 }
 
 #[test]
-fn typed_mild_fault_runs_without_confirmation() {
+fn typed_fault_that_keeps_leader_and_quorum_needs_no_confirmation() {
     for line in [
         "crash n1",
         "isolate n2",
@@ -474,7 +474,7 @@ fn local_cluster_needs_no_confirmation() {
 }
 
 #[test]
-fn unarmed_typed_fault_is_sent_without_dialog() {
+fn fault_typed_in_unarmed_session_is_sent_without_confirmation_dialog() {
     let mut screen = Screen::new(80, 24, views::attached());
     screen.keys(":crash leader<enter>");
     assert_eq!(screen.take_requests(), [Operation::Crash(Target::Leader)]);
@@ -570,7 +570,7 @@ fn node_recovery_is_logged_as_event() {
 }
 
 #[test]
-fn text_and_json_status_cover_attached_states() {
+fn text_and_json_status_show_stale_paused_and_unreachable_nodes() {
     use crate::cli::lines::{InputLine, LineFormat};
     let operations = InputLine { line: 1, text: String::from("status") };
     let commands = crate::machine::default_commands();
@@ -629,7 +629,7 @@ fn missing_capability_is_reported_before_missing_access() {
 }
 
 #[test]
-fn typing_in_access_field_fills_reason() {
+fn arm_dialog_redirects_text_typed_in_access_field_to_reason_field() {
     let mut screen = Screen::new(80, 24, views::attached());
     screen.keys("Aadd a key<enter>");
     let reason = String::from("add a key");

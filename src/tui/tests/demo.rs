@@ -17,7 +17,7 @@ fn without_majority() -> ClusterView {
 }
 
 #[test]
-fn a_pause_changes_only_the_clock_in_the_header() {
+fn pausing_the_cluster_leaves_health_summary_in_header_unchanged() {
     for view in [views::healthy(5), views::election(), views::partitioned(), without_majority()] {
         let running = header(view.clone());
         let paused = header(ClusterView { stopped: true, ..view });
@@ -50,7 +50,7 @@ fn help_lists_main_keys_and_glossary() {
 }
 
 #[test]
-fn tour_starts_at_leader_and_refuses_attached_cluster() {
+fn tour_opens_on_leader_of_local_cluster_and_is_refused_when_attached() {
     let mut view = views::healthy(5);
     let mut screen = Screen::new(80, 24, view.clone());
     assert!(screen.keys("gh").shows(&["Tour 1/9", "n3"]), "{}", screen.text());

@@ -72,7 +72,7 @@ fn path_between_cards_is_continuous() {
 }
 
 #[test]
-fn a_message_moves_from_its_sender_to_its_receiver() {
+fn animated_message_moves_toward_receiver_and_disappears_on_arrival() {
     let quiet = sends(&slowed(5), message(1, MessageKind::Heartbeat, 1, true));
     let mut screen = Screen::new(120, 40, quiet.clone());
     screen.keys("gc");
@@ -98,7 +98,7 @@ fn a_message_moves_from_its_sender_to_its_receiver() {
 }
 
 #[test]
-fn lost_message_ends_halfway() {
+fn dropped_message_is_drawn_as_a_cross_on_its_link() {
     let quiet = sends(&slowed(5), message(1, MessageKind::Heartbeat, 1, true));
     let mut screen = Screen::new(120, 40, quiet.clone());
     screen.keys("gc");
@@ -135,7 +135,7 @@ fn link_is_labeled_with_its_fault() {
 }
 
 #[test]
-fn message_is_static_without_animation() {
+fn message_label_stays_in_place_when_animation_is_off() {
     let mut screen = sending("gcom", None, true);
     let first = screen.text();
     assert!(first.contains("‹ entry 17"), "{first}");
@@ -219,7 +219,7 @@ fn diagram_matches_snapshots() {
 }
 
 #[test]
-fn a_link_shows_only_its_newest_message() {
+fn link_with_two_messages_in_flight_shows_only_the_newest() {
     let mut screen = sending("gc", None, true);
     let next = SentMessage { index: Some(Index(18)), ..message(1, MessageKind::AppendEntries, 6, true) };
     screen.view(sends(&screen.state.view.clone(), next));
@@ -229,7 +229,7 @@ fn a_link_shows_only_its_newest_message() {
 }
 
 #[test]
-fn idle_cluster_redraws_only_header_most_seconds() {
+fn idle_cluster_redraws_header_every_second_and_full_screen_every_fifth() {
     let mut idle = ClusterView { pace: Pace::REAL, now_us: 0, ..views::healthy(3) };
     idle.nodes.iter_mut().for_each(|node| views::change(node, |own| own.metrics.applied_per_second = 0.0));
     let mut screen = Screen::new(120, 40, idle.clone());
@@ -260,7 +260,7 @@ fn partition_wall_is_drawn_only_for_contiguous_groups() {
 }
 
 #[test]
-fn message_across_partition_ends_at_wall() {
+fn message_dropped_by_partition_is_drawn_as_a_cross_on_the_boundary() {
     for to in [1, 4, 5] {
         let quiet = sends(&cut_off([2, 3]), message(2, MessageKind::Heartbeat, 1, true));
         let mut screen = Screen::new(120, 40, quiet.clone());

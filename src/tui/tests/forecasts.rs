@@ -8,7 +8,7 @@ use crate::support::screen::Screen;
 use crate::support::views::healthy;
 
 #[test]
-fn wrong_forecasts_can_be_opened() {
+fn forecast_page_lists_results_and_enter_shows_details_of_wrong_one() {
     let mut view = healthy(5);
     let past = |number: u64, line: &str, commits: bool| {
         let forecast = forecast(&view, &grammar::parse(line).expect("the operation should parse"))

@@ -118,7 +118,7 @@ fn partition_editor_previews_majority_side() {
 }
 
 #[test]
-fn a_partition_that_cuts_nothing_is_not_applied() {
+fn partition_editor_sends_nothing_if_all_nodes_are_in_one_group() {
     let mut screen = Screen::new(80, 24, views::healthy(5));
     screen.keys("pj<enter>");
     assert_eq!(screen.take_requests(), []);
@@ -234,7 +234,7 @@ fn clock_keys_pause_and_change_pace() {
 }
 
 #[test]
-fn load_key_stops_load_only_if_view_reports_one() {
+fn load_key_starts_load_when_none_runs_and_stops_it_otherwise() {
     let mut screen = Screen::new(80, 24, views::healthy(5));
     screen.keys("a<enter>a50<enter>");
     let load = |per_second| Operation::Load { per_second, duration_us: None };
@@ -293,7 +293,7 @@ fn help_search_runs_selected_action() {
 }
 
 #[test]
-fn q_goes_back_and_then_quits() {
+fn q_and_ctrl_c_close_open_view_first_and_quit_on_second_press() {
     let mut screen = console();
     screen.keys("zq");
     assert!(!screen.state.layout.is_zoomed() && screen.effects.is_empty());

@@ -103,7 +103,7 @@ fn drill_search_runs_matching_drill() {
 }
 
 #[test]
-fn a_copied_command_is_quoted_for_the_shell() {
+fn command_copied_to_clipboard_is_quoted_for_the_shell() {
     let mut screen = Screen::new(80, 24, views::attached());
     screen.state.requests.set_last_line(Some(String::from("submit SET a>b it's")));
     let copied = String::from(r"raft-tui ctl 'submit SET a>b it'\''s'");

@@ -42,7 +42,7 @@ fn click_selects_node_and_second_click_opens_it() {
 }
 
 #[test]
-fn a_right_click_opens_the_menu_of_a_node() {
+fn right_click_on_node_opens_its_menu_and_click_outside_closes_it() {
     let mut screen = Screen::new(120, 40, views::healthy(5));
     let node = position_of(&screen, "n4 ");
     mouse(&mut screen, node, MouseAction::RightClick);

@@ -68,7 +68,7 @@ fn node_filter_applies_while_typing_and_esc_clears_it() {
 }
 
 #[test]
-fn event_navigation_follows_filter() {
+fn cursor_in_filtered_event_list_visits_only_matching_events() {
     let mut screen = Screen::new(120, 40, busy()).with_sample_events();
     let all = screen.state.events.lines.len();
     screen.keys("E<tab><tab>/APPLIES k9<enter>");
@@ -118,7 +118,7 @@ fn chosen_columns_appear_in_given_order() {
 }
 
 #[test]
-fn pins_stay_on_top_when_scrolling_and_filtering() {
+fn pinned_nodes_and_events_stay_visible_when_scrolling_or_filtering() {
     let mut screen = Screen::new(120, 40, healthy(25)).with_sample_events();
     let rows = |screen: &Screen| visible_nodes(&screen.state, 4).iter().map(|node| node.id.0).collect::<Vec<_>>();
     screen.keys("7*G");

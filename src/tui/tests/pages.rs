@@ -58,7 +58,7 @@ fn long_partition(end: u64) -> ClusterView {
 }
 
 #[test]
-fn conflict_stays_visible_while_following_log() {
+fn log_pane_shows_old_conflicting_entries_alongside_newest_entries() {
     let screen = Screen::new(120, 40, long_partition(500));
     assert!(screen.shows(&["n1", "!6!", "…"]) && screen.shows(&["123", "126", "500"]), "{}", screen.text());
 
@@ -104,7 +104,7 @@ fn next_entry_key_jumps_between_conflicts() {
 }
 
 #[test]
-fn follower_log_is_capped_at_leaders_report() {
+fn log_pane_hides_same_term_follower_entries_past_leaders_last_index() {
     let mut view = views::healthy(3);
     views::change(&mut view.nodes[0], |own| {
         own.status.last = LogPosition::new(140, 7);

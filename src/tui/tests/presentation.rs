@@ -58,7 +58,7 @@ fn after_the_crash() -> ClusterView {
 }
 
 #[test]
-fn advancing_runs_scene_steps_and_scores_guess() {
+fn page_down_runs_next_scene_step_and_scores_audience_guess() {
     let mut screen = presenting(80, 24);
     assert!(screen.shows(&["1/2", "Lose the leader", "PgDn: next"]), "{}", screen.text());
     assert!(screen.shows(&["n3 leads."]), "{}", screen.text());

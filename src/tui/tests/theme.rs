@@ -99,7 +99,7 @@ fn no_color_env_var_forces_monochrome() {
 }
 
 #[test]
-fn config_directory_is_searched_first() {
+fn theme_search_path_starts_with_user_config_directory() {
     use crate::tui::theme::default_dirs;
     let none = default_dirs(|_| None);
     assert_eq!(none, [std::path::PathBuf::from("themes")]);
@@ -122,7 +122,7 @@ fn parse_errors_include_location_and_suggestion() {
 }
 
 #[test]
-fn slot_falls_back_to_prefix_then_parent_then_text() {
+fn unset_theme_slot_falls_back_to_prefix_then_parent_theme_then_text() {
     let dir = tempfile::tempdir().expect("a temporary directory should be created");
     let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).expect("a theme is written");
     write(
@@ -207,7 +207,7 @@ fn color_blind_themes_keep_status_colors_distinct() {
 }
 
 #[test]
-fn the_preview_names_every_slot() {
+fn theme_preview_lists_every_style_slot() {
     let sheet = preview::preview(&Theme::built_in("nord", Depth::True));
     let text = capture::text(&sheet);
     assert!(Slot::ALL.iter().all(|slot| text.split_whitespace().any(|word| word == slot.name())), "{text}");

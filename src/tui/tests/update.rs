@@ -59,7 +59,7 @@ fn idle_cluster_is_not_redrawn() {
 }
 
 #[test]
-fn downtime_advances_between_views() {
+fn downtime_of_crashed_node_keeps_counting_without_cluster_updates() {
     let mut view = views::busy();
     view.session.hosting = crate::model::Hosting::Attached;
     let mut screen = Screen::new(80, 24, view);
@@ -95,7 +95,7 @@ fn full_event_log_drops_oldest_lines() {
 }
 
 #[test]
-fn refusal_is_shown_with_reason() {
+fn refused_request_shows_its_reason_and_is_no_longer_pending() {
     let mut screen = Screen::new(80, 24, views::healthy(5));
     screen.keys("1r");
     let message = String::from("n1 runs already");
@@ -112,20 +112,20 @@ fn answer_to_unknown_request_is_ignored() {
 }
 
 #[test]
-fn header_shows_ended_cluster() {
+fn header_shows_cluster_ended_after_session_ends() {
     let mut screen = Screen::new(80, 24, views::healthy(5));
     screen.event(UiEvent::SessionEnded);
     assert!(screen.shows(&["CLUSTER ENDED"]), "{}", screen.text());
 }
 
 #[test]
-fn header_distinguishes_paused_from_slowed() {
+fn header_shows_paused_for_stopped_clock_and_speed_for_slowed_clock() {
     assert!(Screen::new(80, 24, views::stopped()).shows(&["PAUSED"]));
     assert!(Screen::new(80, 24, views::busy()).shows(&["speed 1/5x"]));
 }
 
 #[test]
-fn pace_steps_range_from_hundredth_to_real_time() {
+fn clock_speed_steps_between_one_hundredth_and_real_time() {
     use crate::model::Pace;
     let mut pace = Pace::REAL;
     let mut steps = Vec::new();
@@ -150,7 +150,7 @@ fn submit_prompt_uses_state_machines_syntax() {
 }
 
 #[test]
-fn echoed_operations_parse_back() {
+fn echoed_operation_parses_back_and_partial_command_gets_usage_hint() {
     let grammar = Grammar::default();
     let echoed = |operation: &Operation| line(grammar, operation);
     let partition = echoed(&Operation::Partition(vec![vec![NodeId(1), NodeId(2)], vec![NodeId(3)]]));

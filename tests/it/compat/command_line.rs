@@ -84,7 +84,7 @@ fn exit_codes_keep_their_numbers() {
 }
 
 #[test]
-fn commands_keep_their_exit_codes() {
+fn commands_exit_with_same_codes_as_in_released_versions() {
     const COMMANDS: &[&str] = &[
         "status --endpoints lab:3",
         "submit SET a 1 --endpoints lab:1",

@@ -193,7 +193,7 @@ fn log_restored_from_quarantine_matches_original() {
 }
 
 #[test]
-fn moving_old_database_back_ends_quarantine() {
+fn moving_set_aside_database_back_lets_node_open_without_quarantine() {
     let (_data, node) = quarantined_node();
     fs::remove_dir_all(node.join("db")).expect("the directory should be removed");
     fs::rename(node.join("db.broken-1"), node.join("db")).expect("the rename should succeed");

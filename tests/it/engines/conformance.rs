@@ -150,7 +150,7 @@ fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
 }
 
 #[tokio::test]
-async fn native_nodes_conform_with_and_without_native_details() {
+async fn native_view_passes_conformance_checks_even_without_native_details() {
     let (session, _guard) = native::start(Spec::new(3).real_time().in_memory()).expect("startup should succeed");
     let view = view_when(&session, is_healthy).await;
     conforms(&view, session.capabilities);
@@ -161,7 +161,7 @@ async fn native_nodes_conform_with_and_without_native_details() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn minimal_engine_is_healthy_only_when_commits_advance() {
+async fn minimal_engine_health_is_unknown_until_commit_index_advances() {
     let step = Arc::new(AtomicU64::new(0));
     let session = minimal(&step).await;
     let Capabilities { clients, admin, crash, links, arm, .. } = session.capabilities;
@@ -197,7 +197,7 @@ async fn minimal_engine_is_healthy_only_when_commits_advance() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn etcd_conforms() {
+async fn view_of_healthy_etcd_cluster_passes_engine_conformance_checks() {
     use raft_tui::engine::{EngineOptions, etcd};
 
     use crate::support::etcd::{CLIENT_PORT, Etcd};

@@ -99,7 +99,7 @@ fn polling_needs_no_gateway_and_skips_health_check_with_v2_api() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn a_separate_http_port_is_used_when_it_is_given() {
+fn http_port_flag_finds_metrics_that_etcd_serves_on_separate_port() {
     let Some(etcd) = Etcd::new() else { return };
     if etcd.version() < vec![3, 5, 8] {
         return println!("this version has no --listen-client-http-urls");

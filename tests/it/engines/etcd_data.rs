@@ -22,7 +22,7 @@ fn assert_c_is_never_trusted(cluster: &SecuredEtcd) {
 
 #[test]
 #[ignore = "needs etcd and etcdctl"]
-fn a_member_restored_from_old_snapshot_is_blamed_only_if_majority_agrees() {
+fn member_restored_from_old_snapshot_is_blamed_only_if_majority_agrees() {
     let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
     for (writes, file, contents) in [
         (["put a 1", "put b 1"], "old", "revision 3, 2 keys"),
@@ -58,7 +58,7 @@ fn a_member_restored_from_old_snapshot_is_blamed_only_if_majority_agrees() {
 
 #[test]
 #[ignore = "needs etcd and etcdctl"]
-fn a_damaged_value_is_found_by_its_hash_with_or_without_an_alarm() {
+fn corrupt_value_on_one_member_is_detected_by_hash_with_or_without_alarm() {
     let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
     cluster.etcdctl(2, "put key intact-value");
     // Defragment to force the value into the database file, where it is corrupted below.
@@ -81,7 +81,7 @@ fn a_damaged_value_is_found_by_its_hash_with_or_without_an_alarm() {
 /// Set `SOAK_SECONDS` to repeat the maintenance for that long.
 #[test]
 #[ignore = "needs etcd"]
-fn maintenance_under_writes_raises_no_alarm() {
+fn etcd_maintenance_under_writes_raises_no_false_data_mismatch_alarm() {
     let Some(mut etcd) = Etcd::start(&["--pre-vote", "--snapshot-count=100"]) else { return };
     let shell = Shell::new();
     let (leader, slow) = etcd.leader();

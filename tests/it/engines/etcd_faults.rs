@@ -159,7 +159,7 @@ fn slow_and_hanging_disks_are_not_mistaken_for_the_network() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn a_learner_is_healthy_and_does_not_count_as_a_voter() {
+fn etcd_learner_passes_check_and_is_not_counted_as_voter() {
     let Some(mut etcd) = Etcd::start(&[]) else { return };
     etcd.add_learner();
     etcd.until(0, &["check", "--expect", "4"], |ran| ran.code == 0);
@@ -168,7 +168,7 @@ fn a_learner_is_healthy_and_does_not_count_as_a_voter() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn a_voter_that_was_added_and_never_started_counts_against_the_majority() {
+fn added_voter_that_never_joined_is_reported_and_raises_quorum_size() {
     let Some(mut etcd) = Etcd::start(&[]) else { return };
     let (leader, follower) = etcd.leader();
     let terminal = Terminal::start(140, 40, &["attach", &etcd.endpoint(leader)]);
@@ -185,7 +185,7 @@ fn a_voter_that_was_added_and_never_started_counts_against_the_majority() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn a_full_database_stalls_writes_although_all_indices_look_healthy() {
+fn full_database_makes_check_critical_and_why_suggest_reclaim() {
     let Some(etcd) = Etcd::start(&["--quota-backend-bytes", "4000000"]) else { return };
     until("the quota is reached", || (!etcd.put(0, 300_000)).then_some(()));
     let why = etcd.until(0, &["why"], |ran| ran.contains_all(&["alarm NOSPACE", "of a quota of 3.8 MiB"]));
@@ -205,7 +205,7 @@ fn a_full_database_stalls_writes_although_all_indices_look_healthy() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn dashboard_and_recording_show_one_way_cut() {
+fn one_way_etcd_link_cut_appears_in_dashboard_and_in_its_recording() {
     let Some(etcd) = Etcd::start(&["--pre-vote", "--initial-cluster-token", "a-secret-flag"]) else { return };
     let (leader, follower) = etcd.leader();
     let path = etcd.directory.path().join("cut.rtd");

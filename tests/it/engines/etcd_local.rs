@@ -67,7 +67,7 @@ fn drill_verifies_cut_with_etcd_counters() {
 #[cfg(feature = "mutants")]
 #[test]
 #[ignore = "takes minutes; runs nightly"]
-fn a_drill_whose_fault_is_left_out_is_inconclusive() {
+fn etcd_drill_with_disabled_injector_is_inconclusive() {
     for (variant, drills) in [
         ("skip_crash", "kill-leader kill-follower"),
         ("skip_pause", "freeze-leader"),

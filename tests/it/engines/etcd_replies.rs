@@ -20,7 +20,7 @@ fn vars_with(change: impl FnOnce(&mut Value)) -> Vec<u8> {
 }
 
 #[test]
-fn a_follower_that_has_not_answered_has_no_match_index() {
+fn etcd_follower_match_index_of_zero_parses_as_unknown() {
     let body = vars_with(|vars| vars["raft.status"]["progress"]["2f39d9f882572fd0"]["match"] = 0.into());
     let reading = read::vars(&body).expect("the input should parse");
     assert_eq!(reading.applied, None, "`applied` of raft.status runs ahead");
@@ -45,7 +45,7 @@ fn vars_parser_extracts_known_flags_and_leaks_no_secret() {
 }
 
 #[test]
-fn status_reading_has_hex_ids_and_no_term() {
+fn etcd_status_reply_parses_to_hex_member_ids_and_unknown_term() {
     let reading = read::status(&fixture("status.pb")).expect("the input should parse");
     let position = reading.position.expect("the reading should have a Raft state");
     assert_eq!(

@@ -75,7 +75,7 @@ async fn maintenance_stops_at_any_step_when_a_member_fails() {
 
 #[tokio::test]
 #[ignore = "needs etcd and etcdctl"]
-async fn a_membership_change_stops_at_any_step_when_a_member_fails() {
+async fn membership_change_stops_at_any_step_when_a_member_fails() {
     let Some(mut cluster) = SecuredEtcd::start(CALM) else { return };
     let [first, fourth] = [0, 3].map(|member| cluster.etcd.peer_url(member));
     let replace = EtcdOperation::Replace { old: "cp-a".into(), name: "cp-d".into(), peer_url: fourth };
@@ -111,7 +111,7 @@ async fn retry_stops(cluster: &SecuredEtcd, (mut operator, plan): (EtcdOperator,
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs etcd and etcdctl"]
-async fn a_retry_of_add_or_remove_stops_when_a_member_fails() {
+async fn retry_of_member_add_or_remove_stops_when_a_member_fails() {
     let add = EtcdOperation::Add { name: "cp-d".into(), peer_url: "http://127.0.0.1:1".into() };
     for operation in [EtcdOperation::Remove("cp-b".into()), add] {
         // etcd refuses membership changes for five seconds after a restart, which forces the step
@@ -133,7 +133,7 @@ async fn a_retry_of_add_or_remove_stops_when_a_member_fails() {
 
 #[tokio::test]
 #[ignore = "needs etcd and etcdctl"]
-async fn a_retry_of_promote_stops_when_a_member_fails() {
+async fn retry_of_learner_promotion_stops_when_a_member_fails() {
     let Some(mut cluster) = SecuredEtcd::start(CALM) else { return };
     let url = cluster.etcd.peer_url(3);
     cluster.etcdctl(0, &format!("member add cp-d --learner --peer-urls {url}"));
@@ -152,7 +152,7 @@ async fn a_retry_of_promote_stops_when_a_member_fails() {
 
 #[test]
 #[ignore = "needs etcd and etcdctl"]
-fn a_member_of_another_cluster_is_named_and_never_used() {
+fn member_of_another_cluster_is_reported_and_unused_for_backup_or_transfer() {
     for keeps_cluster_id in [false, true] {
         let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
         cluster.make_leader(1);
@@ -188,7 +188,7 @@ fn a_member_of_another_cluster_is_named_and_never_used() {
 
 #[test]
 #[ignore = "needs etcd and etcdctl"]
-fn a_member_of_another_cluster_is_not_used_while_the_real_members_are_down() {
+fn member_of_another_cluster_is_not_used_while_real_members_are_down() {
     let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
     cluster.etcdctl(1, "snapshot save old");
     cluster.restore(&["old"]);
@@ -202,7 +202,7 @@ fn a_member_of_another_cluster_is_not_used_while_the_real_members_are_down() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and etcdctl"]
-async fn a_load_balancer_is_used_only_to_find_the_members() {
+async fn defrag_via_load_balancer_discovers_members_and_contacts_them_directly() {
     let Some(mut cluster) = SecuredEtcd::start(CALM) else { return };
     let balancer = cluster.etcd.address(3, CLIENT_PORT);
     let listener = TcpListener::bind(&balancer).await.unwrap();
@@ -222,7 +222,7 @@ async fn a_load_balancer_is_used_only_to_find_the_members() {
 
 #[test]
 #[ignore = "needs etcd and etcdctl"]
-fn printed_commands_work_as_printed() {
+fn commands_printed_by_dry_run_and_why_succeed_unchanged_in_a_shell() {
     let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
     cluster.etcdctl(0, "put key value");
     let add = format!("ctl member replace cp-c cp-d {}", cluster.etcd.peer_url(3));
@@ -244,7 +244,7 @@ fn printed_commands_work_as_printed() {
 
 #[test]
 #[ignore = "needs etcd and etcdctl"]
-fn reclaim_names_a_full_learner_and_works_without_a_stopped_voter() {
+fn reclaim_names_learner_over_quota_and_skips_stopped_voter_only_with_yes() {
     let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
     cluster.etcdctl(0, &format!("member add cp-d --learner --peer-urls {}", cluster.etcd.peer_url(3)));
     // Give the learner a small quota, so that it fills up first. The members' databases grow at

@@ -30,7 +30,7 @@ fn begin(cluster: &HookCluster, fault: &str, ttl: &str) -> ChildGuard {
 
 #[test]
 #[ignore = "needs root, iproute2, nftables and etcd"]
-fn hooks_kill_the_leader_of_etcd_only_when_allowed() {
+fn hook_drill_kills_etcd_leader_only_with_access_arm_and_yes_flags() {
     let Some(cluster) = HookCluster::etcd() else { return };
     for (flags, missing) in [
         ("--yes --arm test", "--access chaos"),
@@ -50,7 +50,7 @@ fn hooks_kill_the_leader_of_etcd_only_when_allowed() {
 
 #[test]
 #[ignore = "needs root, iproute2, nftables and etcd"]
-fn a_killed_console_leaves_no_fault_but_a_journal_and_a_partial_report() {
+fn killing_console_mid_drill_heals_fault_and_leaves_journal_and_report() {
     let Some(cluster) = HookCluster::native() else { return };
     for fault in ["crash follower", "isolate follower"] {
         drop(begin(&cluster, fault, "4m"));
@@ -69,7 +69,7 @@ fn a_killed_console_leaves_no_fault_but_a_journal_and_a_partial_report() {
 
 #[test]
 #[ignore = "takes minutes; runs nightly"]
-fn shipped_drills_hold_with_hooks_on_both_engines() {
+fn shipped_drills_pass_with_fault_hooks_on_native_and_etcd_clusters() {
     for cluster in [HookCluster::native, HookCluster::etcd].into_iter().filter_map(|start| start()) {
         for drill in ["kill-leader", "rolling-restart"] {
             holds(&cluster, drill, "has restarted");
@@ -88,7 +88,7 @@ fn shipped_drills_hold_with_hooks_on_both_engines() {
 
 #[test]
 #[ignore = "takes minutes; runs nightly"]
-fn a_hook_that_does_nothing_is_inconclusive_and_a_frozen_console_leaves_no_fault() {
+fn no_op_hook_makes_drill_inconclusive_and_fault_heals_if_console_freezes() {
     let Some(cluster) = HookCluster::etcd() else { return };
     let file = cluster.0.path("contexts.toml");
     fs::write(&file, fs::read_to_string(&file).expect("the file should exist").replace("./service", "true"))

@@ -49,7 +49,7 @@ macro_rules! member {
 }
 
 #[test]
-fn bad_replies_are_reported_as_missing_sources() {
+fn status_reports_endpoint_as_missing_if_reply_is_huge_slow_or_malformed() {
     let huge = member!(|stream| {
         reply(stream, 1 << 40, "")?;
         loop {

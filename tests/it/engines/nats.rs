@@ -33,7 +33,7 @@ fn check_reports_dead_server_once_and_detects_quorum_loss() {
 
 #[test]
 #[ignore = "needs nats-server"]
-fn a_group_is_opened_from_the_list_and_its_leader_is_moved() {
+fn nats_raft_group_opens_from_list_and_leader_transfer_needs_system_user() {
     let Some(nats) = Servers::nats() else { return };
     let mut terminal = Terminal::start(120, 30, &["attach", &nats.endpoints()]);
     terminal.until_shown("4 groups");

@@ -84,7 +84,7 @@ fn start_vault() -> Option<Servers> {
 
 #[test]
 #[ignore = "needs `tests/servers.sh vault`"]
-fn a_sealed_vault_member_is_shown_as_sealed() {
+fn sealed_vault_member_makes_check_warn_and_why_suggest_unsealing() {
     let Some(mut vault) = start_vault() else { return };
     let [sealed, ..] = vault.by_role();
     is_watched_safely(&vault);
@@ -121,7 +121,7 @@ fn loses_its_followers(mut servers: Servers) {
 
 #[test]
 #[ignore = "needs `tests/servers.sh nomad`"]
-fn a_dead_nomad_server_is_reported_before_autopilot_notices() {
+fn dead_nomad_server_is_reported_before_autopilot_notices() {
     let Some(mut nomad) = Servers::start_isolated(&nomad::ENGINE) else { return };
     nomad.root_token = text(&nomad.http(0, "POST /v1/acl/bootstrap", &Value::Null)["SecretID"]);
     nomad.http(0, "POST /v1/acl/policy/watch", &json!({"Name": "watch", "Rules": policy("Nomad")}));
@@ -132,7 +132,7 @@ fn a_dead_nomad_server_is_reported_before_autopilot_notices() {
 
 #[test]
 #[ignore = "needs `tests/servers.sh consul`"]
-fn a_dead_consul_server_is_reported_before_autopilot_notices() {
+fn dead_consul_server_is_reported_before_autopilot_notices() {
     let Some(mut consul) = Servers::start_isolated(&consul::ENGINE) else { return };
     consul.root_token = text(&consul.http(0, "PUT /v1/acl/bootstrap", &Value::Null)["SecretID"]);
     consul.http(0, "PUT /v1/acl/policy", &json!({"Name": "watch", "Rules": policy("Consul")}));

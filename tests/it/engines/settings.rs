@@ -26,7 +26,7 @@ fn invalid_engine_settings_are_rejected_with_hint() {
 }
 
 #[test]
-fn a_context_stores_the_settings_of_an_engine_and_of_a_preset() {
+fn context_set_saves_engine_flags_and_new_preset_replaces_old_preset() {
     let directory = tempfile::tempdir().expect("the temporary directory should be created");
     let file = directory.path().join("contexts.toml");
     let context = |arguments: &[&str]| {

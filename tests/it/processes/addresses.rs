@@ -64,7 +64,7 @@ fn cluster_recovers_after_all_addresses_change() {
 }
 
 #[test]
-fn paused_node_reconnects_to_leader_that_moved() {
+fn node_paused_during_peer_address_change_reconnects_and_restores_quorum() {
     let mut nodes = Nodes::start(3, &[]);
     write(&nodes, "1");
     wait_for_value(&nodes, 3, "1");

@@ -344,7 +344,7 @@ fn assert_rollout_waits_for_a_stopped_pod(cluster: &mut Deployment) {
 }
 
 #[test]
-fn kubernetes_never_replaces_pods_by_itself() {
+fn kubernetes_manifest_uses_on_delete_update_strategy() {
     let documents = YamlLoader::load_from_str(include_str!("../../../deploy/kubernetes.yaml")).unwrap();
     assert_eq!(text(&documents[2]["spec"]["updateStrategy"]["type"]), "OnDelete");
 }

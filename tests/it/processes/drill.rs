@@ -239,7 +239,7 @@ fn unreachable_cluster_is_reported_as_inconclusive() {
 }
 
 #[test]
-fn drill_show_prints_suites_and_drills() {
+fn drill_show_lists_drills_of_a_suite_and_prints_source_of_a_drill() {
     let show = |what: &str| run_command(Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(["drill", "show", what]));
     let (code, stdout) = show("quick");
     assert!(code == Some(0) && stdout.starts_with("kill-leader ") && stdout.lines().count() == 5, "{stdout}");

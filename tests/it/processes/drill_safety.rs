@@ -134,7 +134,7 @@ fn failing_probe_aborts_drill_and_probe_processes_exit() {
 
 #[test]
 #[ignore = "slow"]
-fn broken_or_stuck_alert_makes_drill_inconclusive() {
+fn drill_is_inconclusive_if_alert_command_cannot_run_or_never_clears() {
     let staging = Staging::start();
     for (code, reason) in [(127, "could not run"), (1, "still reports an error")] {
         let alert = format!("{STEP}[alert]\nrun = 'mkdir once{code} || exit {code}'\nwithin = '10s'");

@@ -261,7 +261,7 @@ fn input_errors_appear_once_and_show_valid_syntax() {
 }
 
 #[test]
-fn client_answers_every_request_when_cluster_is_down() {
+fn jsonl_client_fails_each_request_at_its_timeout_when_cluster_is_down() {
     let mut nodes = Nodes::start(1, false);
     let mut client =
         program(&["client", "--jsonl", "--endpoints", &nodes.address(1)]).spawn().expect("the process should start");
@@ -300,7 +300,7 @@ fn node_survives_sighup_and_reopens_log() {
 }
 
 #[test]
-fn sighup_stays_ignored_under_nohup() {
+fn program_started_with_sighup_ignored_keeps_running_after_sighup() {
     let mut command = Command::new("sh");
     let line = format!("trap '' HUP; exec {} --plain --nodes 1 --memory --pace real", env!("CARGO_BIN_EXE_raft-tui"));
     let command = command.args(["-c", &line]).stdin(Stdio::piped()).stdout(Stdio::piped());

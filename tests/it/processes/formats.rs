@@ -41,7 +41,7 @@ fn core_answers_match_golden_files() {
 }
 
 #[test]
-fn core_reports_unreadable_lines_and_continues() {
+fn core_subcommand_reports_non_utf8_and_oversized_lines_and_continues() {
     let mut commands = b"{\"cmd\":\"nodes\",\"n\":1}\n\xff\xfe\n".to_vec();
     commands.extend(std::iter::repeat_n(b'x', 3 << 20));
     commands.extend_from_slice(b"\n\n# nothing\n{\"cmd\":\"dump\",\"fields\":\"id\"}");

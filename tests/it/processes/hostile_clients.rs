@@ -514,7 +514,7 @@ async fn refused_handshake(port: u16, hello: PeerHello) -> HandshakeError {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn peer_handshake_needs_more_than_correct_cluster_id() {
+async fn impostor_peer_is_refused_with_alarm_despite_correct_cluster_id() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let members = three_members(root.path(), &PACE);
     let mut running: BTreeMap<u64, NodeProcess> = members.iter().map(|(id, member)| (*id, member.start())).collect();

@@ -396,7 +396,7 @@ fn sorted(text: &str) -> String {
 }
 
 #[test]
-fn shared_script_covers_every_operation() {
+fn scripts_that_compare_hosting_modes_use_every_operation() {
     for (usage, _) in Grammar::default().help() {
         let mut words = usage.split(' ');
         let verb = words.next().expect("the text should not be empty");

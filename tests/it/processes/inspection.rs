@@ -13,7 +13,7 @@ fn add_context(shell: &Shell, name: &str, nodes: &Nodes) {
 }
 
 #[test]
-fn cli_lists_members_data_sizes_and_journals() {
+fn subcommands_show_database_size_unreachable_member_and_audit_journal() {
     let shell = Shell::new();
     let mut nodes = Nodes::start(3, &[]);
     add_context(&shell, "a", &nodes);

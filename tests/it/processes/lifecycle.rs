@@ -62,7 +62,7 @@ fn help_succeeds_and_invalid_flags_exit_with_64() {
 }
 
 #[test]
-fn program_exits_at_end_of_input_and_honors_log_file() {
+fn program_exits_with_0_at_end_of_input_and_creates_requested_log_file() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let log = dir.path().join("a.log");
     let arguments = ["--nodes", "1", "--memory", "--pace", "real", "--log-file", path(&log), "--log-level", "debug"];

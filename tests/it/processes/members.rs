@@ -50,7 +50,7 @@ fn node(nodes: &Nodes, id: u64, data_dir: &str, extra_args: &[&str]) -> Command 
 }
 
 #[test]
-fn new_node_joins_once_and_waits_to_be_added() {
+fn joining_node_needs_unused_id_and_awaits_member_add_across_restarts() {
     let nodes = Nodes::start(3, false);
     let join = format!("{}, {}", nodes.peer_address(3), nodes.peer_address(1));
     let refused = |command: &mut Command| {
@@ -120,7 +120,7 @@ fn membership_changes_survive_full_restart() {
 }
 
 #[test]
-fn new_node_is_elected_by_member_that_missed_its_addition() {
+fn new_node_wins_election_with_vote_of_member_that_missed_its_addition() {
     let mut nodes = Cluster::start(3, &[]);
     let mut console = nodes.console();
     let leader: u64 = console.leader().trim_start_matches('n').parse().expect("the node id should parse");

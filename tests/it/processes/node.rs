@@ -276,7 +276,7 @@ fn invalid_node_setup_is_refused_with_specific_exit_code() {
 }
 
 #[test]
-fn node_logs_that_it_was_paused() {
+fn node_logs_pause_duration_after_sigstop_and_sigcont() {
     let cluster = Cluster::new(1);
     let process = cluster.start(1, &["--bootstrap"]);
     let log = || fs::read_to_string(cluster.data_dir(1).join("raft-tui.log")).unwrap_or_default();

@@ -94,7 +94,7 @@ fn client_fails_over_from_frozen_leader() {
 }
 
 #[test]
-fn client_answers_before_cluster_starts_and_on_sigterm() {
+fn client_fails_write_before_cluster_is_up_and_answers_pending_on_sigterm() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let members = three_members(root.path(), &[]);
     let controls: Vec<_> = members.values().map(|member| member.control).collect();
@@ -118,7 +118,7 @@ fn client_answers_before_cluster_starts_and_on_sigterm() {
 }
 
 #[test]
-fn read_via_finds_node_among_several_endpoints() {
+fn read_with_via_flag_succeeds_for_each_node_when_given_all_endpoints() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let (_running, controls, _) = start_cluster(root.path());
     for round in 0..3 {
@@ -176,7 +176,7 @@ fn attached_status_includes_acknowledged_writes() {
 }
 
 #[test]
-fn ctl_faults_require_hold_flag_and_report_real_duration() {
+fn ctl_fault_needs_hold_flag_or_script_and_prints_how_long_it_lasts() {
     let nodes = Nodes::start(3, true);
     let ctl = |extra_args: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
@@ -249,7 +249,7 @@ fn failed_compare_and_swap_exits_with_1() {
 
 /// Any command may be piped into a reader that exits early, such as `head -1`.
 #[test]
-fn closed_stdout_is_not_an_error_for_listings() {
+fn list_and_show_subcommands_report_no_error_when_stdout_is_closed() {
     for line in ["theme list", "theme show nord", "drill list", "drill show quick", "scene list", "config show", "man"]
     {
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));

@@ -75,7 +75,7 @@ fn uncommitted_member_change_is_reported_as_timeout() {
 }
 
 #[test]
-fn transfer_through_follower_waits_for_leader_connection() {
+fn leadership_transfer_finds_leader_when_given_only_a_follower_endpoint() {
     let cluster = Cluster::start();
     for _ in 0..3 {
         let follower = if cluster.leader_and_term().0 == "n1" { 2 } else { 1 };
@@ -125,7 +125,7 @@ fn client_receives_all_of_many_large_replies() {
 }
 
 #[test]
-fn save_restore_and_recover_can_be_repeated() {
+fn snapshot_save_restore_and_recover_succeed_when_run_again() {
     let mut nodes = Nodes::start(1, &[]);
     succeed(nodes.command("submit").args(["SET", "a", "1"]));
     let backup = nodes.path("backup");

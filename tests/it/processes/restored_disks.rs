@@ -101,7 +101,7 @@ fn wiped_majority_does_not_serve_even_after_survivor_stops() {
 
 #[test]
 #[ignore = "slow"]
-fn voters_honor_lease_after_restart_with_shorter_timeout() {
+fn voters_restarted_with_shorter_timeout_wait_out_old_leader_lease() {
     const LEASE: Duration = Duration::from_secs(3);
     let mut cluster = Cluster::prepare();
     for id in 1..=3 {
@@ -124,7 +124,7 @@ fn voters_honor_lease_after_restart_with_shorter_timeout() {
 }
 
 #[test]
-fn first_node_recovers_lost_log_from_members_added_later() {
+fn bootstrap_node_with_deleted_log_recovers_it_from_members_added_later() {
     let mut nodes = crate::support::nodes::Nodes::start(1, &[]);
     let mut console = nodes.console();
     for _ in 0..2 {

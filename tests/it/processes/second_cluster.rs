@@ -60,7 +60,7 @@ impl GrownCluster {
 
 #[test]
 #[ignore = "slow"]
-fn wiped_founder_stops_serving_when_later_member_connects() {
+fn wiped_bootstrap_node_stops_serving_once_its_former_peers_connect() {
     let mut cluster = GrownCluster::new();
     cluster.expect(&[1], "ctl wait converged", 0, "");
     cluster.nodes = Default::default();
@@ -81,7 +81,7 @@ fn wiped_founder_stops_serving_when_later_member_connects() {
 
 #[test]
 #[ignore = "slow"]
-fn rolled_back_node_serves_once_last_peer_refusing_it_is_removed() {
+fn node_with_rolled_back_disk_serves_reads_once_no_member_rejects_it() {
     let mut cluster = GrownCluster::new();
     cluster.nodes[3] = None;
     cluster.shell.ok("cp -a n3 copy");

@@ -21,7 +21,7 @@ fn signal(terminal: &Terminal, signal: Signal) {
 }
 
 #[test]
-fn keys_inject_and_heal_faults() {
+fn dashboard_keys_inject_and_heal_faults_and_quit_restores_terminal() {
     // Use on-disk storage, which is the default for users.
     let mut terminal = Terminal::start(120, 40, &["--nodes", "5", "--pace", "real", "--seed", "7"]);
     terminal.until_shown("leads t");

@@ -362,7 +362,7 @@ async fn disconnected_console_reports_unknown_verdict() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn write_rate_includes_other_consoles() {
+async fn reported_write_rate_includes_writes_sent_by_other_consoles() {
     let nodes = Nodes::start(3, &[]);
     let mut writer = attached(&nodes, Arc::new(Tcp)).await;
     let mut watcher = attached(&nodes, Arc::new(Tcp)).await;
@@ -375,7 +375,7 @@ async fn write_rate_includes_other_consoles() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn consoles_agree_when_one_cannot_reach_a_node() {
+async fn consoles_count_same_nodes_up_when_one_cannot_reach_a_follower() {
     use crate::support::unplugged::Cable;
     let nodes = Nodes::start(3, &[]);
     let mut connected = attached(&nodes, Arc::new(Tcp)).await;

@@ -171,7 +171,7 @@ fn simulation_guide_time_travel_works_as_documented() {
 }
 
 #[test]
-fn rewind_keeps_earlier_events_and_adds_new_ones() {
+fn event_pane_shows_only_current_branch_after_rewind_or_branch_switch() {
     let mut terminal = Terminal::start(120, 60, &["sim", "--screen", "--nodes", "5", "--seed", "7"]);
     let until_events = |terminal: &Terminal, shown: &[&str], gone: &str| {
         terminal.until(&format!("the events {shown:?} without `{gone}`"), |screen| {

@@ -132,7 +132,7 @@ fn can_attach_strace() -> bool {
 }
 
 #[test]
-fn missing_program_skips_visibly_and_fails_in_ci() {
+fn test_lacking_required_program_prints_skipped_locally_and_fails_in_ci() {
     let mut test = Command::new(std::env::current_exe().expect("the test binary should have a path"));
     test.args(["--ignored", "processes::unix::pki::certs_adds_nodes"]).env_clear();
     let local = super::command::finish(&mut test);

@@ -167,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_library_applies_a_batch_in_one_turn_and_compacts_its_log() -> anyhow::Result<()> {
+    fn each_raft_library_applies_a_full_batch_per_turn_and_compacts_its_log() -> anyhow::Result<()> {
         let all: [&mut dyn Cores; 3] =
             [&mut ours::Group::new()?, &mut raft_rs::Group::new(false)?, &mut raft_rs::Group::new(true)?];
         for cores in all {

@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_indexes_synced_by_a_majority_are_acknowledged() {
+    fn probe_acknowledges_highest_index_synced_by_a_majority() {
         assert_eq!(on_a_majority(&[9, 0, 0]), 0);
         assert_eq!(on_a_majority(&[2, 9, 5]), 5);
         assert_eq!(on_a_majority(&[9, 9, 3, 1, 1]), 3);

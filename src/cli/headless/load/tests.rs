@@ -153,7 +153,7 @@ async fn interrupted_load_prints_summary() {
 }
 
 #[test]
-fn mix_rejects_invalid_entries() {
+fn operation_mix_rejects_unknown_operations_and_invalid_weights() {
     assert!("set=50,get=40,cas=5,incr=3,del=2".parse::<Mix>().is_ok());
     for invalid in ["", "set", "set=x", "jump=1", "set=0,get=0", "set=-1"] {
         let error = invalid.parse::<Mix>().expect_err(invalid);

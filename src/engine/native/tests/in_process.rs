@@ -38,7 +38,7 @@ async fn crashed_leader_is_replaced_and_catches_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn crash_succeeds_despite_immediate_restart() {
+async fn crash_request_reports_success_even_if_restart_follows_immediately() {
     let mut cluster = TestSession::start(fast(3));
     cluster.request_all_ok(&["wait leader", "wait converged"]).await;
     for (id, line) in [(100, "crash n2"), (101, "restart n2")] {
@@ -220,7 +220,7 @@ async fn wiped_or_rolled_back_node_refuses_to_start() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn impossible_wait_is_refused_immediately() {
+async fn wait_for_unreachable_condition_is_refused_before_its_timeout() {
     let mut cluster = TestSession::start(fast(3));
     // Waiting for a condition that is already true succeeds even while the clock is stopped.
     cluster.request_all_ok(&["wait leader", "wait converged", "stop", "wait applied n1 1", "resume"]).await;
@@ -284,7 +284,7 @@ async fn status_includes_acknowledged_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn stepping_the_clock_completes_an_election() {
+async fn stepping_a_stopped_clock_after_leader_crash_elects_new_leader() {
     let mut cluster = TestSession::start(fast(3));
     cluster.request_all_ok(&["wait leader", "wait converged", "crash leader", "stop"]).await;
     for _ in 0..200 {

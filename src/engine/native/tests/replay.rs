@@ -240,7 +240,7 @@ fn observing_a_simulation_keeps_its_fingerprint() {
 }
 
 #[tokio::test]
-async fn seeded_run_shows_generated_writes_and_faults() {
+async fn replay_of_simulator_seed_shows_its_writes_and_faults_then_stops() {
     let plan = SeedPlan { profile: Profile::Crash, limits: Limits { nodes: Some(3), ..Limits::default() } };
     let script = RunScript::from_seed(5, plan, Pace { cluster: 10, real: 1 });
     let again: RunScript = script.to_string().parse().expect("the replay string should parse");
@@ -265,7 +265,7 @@ async fn seeded_run_shows_generated_writes_and_faults() {
 #[cfg(feature = "mutants")]
 #[tokio::test]
 #[ignore = "needs a separate process and the name of a mutant"]
-async fn breakpoint_stops_at_violation_of_enabled_mutant() {
+async fn replay_with_mutant_enabled_stops_at_time_of_safety_violation() {
     crate::support::mutants::activate_from_env();
     let failing = (1..).find_map(|seed| {
         let ran = crate::sim::swarm::run(seed, Profile::Everything, &Limits::default());
@@ -291,7 +291,7 @@ fn failing_seed_of_each_mutant_replays_in_dashboard() {
     for name in ["vote_for_stale_log", "ack_before_sync", "commit_beyond_verified", "read_without_quorum"] {
         let mut child =
             std::process::Command::new(std::env::current_exe().expect("the test binary should have a path"));
-        let test = "engine::native::tests::replay::breakpoint_stops_at_violation_of_enabled_mutant";
+        let test = "engine::native::tests::replay::replay_with_mutant_enabled_stops_at_time_of_safety_violation";
         child.args(["--exact", test, "--ignored", "--nocapture"]).env(crate::support::mutants::VARIANT, name);
         let output = child.output().expect("the command should run");
         let stdout = String::from_utf8_lossy(&output.stdout);

@@ -43,7 +43,7 @@ async fn simulation_runs_faster_than_real_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn simulated_cluster_supports_membership_and_fault_operations() {
+async fn simulated_cluster_stays_safe_through_member_changes_crashes_and_pauses() {
     let (mut session, guard) = native::start_simulated(&spec(3, 2)).expect("the cluster should start");
     let lines = [
         ("wait leader", "leads"),

@@ -533,7 +533,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reconnected_member_is_not_compared_until_its_cluster_is_read_again() {
+    fn reconnected_member_is_grouped_apart_until_its_cluster_name_is_reread() {
         let directory = &mut Directory::default();
         let [mut one, other] = ["one", "other"].map(|id| leader(id, directory));
         assert_eq!(one.group(), other.group());

@@ -143,7 +143,7 @@ async fn recorded_etcd_3_6_replies_get_expected_diagnosis() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn login_still_succeeds_when_learner_refuses_it() {
+async fn etcd_login_refused_by_a_learner_still_yields_healthy_check() {
     let members = Members { login: Some(std::sync::OnceLock::new()), ..Members::load("healthy") };
     let credentials = Some(Credentials { user: "root".into(), password: "secret".into(), password_file: None });
     let diagnosis = diagnose(&etcd::ENGINE, EngineOptions { credentials, ..members.options() }, 3).await;

@@ -195,12 +195,12 @@ fn run_rows(filters: &[&str]) {
 
 #[test]
 #[ignore = "needs etcd, nats-server and namespaces"]
-fn sample_rows_hold_on_real_servers() {
+fn three_sample_deployments_get_expected_diagnosis_on_real_servers() {
     run_rows(&["etcd/balancer/follower-killed", "etcd/kubeadm/local-member-killed", "nats/five/name-in-two-accounts"]);
 }
 
 #[test]
 #[ignore = "needs all servers, and takes long"]
-fn all_rows_hold_on_real_servers() {
+fn all_rows_of_deployment_table_get_expected_diagnosis_on_real_servers() {
     run_rows(&env::var("ROWS").unwrap_or_default().split(',').collect::<Vec<_>>());
 }

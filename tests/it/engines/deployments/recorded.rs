@@ -51,7 +51,7 @@ fn recorded_consul_incidents_get_expected_diagnosis() {
 }
 
 #[test]
-fn every_deployment_has_a_healthy_row_and_every_incident_a_remedy() {
+fn table_has_healthy_case_per_deployment_and_remedy_per_incident() {
     for row in rows() {
         let (deployment, _) = row.name.rsplit_once('/').unwrap();
         assert_eq!(Row::named(&format!("{deployment}/healthy")).situation.during, "rolling_restart");
@@ -60,7 +60,7 @@ fn every_deployment_has_a_healthy_row_and_every_incident_a_remedy() {
 }
 
 #[test]
-fn the_documented_counts_match_the_table() {
+fn documented_healthy_and_incident_counts_match_deployment_table() {
     let all = rows();
     let incidents: Vec<_> = all.iter().filter(|row| row.situation.exit != 0 || row.situation.is_vague).collect();
     let named = incidents.iter().filter(|row| !row.situation.is_vague).count();
@@ -120,7 +120,7 @@ fn servers_without_a_report_are_unknown_and_not_down() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn recording_preserves_liveness_reported_by_peers() {
+async fn vault_standbys_seen_only_by_peers_still_count_as_up_in_recording() {
     let row = Row::named("vault/balancer-only/healthy");
     let (session, _guard) = attach(row.engine.attach_spec(Replies::load(&row).unwrap().options())).await.unwrap();
     until_async("the peers to confirm both standbys", || {

@@ -190,7 +190,7 @@ fn formatted_times_sizes_and_rates_round_trip() {
 }
 
 #[test]
-fn values_may_begin_with_a_hyphen() {
+fn submitted_value_with_leading_hyphen_is_not_parsed_as_a_flag() {
     let shell = Shell::new();
     for value in ["-5", "-x", "-old", "--verbose", "-", "---"] {
         let output =

@@ -23,7 +23,7 @@ const OUTPUTS: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn every_path_argument_has_a_role() {
+fn every_cli_path_argument_is_classified_for_path_validation() {
     fn visit(command: &clap::Command, name: &str) {
         for arg in command.get_arguments() {
             let names = arg.get_value_names().unwrap_or_default();
