@@ -25,8 +25,8 @@ use support::wait::TIMEOUT;
 const PUTS: usize = 600;
 const NAMES: [&str; 3] = ["system calls", "syncs", "wake-ups"];
 
-/// Each case is a cluster size and the baseline for each count in `NAMES`. The counts are per put,
-/// summed over all nodes.
+/// The cases, as `(nodes, baseline counts)`. The counts are in the order of `NAMES`. They are per
+/// put, summed over all nodes.
 const CASES: [(u64, [usize; 3]); 2] = [(1, [12, 1, 4]), (3, [41, 3, 13])];
 
 async fn write(nodes: &Nodes) {
@@ -43,11 +43,12 @@ async fn write(nodes: &Nodes) {
 
 /// Returns the counts per put in one node's strace output.
 fn count(calls: &str) -> [usize; 3] {
-    // Ignore continuation lines, and calls that only some machines make.
+    // Ignore the `resumed>` lines, with which strace finishes a call that it has already printed.
+    // Also ignore calls that only some machines make.
     let ignored = [" resumed>", " clock_gettime(", " sched_yield("];
     let calls: Vec<_> = calls.lines().filter(|line| !ignored.iter().any(|text| line.contains(text))).collect();
-    // Each batch of entries ends with one `pwrite64` of the mark file. Splitting drops that call,
-    // so it is added back below.
+    // The node calls `pwrite64` once at the end of each batch of entries, so that call separates
+    // the puts. `rsplit` drops the separator, so the total below adds 1.
     let puts: Vec<_> = calls.rsplit(|call| call.contains(" pwrite64(")).skip(1).take(PUTS / 2).collect();
     assert_eq!(puts.len(), PUTS / 2, "strace has not seen the puts");
     let low_percentile = |names: &[&str]| {

@@ -20,8 +20,8 @@ use raft_tui::util::codec;
 const PUTS: u64 = 1_024;
 const NAMES: [&str; 4] = ["allocations", "write calls", "groups", "messages"];
 
-/// Each case is a cluster size, a batch size, and the baseline for each count in `NAMES`. The
-/// counts are per put, summed over all nodes.
+/// The cases, as `(nodes, batch size, baseline counts)`. The counts are in the order of `NAMES`.
+/// They are per put, summed over all nodes.
 const CASES: [(u64, u64, [f64; 4]); 4] = [
     (1, 1, [26.2, 2.0, 1.0, 0.0]),
     (1, 64, [1.73, 0.063, 0.016, 0.0]),

@@ -72,8 +72,8 @@ fn load(processes: &[u32]) -> Result<Vec<f64>> {
     processes.iter().zip(before).map(|(pid, before)| Ok((ticks(pid)? - before) / WINDOW.as_secs_f64())).collect()
 }
 
-/// Starts a mock NATS server that serves replies copied from the real server at `host`. One real
-/// stream is repeated to simulate `streams` streams.
+/// Starts a mock NATS server that serves replies copied from the real server at `host`. The replies
+/// repeat one real stream, as many times as `streams` says.
 fn start_mock_server(host: &str, streams: usize) -> Result<String> {
     let get = |path: &str| -> Result<Value> {
         Ok(serde_json::from_slice(

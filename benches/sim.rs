@@ -38,7 +38,7 @@ fn simulated_events(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// The length of the rewound run in events, and the number of rewinds.
+/// The number of events to simulate first, and the number of rewinds to measure.
 const REWINDS: (u64, usize) = (100_000, 200);
 
 /// Estimates the number of events so far, as received messages plus ticks.

@@ -284,7 +284,8 @@ async fn write_forever(session: Session, acks: mpsc::UnboundedSender<(Instant, I
     }
 }
 
-/// Waits until `node` has restarted since epoch `before` and has nearly caught up with the leader.
+/// Waits until `node` has restarted and has nearly caught up with the leader. `before` is its epoch
+/// (start count) before the restart.
 async fn wait_for_catch_up(session: &Session, node: NodeId, before: raft_tui::raft::Epoch) {
     let mut view = session.view.clone();
     let waited = timeout(

@@ -91,7 +91,8 @@ pub(crate) fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
 }
 
 impl AttachArguments {
-    /// Attaches to another context or group. The `--access` limit still applies.
+    /// Attaches to `target` when the user switches to another context or Raft group. The access
+    /// level is still capped by `--access`.
     async fn open(
         &self,
         target: anyhow::Result<ClusterTarget>,
@@ -102,8 +103,8 @@ impl AttachArguments {
         Ok((target, spec.clone(), attach(spec).await?))
     }
 
-    /// Serves dashboards until the user quits. If a context cannot be opened, the previous cluster
-    /// is shown again.
+    /// Runs the dashboard until the user quits, reopening it whenever the user switches to another
+    /// context. If that context's cluster cannot be attached, the previous cluster is shown again.
     async fn serve(
         &self,
         mut target: ClusterTarget,

@@ -1,10 +1,10 @@
 //! `raft-tui certs` creates a development CA and a certificate for each node.
 //!
-//! Renewal keeps all keys and subjects, including those of the CA. Old and new certificates
-//! therefore accept each other, and can be replaced in any order.
+//! Renewal keeps all keys and subjects, including those of the CA. Nodes with old and new
+//! certificates therefore trust each other, so the files can be replaced in any order.
 //!
 //! Keys are readable only by their owner, and are never overwritten. A certificate is overwritten
-//! only by its renewal.
+//! only when it is renewed.
 
 use std::fs::{self, DirBuilder};
 use std::io::{self, Write};
@@ -94,7 +94,8 @@ pub(crate) fn run(arguments: &CertsArguments, out: &mut dyn Write) -> anyhow::Re
 }
 
 fn check_absent(dir: &Path, names: &[String]) -> anyhow::Result<()> {
-    // Check all files before creating any, so that two sets of certificates are never mixed.
+    // Check every file before any is created, so that new certificates never end up mixed with
+    // existing ones.
     for name in names {
         for file in [pem(dir, name), key(dir, name)] {
             if file.symlink_metadata().is_ok() {
@@ -156,8 +157,8 @@ fn renew(dir: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
         let certificate = sign_node_certificate(&name, &read_key(dir, &name)?, &issuer)?;
         renewed.push((name, certificate));
     }
-    // Replace the CA certificate last. After an interruption, the old CA certificate still
-    // validates all node certificates.
+    // Replace the CA certificate last. If renewal is interrupted, the old CA certificate still
+    // validates both old and renewed node certificates.
     renewed.push(("ca".to_owned(), ca));
     for (name, certificate) in &renewed {
         let file = pem(dir, name);
@@ -197,13 +198,14 @@ fn parameters(name: &str, dns: Vec<String>) -> anyhow::Result<CertificateParams>
     params.distinguished_name.push(DnType::OrganizationName, "raft-tui development");
     params.distinguished_name.push(DnType::CommonName, name);
     params.not_after = date_time_ymd(expiry_year(), 1, 1);
-    // Every certificate needs a unique serial number, even a renewed certificate.
+    // Use the current time as the serial number, so that even a renewed certificate gets a unique
+    // one.
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     params.serial_number = Some(SerialNumber::from_slice(&now.as_nanos().to_be_bytes()));
     Ok(params)
 }
 
-/// Returns the year on whose first day new certificates expire.
+/// Returns the expiry year for new certificates. They expire on January 1 of that year.
 fn expiry_year() -> i32 {
     time::UtcDateTime::now().year() + VALIDITY_YEARS
 }

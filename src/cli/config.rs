@@ -61,8 +61,8 @@ fn check_contexts(path: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Guesses the kind of a settings file from its keys, and validates the file. Returns a suffix for
-/// the success message.
+/// Validates a node settings file, a contexts file or a preferences file. The file's keys determine
+/// which it is. Returns text to append to the success message.
 fn check(path: &Path) -> anyhow::Result<&'static str> {
     let text = read_settings_file(path)?;
     let has = |keys: &[&str]| {
@@ -88,8 +88,8 @@ pub(crate) fn run(arguments: &ConfigArguments, out: &mut dyn Write) -> anyhow::R
             if let Some(problem) = Preferences::load()?.problems.into_iter().next() {
                 return Err(problem.into());
             }
-            // Invalid contexts only cause a warning. The dashboard does not need them, and a token
-            // file may be missing only temporarily.
+            // An invalid contexts file causes only a warning. The dashboard works without contexts,
+            // and a token file that one refers to may be only temporarily missing.
             let is_valid = |path: &PathBuf| {
                 check_contexts(path).inspect_err(|error| super::stdio::warn(&with_causes(error))).is_ok()
             };

@@ -41,7 +41,8 @@ pub struct ClusterContext {
     /// Certificate of the cluster's CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_ca: Option<PathBuf>,
-    /// The client certificate. The fields from here to `no_discover` apply only to other engines.
+    /// The client certificate. This field and those up to `no_discover` apply only to external
+    /// engines such as etcd.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_cert: Option<PathBuf>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -74,7 +75,7 @@ pub struct ClusterContext {
     /// the cluster name as confirmation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub production: bool,
-    /// The members that hooks may act on.
+    /// The members on which the fault injection commands in `hooks` may act.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub members: HookMembers,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -125,7 +126,8 @@ pub enum TargetError {
          `raft-tui context set NAME --endpoints HOST:PORT`"
     )]
     NoEndpoints,
-    /// `lab:N` was given to a command that needs a running cluster.
+    /// The endpoint `lab:N` stands for a new in-process cluster, but the command needs one that is
+    /// already running.
     #[error("lab:{0} is a new cluster in this process, so there is nothing to attach to: use `raft-tui --nodes {0}`")]
     Lab(u64),
     #[error("`{}` is not a control address: write HOST:PORT, as in 127.0.0.1:7101", sanitize_str(.0))]
@@ -137,8 +139,8 @@ pub enum TargetError {
         scheme_hint()
     )]
     Scheme(String),
-    /// An endpoint of another engine is invalid. The message omits the endpoint, which may contain
-    /// a password.
+    /// An endpoint of an external engine is invalid. The string describes the expected form. The
+    /// endpoint itself is not shown, because it may contain a password.
     #[error("invalid endpoint: write {0}, without a user or a path")]
     Address(String),
     /// A setting is invalid, or conflicts with another setting.
@@ -199,7 +201,8 @@ fn example(name: &str) -> Option<String> {
     Some(line.to_owned())
 }
 
-/// Shows the endpoint syntax of the first engine, and lists the other engines.
+/// Returns a hint that lists the valid endpoint schemes. It spells out the syntax for the first
+/// engine, and only names the others.
 fn scheme_hint() -> String {
     let schemes: Vec<_> = ENGINES.iter().map(|engine| engine.scheme).collect();
     let [first, others @ .., last] = &schemes[..] else { return schemes.concat() };

@@ -1,5 +1,5 @@
-//! The settings for clusters of other engines: flags, presets, and the environment variables of the
-//! engines' own clients.
+//! Collects the connection settings for external engines such as etcd. They come from flags, from
+//! presets, and from the environment variables that each engine's own client uses.
 
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
@@ -93,7 +93,8 @@ impl ValueEnum for &'static Preset {
     }
 }
 
-/// Recognizes a preset by its endpoint and CA, because a context does not store the preset's name.
+/// Returns the preset that `cluster` was configured from, if any. A saved context does not record
+/// the preset's name, so this matches on the endpoint and the CA path.
 fn detect_preset(cluster: &ClusterContext) -> Option<&'static Preset> {
     Preset::all()
         .find(|preset| cluster.endpoints == [preset.endpoint] && cluster.tls_ca.as_ref() == preset.tls_paths().first())
@@ -163,8 +164,11 @@ pub(super) fn check_flags(
     Ok(())
 }
 
-/// Parses endpoints into a scheme and addresses, or returns `None` for raft-tui nodes. The first
-/// scheme applies to the whole list, and a missing port is the engine's default.
+/// Parses the endpoints of an external engine into a scheme and addresses. Returns `None` if there
+/// is no scheme, which means that they are raft-tui nodes.
+///
+/// The first endpoint's scheme applies to the whole list. An address without a port gets the
+/// engine's default port.
 pub fn parse_endpoints(endpoints: &[String]) -> Result<Option<(Scheme, Vec<String>)>, TargetError> {
     let scheme_of = |endpoint: &String| {
         let (scheme, _) = endpoint.split_once("://")?;
@@ -232,7 +236,8 @@ fn read_secret(kind: &str, path: &Path) -> Result<String, TargetError> {
     Ok(String::from_utf8_lossy(&bytes).lines().next().unwrap_or_default().to_owned())
 }
 
-/// Returns the token for an engine, and the file that the token was read from.
+/// Returns the authentication token for an external engine, if one is needed. If it came from a
+/// file, also returns that file's path.
 fn token(
     cluster: &ClusterContext,
     engine: &'static EngineDescriptor,

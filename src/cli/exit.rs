@@ -32,7 +32,7 @@ pub enum Exit {
     NoQuorum = 4,
     /// No node responded in time.
     Unreachable = 5,
-    /// A drill was aborted by one of its guards.
+    /// A drill was aborted, for example by one of its `abort_if` conditions.
     Aborted = 6,
     /// A drill was inconclusive, because its fault was not verified or the cluster was unstable.
     Inconclusive = 7,
@@ -48,13 +48,13 @@ pub enum Exit {
     DataDirUnavailable = 73,
     /// Reading or writing failed.
     Io = 74,
-    /// No space is left.
+    /// No disk space is left.
     NoSpace = 75,
     /// The data belongs to another cluster, node or store, or to a node that was removed.
     WrongIdentity = 76,
     /// The operation is not allowed.
     Refused = 77,
-    /// A setting is invalid, or does not fit the data or the network.
+    /// A setting is invalid, or is incompatible with the stored data or the network.
     Configuration = 78,
 }
 
@@ -65,7 +65,8 @@ impl From<Exit> for ExitCode {
 }
 
 impl Exit {
-    /// The code with which `check` reports the UNKNOWN state of a monitoring plugin.
+    /// The exit code that means UNKNOWN to monitoring systems, as returned by `check`. It has the
+    /// same number as `Degraded`.
     pub const UNKNOWN: Self = Self::Degraded;
 
     /// Returns the exit code for the first recognized cause in an error's chain.
@@ -133,7 +134,8 @@ impl Exit {
         usage.or_else(refused).or_else(|| cause.is::<UnreachableError>().then_some(Self::Unreachable))
     }
 
-    /// Returns `None` if the error's source should determine the exit code.
+    /// Maps a `HostError` to an exit code. Returns `None` if the underlying cause should determine
+    /// the code instead.
     fn from_host_error(error: &HostError) -> Option<Self> {
         match error {
             HostError::Tokens(TokenError::Unsafe { .. }) => Some(Self::Refused),

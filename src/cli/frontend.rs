@@ -205,8 +205,9 @@ impl FrontendArguments {
         }
     }
 
-    /// Starts a session and runs the front end until it exits. `data_dir` determines the default
-    /// log file. `finish` runs afterwards, and may report another error.
+    /// Starts a session with `start`, and runs the dashboard or plain mode until it exits. Then
+    /// calls `finish`, which may report an error of its own. `data_dir` determines the default log
+    /// file.
     pub(crate) fn run(
         &self,
         data_dir: Option<&Path>,

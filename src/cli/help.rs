@@ -1,5 +1,5 @@
-//! The layout of `--help`: subcommands by task, flags by topic, and hints for commands of other
-//! tools.
+//! Lays out `--help`, grouping subcommands by task and flags by topic. Also suggests the raft-tui
+//! equivalent when the user types a command of another tool.
 
 use std::ffi::OsString;
 use std::fmt::Write as _;
@@ -9,7 +9,7 @@ use clap::Command;
 use crate::model::grammar::Grammar;
 use crate::util::text::shell_word;
 
-/// All subcommands by task, the most used first.
+/// The subcommands listed in `--help`, grouped by task. The most frequently used come first.
 pub const GROUPS: &[(&str, &[&str])] = &[
     ("Inspect a cluster", &["attach", "status", "why", "check", "watch", "member", "groups", "context"]),
     ("Change and test", &["ctl", "drill", "forecast", "load", "upgrade-check"]),
@@ -22,8 +22,9 @@ pub const GROUPS: &[(&str, &[&str])] = &[
 const ENGINE_FLAGS: &str =
     "preset tls-cert tls-key user password-file metrics-port http-port election-timeout key-prefix no-discover";
 
-/// Groups the flags in `--help` under headings. Each entry is `(marker, heading, flags)`. If a
-/// command has the flag `marker`, its help lists `flags` under `heading`.
+/// Groups the flags in `--help` under headings. Each entry is `(marker, heading, flags)`. `marker`
+/// is a flag that selects the commands to which the entry applies. Those commands list the
+/// space-separated `flags` under `heading`.
 const TOPICS: &[(&str, &str, &str)] = &[
     ("listen", "Cluster", "id id-map cluster listen control advertise-control peers join bootstrap bootstrap-once"),
     ("listen", "Security", "token-file tls-ca tls-cert tls-key insecure-i-know chaos enable-chaos"),
@@ -114,8 +115,8 @@ const MAIN_OPTIONS: &str = "Options:
 
 Use --help for all options, and `raft-tui <COMMAND> --help` for a command.";
 
-/// Adds headings and examples to a command and its subcommands. `path` is its name after
-/// `raft-tui`.
+/// Adds help headings and examples to `command` and its subcommands. `path` contains the words
+/// between `raft-tui` and the command's arguments, such as `trace check`.
 fn arrange(mut command: Command, path: &str) -> Command {
     let has = |flag: &str| command.get_arguments().any(|arg| arg.get_long() == Some(flag));
     let topics: Vec<_> = TOPICS.iter().filter(|(marker, ..)| has(marker)).collect();

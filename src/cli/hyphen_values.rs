@@ -10,10 +10,11 @@ use clap::{Arg, Command};
 
 use crate::model::grammar::Grammar;
 
-/// The subcommands whose operands are an operation with keys and values.
+/// The subcommands whose positional arguments spell out an operation, such as `SET key value`.
 const TAKE_OPERATIONS: [&str; 3] = ["submit", "read", "ctl"];
 
-/// Looks up the flag in an argument. Also returns whether the argument includes the flag's value.
+/// Returns the flag of `command` that `word` refers to, if any. The boolean is true if `word` also
+/// contains the value, as in `--output=json`.
 fn flag<'a>(command: &'a Command, word: &str) -> Option<(&'a Arg, bool)> {
     let (name, has_value) = word.split_once('=').map_or((word, false), |(name, _)| (name, true));
     command.get_arguments().find_map(|arg| {
@@ -21,8 +22,9 @@ fn flag<'a>(command: &'a Command, word: &str) -> Option<(&'a Arg, bool)> {
             let mut names = arg.get_long().into_iter().chain(arg.get_all_aliases().unwrap_or_default());
             return names.any(|known| known == long).then_some((arg, has_value));
         }
-        // Text attached to a short flag must be a valid value for it. `-ojson` means `-o json`, but
-        // `-old` is not a flag.
+        // A word counts as a short flag with an attached value only if that value is valid. For
+        // example, `-ojson` means `-o json`. `-old` is not a flag, because `ld` is not a valid
+        // value for `-o`.
         let value = name.strip_prefix('-')?.strip_prefix(arg.get_short()?)?;
         let choices = arg.get_possible_values();
         let fits = value.is_empty() || choices.is_empty() || choices.iter().any(|choice| choice.matches(value, true));

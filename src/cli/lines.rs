@@ -29,7 +29,7 @@ use crate::tui::glyphs::{self, Glyphs};
 use crate::util::text::{clip, is_safe, utc};
 use crate::util::units::{clock, counted};
 
-/// The maximum display width of the command that a response echoes.
+/// Each response repeats its command. The command is clipped to this many terminal cells.
 const COMMAND_CELLS: usize = 400;
 
 /// The format of output lines.
@@ -238,8 +238,8 @@ impl LineFormat {
     }
 }
 
-/// Returns an input line for display. Control and invisible characters are escaped so that the line
-/// still parses to the same operation.
+/// Returns an input line for display, with control and invisible characters escaped. If the line is
+/// valid, the escaped form parses to the same operation.
 fn echo(input: &InputLine, commands: &'static dyn CommandSet) -> String {
     let typed = input.text.trim();
     if is_safe(typed) {
@@ -249,7 +249,8 @@ fn echo(input: &InputLine, commands: &'static dyn CommandSet) -> String {
     grammar.parse(typed).map_or_else(|_| safe(typed), |operation| grammar.print(&operation))
 }
 
-/// Serializes a value. This cannot fail, because the output types have only string keys.
+/// Serializes a value as JSON. This cannot fail, because all maps in the output types have string
+/// keys.
 fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }

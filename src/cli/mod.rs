@@ -244,8 +244,8 @@ impl Arguments {
         preferences: &Preferences,
     ) -> Result<Self, Exit> {
         let line = help::with_flags_for_words(line.into_iter().map(Into::into).collect());
-        // `check` must report usage errors as UNKNOWN on standard output, where monitoring systems
-        // look.
+        // `check` acts as a monitoring plugin. Monitoring systems read only standard output, so it
+        // must report usage errors there, with the state UNKNOWN.
         let is_plugin =
             line.get(1).is_some_and(|word| word == "check") && !line.iter().any(|word| word == "--sysexits");
         let mut command = preferences.set_defaults(with_lenient_values(definition()));
@@ -297,7 +297,8 @@ impl Arguments {
             Some(dir) => Disks::Directory(dir.clone()),
             None => Disks::Temporary,
         };
-        // Scenes need frequent snapshots, so that the audience does not wait for one.
+        // With `--present`, take snapshots more often, so that a scene never keeps the audience
+        // waiting for one.
         let limit = if self.present.is_some() { drill::SNAPSHOT_ENTRIES } else { u64::MAX };
         let snapshot_entries = self.snapshot_entries.min(limit);
         Spec {
@@ -335,7 +336,8 @@ fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsStrin
     Some(Exit::Usage)
 }
 
-/// Replaces the standard library's message for an invalid number with one that has an example.
+/// If clap failed to parse an integer, replaces the terse `ParseIntError` message with one that
+/// shows an example. Other errors are returned unchanged.
 fn explain_invalid_number(error: clap::Error) -> clap::Error {
     let is_invalid_number =
         std::error::Error::source(&error).is_some_and(<dyn std::error::Error>::is::<std::num::ParseIntError>);
@@ -350,7 +352,8 @@ fn explain_invalid_number(error: clap::Error) -> clap::Error {
     clap::Error::raw(ErrorKind::ValueValidation, message)
 }
 
-/// Makes an error name the environment variable instead of the flag, if the value came from there.
+/// If an invalid value came from an environment variable, rewrites `error` to mention that variable
+/// instead of the flag.
 fn blame_variable(mut error: clap::Error, line: &[OsString]) -> clap::Error {
     fn variable(command: &clap::Command, flag: &str) -> Option<String> {
         let local = command.get_arguments().find(|arg| arg.get_long() == Some(flag)).and_then(clap::Arg::get_env);
@@ -386,8 +389,8 @@ fn first_line(text: &str) -> String {
     sanitize_str(&(first.to_owned() + &more.unwrap_or_default()))
 }
 
-/// Accepts choices in any letter case, and treats an empty variable such as `RAFT_TUI_NAME=` as
-/// unset.
+/// Makes clap accept a flag's predefined values in any letter case. Also makes it ignore empty
+/// environment variables, such as `RAFT_TUI_NAME=`.
 fn with_lenient_values(command: clap::Command) -> clap::Command {
     let is_empty = |name: &OsStr| std::env::var_os(name).is_some_and(|value| value.to_string_lossy().trim().is_empty());
     let command = command.mut_args(|arg| if arg.get_env().is_some_and(is_empty) { arg.env(None) } else { arg });
@@ -481,11 +484,12 @@ fn with_preferences(arguments: Arguments, line: &[OsString]) -> Result<Arguments
     Ok(arguments)
 }
 
-/// Makes new files private to their owner, and forbids core dumps: memory holds tokens and keys.
+/// Makes new files private to their owner. Also disables core dumps, which would expose the tokens
+/// and keys in memory.
 fn restrict_permissions() {
     USER_UMASK.get_or_init(|| rustix::process::umask(Mode::RWXG | Mode::RWXO));
     let none = Rlimit { current: Some(0), maximum: Some(0) };
-    // Errors are ignored, because some systems do not allow changing this limit.
+    // Ignore errors, because some systems do not allow changing the core dump limit.
     let _ = setrlimit(Resource::Core, none);
 }
 

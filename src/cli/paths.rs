@@ -1,7 +1,8 @@
-//! Every path on the command line, and the checks that run on them before a command starts.
+//! Validates the file paths on the command line before a command starts.
 //!
-//! An output must be writable, must not be an input or another output, and may replace only an
-//! earlier output of the same kind. A test fails if a new path argument is missing from [`PATHS`].
+//! An output path must be writable, and must differ from all other input and output paths. It may
+//! overwrite only an earlier output of the same kind. A test fails if a new path argument is
+//! missing from [`PATHS`].
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -18,8 +19,7 @@ use PathRole::{Appended, Directory, Input, Location, Output, OutputFile};
 /// Strings that appear near the start of a file if raft-tui has written it.
 pub type Signature = &'static [&'static str];
 
-/// How many bytes of an existing file are searched for a `Signature`, which shows that raft-tui
-/// wrote the file.
+/// How many bytes at the start of an existing file are searched for a `Signature`.
 const SIGNATURE_BYTES: u64 = 2_048;
 
 pub(super) const RECORDING: Signature = &["raft-tui recording\n"];
@@ -39,7 +39,8 @@ pub enum PathRole {
     Appended,
     /// The command creates the directory and writes files into it.
     Directory,
-    /// The command stores, executes or validates the path itself. `-` is not allowed.
+    /// The command needs an actual path, which it stores, executes or validates. It does not accept
+    /// `-` for a standard stream.
     Location,
 }
 
@@ -58,8 +59,8 @@ const PATHS: &[(&str, &str, PathRole)] = &[
     ("sim", "trace", Output(TRACE)),
     ("sim", "history", Output(HISTORY)),
     ("load", "history", Output(HISTORY)),
-    // An existing file's format need not be recognized, because `snapshot save` overwrites a file
-    // only with `--force`.
+    // A signature identifies an earlier output as safe to overwrite. `snapshot save` needs none,
+    // because it overwrites a file only with `--force`.
     ("snapshot save", "file", Output(&[])),
     ("snapshot inspect", "file", Input),
     ("snapshot restore", "file", Input),
@@ -113,7 +114,7 @@ struct NamedPath {
 pub(crate) struct CommandPaths(Vec<NamedPath>);
 
 impl CommandPaths {
-    /// Collects the paths of a parsed command line.
+    /// Collects the file paths that appear in the arguments of a parsed command line.
     pub(super) fn of(mut command: &Command, mut matches: &ArgMatches) -> Self {
         let mut paths = Self::default();
         let mut names = Vec::new();
@@ -138,7 +139,8 @@ impl CommandPaths {
         self.0.push(NamedPath { name: name.to_owned(), path: path.to_owned(), role });
     }
 
-    /// Whether an output goes to standard output. Messages then go to standard error.
+    /// Returns whether one of the output files is standard output. If so, other messages must go to
+    /// standard error.
     pub(super) fn claims_stdout(&self) -> bool {
         self.0.iter().any(NamedPath::claims_stdout)
     }
@@ -196,7 +198,8 @@ impl NamedPath {
     }
 }
 
-/// An absolute path without links, for comparing paths that may not exist yet.
+/// Returns `path` as an absolute path with symbolic links resolved, so that paths can be compared.
+/// Unlike with `canonicalize`, the path need not exist.
 pub(super) fn resolved(path: &Path) -> PathBuf {
     let path = std::path::absolute(durable::link_target(path)).unwrap_or_else(|_| path.to_owned());
     let from = |base: &Path| Some(base.canonicalize().ok()?.iter().chain(path.strip_prefix(base).ok()?).collect());
@@ -218,8 +221,8 @@ pub(super) fn check_file(path: &Path, signature: Signature) -> io::Result<()> {
         let message = format!("the directory {} does not exist; create it first", directory.display());
         return Err(io::Error::new(io::ErrorKind::NotFound, message));
     }
-    // The directory must be writable to create a file. A recording always creates one, because it
-    // is written to a temporary file and then renamed.
+    // Creating a file requires a writable directory. So does replacing a recording, because it is
+    // written to a temporary file and then renamed.
     if !path.exists() || signature == RECORDING {
         durable::check_directory(directory)?;
     }
@@ -241,8 +244,8 @@ fn start_of(path: &Path) -> io::Result<Vec<u8>> {
     Ok(start)
 }
 
-/// Fails if appending would corrupt the file. Other existing files are allowed, because a log may
-/// be shared with other programs.
+/// Fails if the file is a key, certificate, recording or backup, which appending would corrupt. Any
+/// other file is accepted, because a log may be shared with other programs.
 fn check_appendable(path: &Path) -> io::Result<()> {
     let start = if path.is_file() { start_of(path).unwrap_or_default() } else { Vec::new() };
     if [b"-----BEGIN ".as_slice(), RECORDING[0].as_bytes(), &crate::storage::backup::MAGIC]

@@ -36,7 +36,8 @@ const QUEUE_CAPACITY: usize = 4_096;
 const RESERVED_FOR_RESPONSES: usize = 16;
 /// On a normal exit, stopping the cluster and flushing the output may each take this long.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The timeout for stopping the cluster after a signal, when the program must exit within a second.
+/// The timeout for stopping the cluster after a signal. It is short because the program must then
+/// exit within a second.
 const INTERRUPTED_STOP_TIMEOUT: Duration = Duration::from_millis(550);
 /// The timeout for flushing the output after a signal.
 const INTERRUPTED_WRITE_TIMEOUT: Duration = Duration::from_millis(200);
@@ -164,8 +165,8 @@ impl Plain {
         if let Some(message) = self.unconfirmed(&operation) {
             return self.refuse(&input_line, &message);
         }
-        // These operations never finish while the clock is stopped. Commands run one at a time, so
-        // they would also block `resume`.
+        // Refuse operations that cannot finish while the cluster's clock is stopped. Commands run
+        // one at a time, so such an operation would also block the `resume` that it waits for.
         let takes_time = matches!(
             operation,
             Operation::Submit { .. } | Operation::Read { .. } | Operation::Load { duration_us: Some(_), .. }
@@ -181,8 +182,8 @@ impl Plain {
         }
     }
 
-    /// Returns an error message for a risky membership change on an existing cluster, because plain
-    /// mode cannot ask for confirmation.
+    /// Returns an error message if `operation` is a risky membership change on an attached cluster.
+    /// Such a change needs confirmation, for which plain mode cannot prompt.
     fn unconfirmed(&self, operation: &Operation) -> Option<String> {
         let view = self.view.borrow();
         if !matches!(operation, Operation::Members(_)) || view.session.hosting != Hosting::Attached {
@@ -283,7 +284,8 @@ impl Plain {
             _ if has_violation => Exit::Violation,
             Ok(Ok(Err(error))) if !broken_pipe(&error) => Exit::Io,
             _ if failed => Exit::Failed,
-            // A closed output is a failure, because the remaining commands were not run.
+            // The output was closed before the input ended. Report a failure, because the remaining
+            // commands did not run.
             _ if ending == EndReason::OutputClosed => Exit::Io,
             _ => Exit::Success,
         }
@@ -318,7 +320,8 @@ pub(super) enum ReadLine {
 async fn next_command(output: &mpsc::Sender<String>, commands: &mut mpsc::Receiver<ReadLine>) -> Option<ReadLine> {
     match output.reserve_many(RESERVED_FOR_RESPONSES).await {
         Ok(permits) => drop(permits),
-        // The caller's `select!` detects the closed output in another branch.
+        // The output is closed. Wait forever, because another branch of the caller's `select!`
+        // handles that.
         Err(_) => std::future::pending().await,
     }
     commands.recv().await

@@ -37,8 +37,8 @@ pub(crate) struct Preferences {
     /// Flags and their values, as on the command line.
     flags: Vec<(&'static str, String)>,
     pub keymap: Keymap,
-    /// Errors for settings that cannot work. `config check` fails on them. The dashboard only
-    /// warns, because earlier releases accepted these settings.
+    /// Errors for settings that parse but cannot work. They make `raft-tui config check` fail. The
+    /// dashboard only shows a warning, because earlier releases accepted such settings.
     pub problems: Vec<ConfigError>,
 }
 

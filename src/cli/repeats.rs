@@ -1,7 +1,7 @@
 //! Collapses repeated events in text output, such as the pre-votes of an isolated node.
 //!
-//! Events with the same kind, node and term form a series, which ends at any other event of that
-//! node. Only events 1, 4, 16 and so on of a series are printed, followed by the final count. JSON
+//! Events with the same kind, node and term form a series. A different event from that node ends
+//! the series. Only the 1st, 4th, 16th and so on are printed, followed by the final count. JSON
 //! output includes every event.
 
 use std::collections::BTreeMap;
@@ -86,8 +86,8 @@ impl EventCollapser {
         lines
     }
 
-    /// Stops tracking all repeating events, and returns a line for each final count that has not
-    /// been printed yet.
+    /// Ends every series of repeated events. Returns a line with the final count of each series,
+    /// unless that count was already printed.
     pub(crate) fn finish(&mut self) -> Vec<String> {
         self.end(None)
     }

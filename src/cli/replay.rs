@@ -112,8 +112,9 @@ fn recording_from_traces(paths: &[PathBuf]) -> anyhow::Result<Recording> {
     Ok(traces.into_recording())
 }
 
-/// Parses a position in a recording: an offset from its start, or an event timestamp such as
-/// `00:01.230`. The two differ if the cluster's clock was slowed down or stopped.
+/// Parses a position in a recording. A plain duration is an offset from the start of the recording,
+/// while a timestamp such as `00:01.230` is in cluster time. The two time scales differ if the
+/// cluster's clock was slowed down or stopped.
 pub(super) fn parse_position(text: &str) -> Result<Seek, ValueError> {
     let us = values::duration(text)?;
     Ok(if text.contains(':') && text.contains('.') { Seek::At(us) } else { Seek::By((us / 1_000).cast_signed()) })

@@ -89,8 +89,8 @@ fn parse(path: &Path, text: &str) -> Result<Scene, ConfigError> {
     file::parse(text).map_err(|error| with_line(path, text, error, catalog::SCENES))
 }
 
-/// Loads scenes by name or path, or all built-in scenes if the list is empty. If a built-in scene
-/// continues the previous one, both are loaded.
+/// Loads scenes by name or path, or all built-in scenes if `requested` is empty. If a built-in
+/// scene continues from its predecessor in the catalog, the predecessor is loaded too.
 pub(crate) fn find(requested: &[String]) -> anyhow::Result<Vec<Scene>> {
     let built_in = |(name, text): &(&str, &str)| parse(Path::new(name), text);
     if requested.is_empty() {
@@ -176,7 +176,7 @@ fn follow(file: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
     let mut shown = None;
     while !super::stdio::is_reader_gone() {
         let text = read_settings_file(file)?;
-        // The file is briefly empty while it is being rewritten.
+        // Ignore empty contents, because the file is briefly empty while it is being rewritten.
         if !text.is_empty() && shown.as_ref() != Some(&text) {
             let clear = if std::io::stdout().is_terminal() { CLEAR } else { "" };
             let lines: Vec<_> = text.lines().map(crate::util::text::safe).collect();
@@ -197,7 +197,8 @@ pub(crate) fn play(
     simulate(seed, async |session| rehearse(session, Arc::clone(scenes)).await.map(drop))
 }
 
-/// Runs `play` on a simulated cluster like that of `--present`, in virtual time.
+/// Runs `play` on a simulated five-node cluster in virtual time. The settings match those of
+/// `raft-tui --present`.
 fn simulate<T>(seed: u64, play: impl AsyncFnOnce(Session) -> T) -> anyhow::Result<T> {
     let spec = Spec { seed, snapshot_entries: SNAPSHOT_ENTRIES, keep_entries: SNAPSHOT_ENTRIES / 10, ..Spec::new(5) };
     in_virtual_time(async {

@@ -31,7 +31,7 @@ impl ShutdownSignal {
         Self(None)
     }
 
-    /// Returns a sender that triggers the shutdown, and the signal itself.
+    /// Creates a shutdown signal, together with the sender that triggers it.
     pub(crate) fn new() -> (watch::Sender<bool>, Self) {
         let (trigger, requested) = watch::channel(false);
         (trigger, Self(Some(requested)))
@@ -55,8 +55,8 @@ impl ShutdownSignal {
     }
 }
 
-/// Requests shutdown on the first termination signal. After a second signal or the grace period,
-/// the process exits with the code `forced`.
+/// Requests shutdown on the first termination signal. If a second signal arrives or `grace_period`
+/// passes, the process exits immediately with the code `forced`.
 pub(super) fn shutdown_on_signal(grace_period: Duration, forced: Exit) -> anyhow::Result<ShutdownSignal> {
     let (trigger, end) = ShutdownSignal::new();
     let first = termination_signal().context("installing signal handlers")?;

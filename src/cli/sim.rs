@@ -26,18 +26,19 @@ use crate::sim::{Limits, Profile, RunPlan, RunReport, Situation, World};
 use crate::util::sync::lock;
 use crate::util::text::nearest;
 
-/// A batch with at least this many seeds must hit every coverage point.
+/// A batch with at least this many seeds must reach every situation that the simulator tracks for
+/// coverage.
 const SEEDS_FOR_FULL_COVERAGE: u64 = 2_000;
 
-/// The maximum number of runs for shrinking one seed.
+/// The maximum number of simulation runs spent on shrinking a failing seed to a minimal case.
 const SHRINKING_RUNS: u64 = 600;
 
 /// How long to search for a seed that detects a mutant.
 #[cfg(feature = "mutants")]
 const MUTANT_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// Shrinking removes the faults that a failing run does not need. The median number of faults left
-/// must not exceed this.
+/// A failing run is shrunk by removing the faults that are not needed to reproduce the failure.
+/// This limits the median number of faults per shrunk run.
 #[cfg(feature = "mutants")]
 const MEDIAN_FAULTS_MAX: usize = 15;
 
@@ -172,8 +173,8 @@ impl SimArguments {
         self.profile.unwrap_or(ProfileName::Everything)
     }
 
-    /// Returns the plan for random faults and clients with `--screen`, or `None` if no flag asks
-    /// for them.
+    /// Returns the settings for generating random faults and clients in a `--screen` run. Returns
+    /// `None` if no flag requests them.
     fn seed_plan(&self) -> Option<SeedPlan> {
         let limits = self.limits();
         let is_wanted = self.profile.is_some() || limits != Limits { nodes: limits.nodes, ..Limits::default() };
@@ -324,7 +325,7 @@ fn run_recorded(arguments: &SimArguments, out: &mut (dyn Write + Send)) -> anyho
 #[cfg(not(feature = "mutants"))]
 const fn choose(_name: Option<&String>) {}
 
-/// Activates the mutant with this ID, or none.
+/// Activates the mutant (deliberate bug) with this ID. `None` deactivates all mutants.
 #[cfg(feature = "mutants")]
 fn choose(id: Option<&String>) {
     let mutant = CATALOG.iter().find(|mutant| id.is_some_and(|id| id == mutant.id));
@@ -337,8 +338,8 @@ fn run_mutants(_arguments: &SimArguments, _names: &[String], out: &mut dyn Write
     Ok(Exit::Usage)
 }
 
-/// Returns the failing run with the lowest seed. The search is limited by `--seeds` if that is
-/// above one, and otherwise by time.
+/// Returns the failing run with the lowest seed. If `--seeds` is greater than one, that many seeds
+/// are tried. Otherwise, the search continues until `MUTANT_TIMEOUT`.
 #[cfg(feature = "mutants")]
 fn first_failure(arguments: &SimArguments) -> Option<RunReport> {
     let started = Instant::now();

@@ -1,8 +1,8 @@
-//! Standard output and standard error for commands that must finish their work.
+//! Standard output and standard error that tolerate a closed pipe.
 //!
-//! A reader may leave early, as `head` does. Writes then succeed and go nowhere, so the command
-//! still writes its files and exits with its own code. Commands that never exit on their own wait
-//! for [`reader_gone`] instead.
+//! The reading process may exit early, as `head` does. Further output is then silently discarded,
+//! so the command still writes its files and returns its normal exit code. Commands that would
+//! otherwise run forever stop when [`reader_gone`] completes.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -53,7 +53,8 @@ impl Write for Printer {
     }
 }
 
-/// Flushes standard output, and returns the first write error unless the reader closed the stream.
+/// Flushes standard output, and returns the first write error. Errors are ignored if the reader has
+/// closed the stream.
 pub(super) fn finish() -> io::Result<()> {
     Printer::Stdout.flush()?;
     let failure = lock(&FAILURE).take();

@@ -1,8 +1,10 @@
 //! Resolves the target cluster and the access level from flags, environment variables and contexts.
 //!
-//! Addresses come from the first of: the command line, `--context`, `RAFT_TUI_ENDPOINTS`,
-//! `RAFT_TUI_CONTEXT` and the current context. Any other setting comes from its flag, then its
-//! variable, and then the context, if a context is named or supplies the addresses.
+//! Addresses come from these sources, in order of precedence: the command line, `--context`,
+//! `RAFT_TUI_ENDPOINTS`, `RAFT_TUI_CONTEXT` and the current context.
+//!
+//! For other settings, a flag overrides an environment variable, which overrides the context. A
+//! context applies only if it was named explicitly or supplies the addresses.
 //!
 //! The dashboard and all subcommands share this logic. Secrets are never taken from the command
 //! line, and their files must be readable only by their owner.
@@ -106,12 +108,12 @@ pub(crate) fn name(text: &str) -> Result<String, String> {
 pub struct Environment {
     /// `RAFT_TUI_ENDPOINTS`, separated by commas.
     pub endpoints: Vec<String>,
-    /// `RAFT_TUI_CONTEXT`.
+    /// The context name from `RAFT_TUI_CONTEXT`.
     pub context: Option<String>,
 }
 
 impl Environment {
-    /// Reads the variables of this process.
+    /// Reads the values from this process's environment.
     pub(crate) fn from_process() -> Self {
         let variable = |name: &str| env::var_os(name).map(|value| value.to_string_lossy().trim().to_owned());
         let text = |name: &str| variable(name).filter(|value| !value.is_empty());
@@ -133,7 +135,7 @@ pub struct ClusterTarget {
     pub context: Option<String>,
 }
 
-/// Which token of a file to use.
+/// Selects a token from a file that contains several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TokenChoice {
     /// The least privileged token that grants the given access level.
@@ -220,8 +222,8 @@ impl ClusterTarget {
         set.flat_map(|(flag, value)| [Some(flag.to_owned()), value]).flatten().collect()
     }
 
-    /// Returns the access level for an external engine. Such a cluster has no raft-tui token to
-    /// limit access, so changing it requires an explicit `--access`.
+    /// Returns the access level for a cluster of an external engine. No raft-tui token limits
+    /// access to such a cluster, so it is read-only unless the user passes `--access`.
     pub(super) fn engine_access(&self, choice: TokenChoice) -> Result<Access, NotAllowed> {
         let granted = self.cluster.access.map_or(Access::Viewer, Access::from);
         match choice {
@@ -295,7 +297,8 @@ pub(crate) fn check_cluster(cluster: &ClusterContext) -> Result<(), TargetError>
     cluster.endpoints.iter().try_for_each(|endpoint| check_endpoint(endpoint))
 }
 
-/// Checks a control address, or `lab:N`.
+/// Validates an endpoint. It must be a node's control address, or `lab:N` for a new in-process
+/// cluster of `N` nodes.
 fn check_endpoint(endpoint: &str) -> Result<(), TargetError> {
     match endpoint.strip_prefix("lab:") {
         Some(nodes) if nodes.parse().is_ok_and(|nodes: u64| (1..=25).contains(&nodes)) => Ok(()),

@@ -50,7 +50,7 @@ pub(crate) enum TelemetryError {
         "`{text}` is not a log level; write error, warn, info, debug or trace, or a list such as info,raft_tui::node=debug"
     )]
     Level {
-        /// The sanitized input.
+        /// The invalid log level, sanitized for display.
         text: String,
     },
     /// A `tracing` subscriber is already installed.
@@ -79,7 +79,8 @@ const DEFAULT_NAME: &str = "raft-tui.log";
 struct LogFile {
     file: File,
     bytes: u64,
-    /// The path, if raft-tui rotates this file. Files with custom names are left to logrotate.
+    /// The file's path if raft-tui rotates it, and otherwise `None`. Only a log with the default
+    /// name is rotated. Others are left to logrotate.
     rotated: Option<PathBuf>,
 }
 
@@ -154,20 +155,21 @@ impl Telemetry {
         Ok(Self { sink, guard })
     }
 
-    /// Appends the buffered lines and all later lines to `file`. This is a separate step because a
-    /// data directory must be validated before a log is created in it.
+    /// Starts logging to `file`, beginning with the lines buffered so far. The file is not opened
+    /// when logging starts, because it may be in a data directory that has yet to be validated.
     pub(crate) fn open(&self, file: &Path) -> Result<(), TelemetryError> {
         let failed = |source| TelemetryError::Open { path: file.to_owned(), source };
         // The log may contain client values, so only its owner may read it.
         let mut options = OpenOptions::new();
         options.create(true).append(true).mode(0o600);
         if file == default_file(None) {
-            // Do not follow symbolic links, because the name is predictable and the directory is
-            // shared.
+            // The log has a predictable name in the shared temporary directory. Another user could
+            // plant a symbolic link there, so do not follow links.
             options.custom_flags(rustix::fs::OFlags::NOFOLLOW.bits().cast_signed());
             remove_stale_logs(&durable::temp_dir());
         }
-        // Under systemd, standard error is a socket, which cannot be opened by its name.
+        // Duplicate standard error instead of opening `/dev/stderr`. Under systemd, it is a socket,
+        // which cannot be opened by path.
         let opened = if is_stderr(file) {
             io::stderr().as_fd().try_clone_to_owned().map(File::from)
         } else {
@@ -188,13 +190,14 @@ impl Telemetry {
         drop(guard);
         let is_open = matches!(&*sink.lock(), Sink::File(_));
         if is_open && succeeded {
-            // The temporary file does not exist if another log file was used.
+            // Remove the default temporary log. Ignore errors, because it does not exist if logs
+            // went to another file.
             let _ = std::fs::remove_file(default_file(None));
         }
     }
 }
 
-/// Whether a log file stands for standard error.
+/// Returns whether the log path means standard error, which is true of `-` and `/dev/stderr`.
 pub(super) fn is_stderr(file: &Path) -> bool {
     crate::util::input::is_stdio(file) || file == Path::new("/dev/stderr")
 }
@@ -203,7 +206,8 @@ pub(super) fn is_stderr(file: &Path) -> bool {
 pub(crate) fn parse_level(text: &str) -> Result<Targets, TelemetryError> {
     let invalid = || TelemetryError::Level { text: sanitize_str(text) };
     let text = text.replace(' ', "");
-    // Reject unknown words, which `Targets` would treat as module names to log in full.
+    // Reject bare words that are not log levels. `Targets` would take such a word as a module name,
+    // and enable all levels for that module.
     let is_level = |part: &str| !part.is_empty() && part.parse::<tracing_subscriber::filter::LevelFilter>().is_ok();
     let is_valid = |part: &str| part.contains('=') || is_level(part);
     if !text.split(',').all(is_valid) {
@@ -228,7 +232,8 @@ fn temporary_file(directory: &Path, uid: u32) -> PathBuf {
     if is_taken { directory.join(format!("raft-tui-{pid}-{uid}.log")) } else { path }
 }
 
-/// The process id in a name from [`temporary_file`], or `None` for any other name.
+/// Extracts the process ID from a file name that [`temporary_file`] generated. Returns `None` for
+/// any other name.
 fn pid_of_temporary_file(name: &str, uid: u32) -> Option<i32> {
     let stem = name.strip_prefix("raft-tui-")?.strip_suffix(".log")?;
     stem.strip_suffix(&format!("-{uid}")).unwrap_or(stem).parse().ok()
@@ -237,7 +242,8 @@ fn pid_of_temporary_file(name: &str, uid: u32) -> Option<i32> {
 /// How long the temporary log of a failed run is kept.
 const RETENTION: Duration = Duration::from_hours(24);
 
-/// Removes this user's old temporary logs whose processes have exited.
+/// Removes this user's temporary logs that are older than `RETENTION`, unless the process that
+/// wrote them is still running.
 pub(crate) fn remove_stale_logs(dir: &Path) {
     for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
         let name = entry.file_name();
@@ -256,8 +262,9 @@ pub(crate) fn remove_stale_logs(dir: &Path) {
 
 /// Installs a hook that logs panics. Must be called on the dashboard's thread.
 ///
-/// A panic on that thread also calls `restore`, and prints the log path to standard error. A panic
-/// on another thread is only logged, because it halts just one node.
+/// If that thread panics, the hook also calls `restore` to reset the terminal, and prints the log
+/// path to standard error. A panic on another thread is only logged, because it halts just one
+/// node.
 pub fn install_panic_hook(log_file: PathBuf, restore: impl Fn() + Send + Sync + 'static) {
     let ui_thread = std::thread::current().id();
     std::panic::set_hook(Box::new(move |panic| {
@@ -289,14 +296,16 @@ where
         SystemTime.format_time(&mut out)?;
         let mut fields = Fields::default();
         event.record(&mut fields);
-        // Events from the `log` crate have their target in a field.
+        // Events forwarded from the `log` crate carry their real target in a field, so prefer that
+        // to the metadata's target.
         let metadata = event.metadata();
         let target = fields.log_target.as_deref().unwrap_or_else(|| metadata.target());
         writeln!(out, " {:>5} {}: {}{}", metadata.level(), safe(target), fields.message, fields.others)
     }
 }
 
-/// Forwards fjall's background errors to the store, because fjall only logs them.
+/// A `tracing` layer that passes errors from fjall, the storage engine, to the store. fjall only
+/// logs the failures of its background threads, so the store would otherwise miss them.
 struct DatabaseErrors;
 
 impl<S: Subscriber> Layer<S> for DatabaseErrors {

@@ -9,8 +9,8 @@ use toml_edit::{DocumentMut, Item, TableLike};
 
 use crate::util::{durable, input, output};
 
-/// Takes an exclusive lock until the returned file is dropped. The lock is on the directory,
-/// because an edit replaces the file.
+/// Locks the file at `path` for editing, until the returned handle is dropped. An edit replaces the
+/// file, which would defeat a lock on the file itself, so its directory is locked instead.
 pub(super) fn lock(path: &Path) -> io::Result<File> {
     let target = durable::link_target(path);
     durable::create_dir_all(durable::parent(&target))?;
@@ -20,7 +20,8 @@ pub(super) fn lock(path: &Path) -> io::Result<File> {
     Ok(directory)
 }
 
-/// Applies the difference between two serialized versions of the settings to the file.
+/// Edits the TOML file at `path`. `old` and `new` are the serialized settings before and after a
+/// change, and only their differences are written.
 pub(super) fn update(path: &Path, old: &str, new: &str) -> anyhow::Result<()> {
     anyhow::ensure!(!output::is_stream(path), "it is not a regular file");
     let text = if path.exists() { input::read_text(path, input::SETTINGS)? } else { String::new() };
@@ -40,8 +41,9 @@ pub(super) fn update(path: &Path, old: &str, new: &str) -> anyhow::Result<()> {
     Ok(std::fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(mode))?)
 }
 
-/// Applies the changes from `old` to `new` to a table. Returns the comments above removed keys,
-/// which may include the heading of the file.
+/// Edits `table` according to the differences between `old` and `new`. Returns the comments that
+/// preceded removed keys. The caller keeps them, because they may include the file's header
+/// comment.
 fn apply(table: &mut dyn TableLike, old: &dyn TableLike, new: &dyn TableLike) -> String {
     let mut orphaned = String::new();
     for (key, _) in old.iter().filter(|(key, _)| !new.contains_key(key)) {

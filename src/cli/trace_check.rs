@@ -39,14 +39,15 @@ pub enum TraceCommand {
     },
 }
 
-/// Splits a trace path into its base path and a number that says which start of the node wrote it.
-/// The number is 1 for `run.n1`, and 2 for `run.n1.2`.
+/// Splits a trace path into its base path and its start number. A node writes `run.n1` on its first
+/// start (1), and `run.n1.2` on its second (2).
 fn split_start_number(path: &Path) -> (PathBuf, u64) {
     let number = path.extension().and_then(OsStr::to_str).and_then(|ending| ending.parse().ok());
     number.map_or_else(|| (path.to_owned(), 1), |number| (path.with_extension(""), number))
 }
 
-/// Expands directories into their files, and sorts each node's files by start number.
+/// Replaces each directory in `paths` with its files. A node writes one trace file each time it
+/// starts, and those files are sorted in start order.
 pub(super) fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for path in paths {
@@ -71,8 +72,8 @@ pub(super) fn not_a_trace(message: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message)
 }
 
-/// Calls `visit` for each line until it returns `Some`. The arguments are the line's number, its
-/// text, and whether it ends with a newline.
+/// Calls `visit` for each line of the file, stopping as soon as it returns `Some`. `visit` receives
+/// the line's number, its text, and whether it ends with a newline.
 pub(super) fn each_line<T>(
     path: &Path,
     mut visit: impl FnMut(u64, &str, bool) -> anyhow::Result<Option<T>>,

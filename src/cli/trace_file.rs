@@ -73,13 +73,13 @@ impl TraceFile {
                     }
                     std::thread::sleep(START_POLL_INTERVAL);
                 }
-                // Pipes and terminals cannot be truncated.
+                // Truncate only regular files, because `set_len` fails on pipes and terminals.
                 if file.metadata()?.is_file() {
                     file.set_len(0)?;
                 }
                 let mut file = BufWriter::new(file);
                 let written = write_lines(&mut file, &queue, &done);
-                // Also record any lines that were dropped just before the end.
+                // If trace lines were dropped just before the end, write the gap markers for them.
                 written.and_then(|()| write_all(&mut file, &sink.last_gaps())).and_then(|()| file.flush())
             }
         });
@@ -91,7 +91,8 @@ impl TraceFile {
         self.sink.clone()
     }
 
-    /// Returns the signal to trigger once the nodes have started.
+    /// Returns the signal that lets the writer thread begin. The caller must trigger it once the
+    /// nodes have started.
     pub(crate) fn start_signal(&self) -> StartSignal {
         self.started.clone()
     }
@@ -110,7 +111,8 @@ fn write_lines(file: &mut impl Write, queue: &Receiver<TraceLine>, done: &Atomic
         match queue.recv_timeout(POLL_INTERVAL) {
             Ok(line) => {
                 write_all(file, &[line])?;
-                // Limit the batch, so that a busy node cannot prevent shutdown.
+                // Write a limited number of lines before checking `done` again. Otherwise, a busy
+                // node could prevent shutdown.
                 for line in queue.try_iter().take(QUEUE_CAPACITY) {
                     write_all(file, &[line])?;
                 }

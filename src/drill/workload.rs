@@ -23,7 +23,8 @@ pub(crate) trait Workload: Send + Sync + 'static {
     /// The state kept while an operation is in flight.
     type Pending: Send;
 
-    /// Returns the operation that `client` was scheduled to send at `due`, or `None` to stop it.
+    /// Returns the next operation for `client`, or `None` to stop that client. `due` is the
+    /// operation's scheduled start time.
     fn begin(&self, client: usize, due: Instant) -> Option<(Operation, Self::Pending)>;
 
     /// Records the outcome of an operation.

@@ -1,7 +1,7 @@
 //! Attaches to a cluster that is already running, and discovers its members from any one node.
 //!
-//! The session is read-only until the user runs `arm`. It cannot start, pause or kill processes,
-//! although it can ask a node to crash.
+//! The session is read-only until the user enables changes with the `arm` command. Even then, the
+//! session cannot start, pause or kill processes, although it can ask a node to crash.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -82,7 +82,8 @@ pub struct AttachSpec {
     pub mask_values: Option<bool>,
     /// The syntax of commands and replies, or `None` to use that of the cluster's state machine.
     pub commands: Option<&'static dyn CommandSet>,
-    /// Fail if the addresses belong to different clusters, instead of raising an alarm.
+    /// Whether attaching fails if the addresses belong to different clusters. If false, this only
+    /// raises an alarm.
     pub requires_one_cluster: bool,
 }
 
@@ -124,8 +125,8 @@ impl AttachSpec {
         }
     }
 
-    /// Returns a function that connects to nodes, and the hub's configuration. Both use the same
-    /// new session ID.
+    /// Returns the hub's configuration and a function for connecting to nodes. The two share a new
+    /// session ID.
     pub(super) fn dialer_and_config(&self) -> (Dial, HubConfig) {
         let session = random_session();
         let dial = member::dialer(ConnectionSpec {
@@ -137,7 +138,8 @@ impl AttachSpec {
             token: self.token.clone(),
             token_file: self.token_file.clone(),
             tls: self.tls.clone(),
-            // The hub replaces this subscription right after connecting.
+            // This level is only a placeholder. The hub sets its own subscription level right after
+            // connecting.
             detail: SubscriptionLevel::States { interval_ms: 1_000 },
         });
         let hub = HubConfig {
@@ -182,7 +184,7 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
     Ok(hub.serve())
 }
 
-/// The launcher of a cluster that the console did not start.
+/// Implements `Launcher` for a cluster that is already running, so it has nothing to launch.
 struct RemoteCluster {
     dial: Dial,
     addresses: Vec<String>,

@@ -24,7 +24,7 @@ pub struct EngineDescriptor {
     pub scheme: &'static str,
     /// The product name used in messages.
     pub name: &'static str,
-    /// The port for endpoints that have none.
+    /// The port to use if an endpoint does not specify one.
     pub default_port: u16,
     /// Starts watching a cluster. Must be called within a tokio runtime.
     pub connect: fn(&EngineOptions) -> Dial,
@@ -36,10 +36,11 @@ pub struct EngineDescriptor {
     pub presets: &'static [Preset],
     /// Whether TLS falls back to the system's CA bundle if no CA is given.
     pub trusts_system_cas: bool,
-    /// Whether a URL without a port means port 80 or 443 instead of `default_port`. This applies to
-    /// URLs in the environment variable that lists the engine's endpoints.
+    /// The engine's endpoints may be given as URLs in an environment variable. If this is true,
+    /// such a URL defaults to port 80 or 443 instead of `default_port`.
     pub urls_imply_http_port: bool,
-    /// Whether watching uses the token. If false, the token is read only with `--access`.
+    /// Whether read-only monitoring needs the authentication token. If not, the token is loaded
+    /// only when `--access` is given.
     pub watching_needs_token: bool,
     /// Creates a reader for all Raft groups, if a cluster has more than one.
     pub groups: Option<NewGroupReader>,

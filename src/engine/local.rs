@@ -70,7 +70,7 @@ pub struct LocalMember {
     pub polled: SocketAddr,
     /// The address on which the member listens for relayed peer traffic.
     pub peer: SocketAddr,
-    /// A third port, if the engine needs one.
+    /// An address in addition to `polled` and `peer`, for engines that listen on a third port.
     pub spare: SocketAddr,
     /// The relay address through which each member is reached by its peers.
     pub advertised: BTreeMap<NodeId, SocketAddr>,
@@ -116,7 +116,8 @@ impl Port {
 
     fn reserve() -> io::Result<Self> {
         let socket = Self::bind()?;
-        // Only Linux lets the member listen on a port that another socket has reserved.
+        // Keep the socket only on Linux. On other systems, it would prevent the member from
+        // listening on the port.
         Ok(Self { address: socket.local_addr()?, _reserved: cfg!(target_os = "linux").then_some(socket) })
     }
 }
@@ -144,7 +145,8 @@ struct LocalCluster {
     dial: Dial,
     clock: ClusterClock,
     _tasks: JoinSet<()>,
-    /// Declared before the directory, so that all members are killed before their data is deleted.
+    /// Dropping this field kills all members. It is declared before `directory`, so that they die
+    /// before their data is deleted.
     group: ProcessGroup,
     directory: TempDir,
 }

@@ -10,7 +10,8 @@ use crate::model::Access;
 use crate::raft::NodeId;
 use crate::util::text::{absolute_shell_path, shell_word};
 
-/// The names of the environment variables that an engine's client reads. Unused names are empty.
+/// The names of the environment variables that an engine's own command-line client reads. A field
+/// is empty if the client has no such variable.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientVariables {
     pub endpoints: &'static str,
@@ -43,7 +44,8 @@ impl ClientVariables {
         use_tls: "",
     };
 
-    /// Prefixes a suggested command with the variables that point it at the watched cluster.
+    /// Prefixes the shell `command` with the environment variables that it needs to connect to
+    /// `address`.
     pub(super) fn command(&self, options: &EngineOptions, address: &str, command: &str) -> String {
         let scheme = if options.tls.is_some() { "https" } else { "http" };
         let mut words = vec![format!("{}={scheme}://{address}", self.endpoints)];
@@ -81,7 +83,7 @@ pub struct EngineOptions {
     pub interceptor: Option<Arc<dyn Interceptor>>,
     /// The Raft group to follow, if the cluster has several.
     pub group: Option<String>,
-    /// Where members serve metrics and health, if not on the client port.
+    /// The port on which members serve metrics and health checks, if it is not the client port.
     pub metrics_port: Option<u16>,
     /// The port on which members serve HTTP, if it is not the client port.
     pub http_port: Option<u16>,
@@ -99,8 +101,9 @@ pub struct EngineOptions {
 }
 
 impl EngineOptions {
-    /// Returns the first line of `text` if it is a single word. This check prevents a raft-tui
-    /// token file from being sent to another engine.
+    /// Returns the first line of `text` as a token, unless it contains spaces or other invalid
+    /// characters. This rejects raft-tui's own token files, whose secrets must not be sent to an
+    /// external engine.
     pub(crate) fn parse_token(text: &str) -> Option<&str> {
         let token = text.trim_start_matches('\u{feff}').trim().lines().next()?.trim();
         token.bytes().all(|byte| byte.is_ascii_graphic()).then_some(token)

@@ -60,7 +60,8 @@ pub struct Plan {
     /// A risk that the user must accept with `--yes`.
     #[serde(skip)]
     pub risk: Option<&'static str>,
-    /// The advice to print if all steps run, but one of them finds a problem.
+    /// The advice to print if the plan runs to completion but a step finds a problem in the
+    /// cluster.
     #[serde(skip)]
     pub advice_on_finding: Option<&'static str>,
 }

@@ -143,7 +143,8 @@ impl<'a> Evidence<'a> {
     /// Returns the best source for the commit index: the leader, or the most advanced follower if
     /// the leader has no current report.
     pub(super) fn commit_source(&self) -> Option<&'a NodeView> {
-        // Ignore followers whose leader has stopped or reports that it has stepped down.
+        // Use a follower only if its leader may still be leading. A leader that has stopped is not.
+        // Neither is one that reports, because `self.leader()` would have returned it.
         let leads = |leader| match self.view.node(leader) {
             Some(leader) => may_run(leader) && !self.is_reporting(leader),
             None => true,
@@ -156,8 +157,8 @@ impl<'a> Evidence<'a> {
     pub(super) fn silence_us(&self, node: NodeId) -> Option<u64> {
         let leader = self.leader()?;
         let silent_us = leader.follower(node)?.silent_us?;
-        // Do not extrapolate polled counters, because messages may have arrived since the last
-        // poll.
+        // Add the time since the leader's report, unless the leader is polled. Messages may have
+        // arrived since the last poll.
         let since_us = if leader.vitals.polling.is_some() { 0 } else { self.report_lag_cluster_us(leader) };
         Some(silent_us.saturating_add(since_us))
     }
@@ -168,8 +169,8 @@ impl<'a> Evidence<'a> {
             let since_us = node.vitals.since_leader_us?;
             Some(since_us.saturating_add(self.report_lag_cluster_us(node)))
         };
-        // A leader's own report is more accurate than a follower's, even after the leader steps
-        // down.
+        // For a follower, use the report of its leader if possible. That report is more accurate,
+        // even if the leader has since stepped down.
         let best = |node: &'a NodeView| {
             let leader = node.leader.and_then(|leader| self.view.node(leader));
             leader.filter(|leader| leader.term == node.term && self.is_reporting(leader)).unwrap_or(node)
@@ -198,8 +199,8 @@ impl<'a> Evidence<'a> {
         }
         match self.silence_us(node.id) {
             Some(for_us) if for_us > self.max_election_timeout_us => Presence::Silent { for_us },
-            // The leader has heard from the node recently. Do not rely on this if the leader is
-            // polled, because its counters are slow to reveal a lost member.
+            // The leader has heard from the node recently. Do not rely on this if the console polls
+            // the leader, because polled counters are slow to reveal a lost member.
             Some(_) if self.leader().is_some_and(|leader| leader.vitals.polling.is_none()) => Presence::Up,
             _ if self.is_reporting(node) || self.is_followed(node.id) => Presence::Up,
             _ if (self.commit_source().is_some() || node.indirect().is_out_of_reach) && self.has_peer_contact(node) => {
@@ -216,11 +217,12 @@ impl<'a> Evidence<'a> {
             && !self.has_peer_contact(node)
     }
 
-    /// The kind of an alarm that explains why a node cannot talk to its peers.
+    /// If an alarm explains why `node` cannot talk to its peers, returns the alarm's kind.
     pub(super) fn exclusion(&self, node: NodeId) -> Option<AlarmKind> {
         let alarms = || self.view.alarms.iter().filter(|alarm| alarm.about == node && alarm.kind.excludes_node());
         let lost_data = alarms().find(|alarm| alarm.kind == AlarmKind::DataDirectory);
-        // Both sides of a failed handshake blame each other, so trust the leader's alarm.
+        // After a failed handshake, each node raises an alarm about the other. Trust the leader's
+        // alarm.
         let of_leader =
             || self.leader().and_then(|leader| alarms().find(|alarm| alarm.node == leader.id && node != leader.id));
         lost_data.or_else(of_leader).map(|alarm| alarm.kind.clone())
@@ -238,7 +240,8 @@ impl<'a> Evidence<'a> {
             && matches!(node.vitals.read_probe, Some(ReadProbe::Waiting { .. } | ReadProbe::Failed { .. }))
     }
 
-    /// Returns a node's disk problem: a write that exceeds the election timeout, or slow syncs.
+    /// Returns a problem if a disk write on `node` takes longer than the election timeout, or if
+    /// its syncs are slow.
     pub(super) fn disk_problem(&self, node: &NodeView) -> Option<NodeProblem> {
         let limit_us = self.max_election_timeout_us / 2 / SLOW_SYNC_FRACTION;
         let slow = node.vitals.recent_sync_us.filter(|us| *us >= limit_us && self.is_reporting(node));
@@ -306,7 +309,8 @@ impl<'a> Evidence<'a> {
         let waits_us = node.vitals.unsynced_us.map(|us| self.cluster_us(us));
         let waits_us = waits_us.filter(|_| node.vitals.polling.is_none() || self.is_reporting(node));
         let of_node = self.view.faults.iter().filter(|fault| fault.nodes.contains(&node.id));
-        // A stalled disk has no finite delay, so substitute a value above the threshold.
+        // A stalled disk has no finite delay. Substitute the longest election timeout, which passes
+        // the filter below.
         let length_us = |us| if us == STALLED_US { self.max_election_timeout_us } else { us };
         let injected_us = of_node.filter_map(|fault| fault.disk_delay_us).map(length_us).max();
         waits_us.max(injected_us).max(self.stopped_timers_us(node)).filter(|us| *us > self.max_election_timeout_us / 2)
@@ -314,8 +318,8 @@ impl<'a> Evidence<'a> {
 
     /// Returns a lower bound on how long a member's election timer has been blocked.
     ///
-    /// The loop that runs the timer also waits for disk writes. A blocked timer therefore reveals a
-    /// hung disk, even when no entry can be committed.
+    /// The member runs its timer and waits for disk writes in the same loop. A blocked timer
+    /// therefore reveals a hung disk, even when no entry can be committed.
     fn stopped_timers_us(&self, node: &NodeView) -> Option<u64> {
         let vitals = &node.vitals;
         // Only polled members with a database report both syncs and traffic.
@@ -323,7 +327,7 @@ impl<'a> Evidence<'a> {
         if !is_measured || node.is_learner || !self.is_reporting(node) {
             return None;
         }
-        // Allow a margin, because a leader checks its quorum only once per election timeout.
+        // Allow 1.5 election timeouts, because a leader checks its quorum only once per timeout.
         let limit_us = self.max_election_timeout_us * 3 / 2;
         let is_silent = |peer| node.traffic_with(peer).is_some_and(|link| link.silent_us > limit_us);
         let leader = self.view.node(node.leader?).filter(|leader| self.is_reporting(leader))?;
@@ -386,8 +390,8 @@ pub fn count_up(view: &ClusterView) -> Option<usize> {
     (evidence.is_known() && evidence.unknown_members().is_empty()).then(|| view.nodes.iter().filter(is_up).count())
 }
 
-/// Returns the number of further node failures tolerated, or `None` if the reports are
-/// insufficient.
+/// Returns how many more nodes can fail without stopping writes, or `None` if the reports do not
+/// show this.
 pub(crate) fn tolerated_failures(view: &ClusterView) -> Option<usize> {
     (view.knows_voters() && count_up(view).is_some()).then(|| spare_voters(view))
 }
@@ -402,7 +406,8 @@ pub fn spare_voters(view: &ClusterView) -> usize {
     let able = |voter| evidence.can_acknowledge(leader, voter) && !evidence.has_diverged(voter);
     let voters = view.members.weakest(able);
     let by_number = voters.iter().filter(|voter| able(**voter)).count().saturating_sub(voters.len() / 2 + 1);
-    // If links between voters are cut, the result depends on which voters fail.
+    // Counting voters is enough if they are all connected. If links are cut, it matters which
+    // voters fail, so try the combinations.
     let is_connected = |one: NodeId, other: NodeId| evidence.are_connected(one, other) || !able(one) || !able(other);
     let is_fully_connected = voters.iter().all(|one| voters.iter().all(|other| is_connected(*one, *other)));
     if is_fully_connected || voters.len() > EXHAUSTIVE_VOTERS_MAX {
@@ -412,7 +417,8 @@ pub fn spare_voters(view: &ClusterView) -> usize {
     (0..by_number).find(|spare| any_subset(voters, spare + 1, &mut Vec::new(), &stops)).unwrap_or(by_number)
 }
 
-/// Whether `test` accepts `chosen` extended by some subset of `nodes` of size `more`.
+/// Tries each way to add `more` of the `nodes` to `chosen`. Returns whether any resulting set
+/// passes `test`.
 fn any_subset(nodes: &[NodeId], more: usize, chosen: &mut Vec<NodeId>, test: &impl Fn(&[NodeId]) -> bool) -> bool {
     if more == 0 {
         return test(chosen);
@@ -431,8 +437,9 @@ pub(super) fn is_lost_by_peers(node: &NodeView) -> bool {
     node.indirect().peers == Some(PeerContact::Lost)
 }
 
-/// Whether a peer reports contact with `node`. The contact must be less than `lost_us` old, unless
-/// `node` is out of the console's reach or rejects its connection.
+/// Whether a peer reports contact with `node`. Normally the contact must be less than `lost_us`
+/// old. Any age counts if the console does not expect to reach `node`, or if `node` rejects the
+/// console.
 pub(super) fn is_confirmed_by_peers(node: &NodeView, lost_us: u64) -> bool {
     let evidence = node.indirect();
     match evidence.peers {
@@ -461,7 +468,7 @@ pub(crate) fn is_up_by_peers(view: &ClusterView, node: &NodeView) -> bool {
     node.indirect().is_out_of_reach && Evidence::of(view).presence(node) == Presence::Up
 }
 
-/// A note that names the members which were not checked directly.
+/// Returns a note that names the members that are up only according to their peers.
 pub(super) fn indirect_evidence_note(view: &ClusterView) -> Option<String> {
     let nodes: Vec<_> = view.nodes.iter().filter(|node| is_up_by_peers(view, node)).map(|node| node.id).collect();
     (!nodes.is_empty())

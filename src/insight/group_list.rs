@@ -38,7 +38,8 @@ pub(crate) struct GroupHealth {
     pub up: Option<usize>,
     /// The largest lag of a running member, in entries.
     pub lag: Option<u64>,
-    /// The group's problems. The texts omit times and counts, so that equal problems compare equal.
+    /// Descriptions of the group's problems. They omit times and counts, so that the same problem
+    /// always has the same text.
     pub causes: Vec<String>,
     /// Whether the group has no leader but enough members to elect one.
     #[serde(skip)]
@@ -96,8 +97,8 @@ impl GroupHealth {
                 "no leader is elected".to_owned()
             });
         }
-        // A single sample cannot show how long a group has had no leader, so any group without a
-        // leader is critical.
+        // Treat any group without a leader as critical. A single sample cannot tell a brief
+        // election from an outage.
         let state = match writes {
             _ if leader.is_none() => GroupState::Critical,
             Verdict::Stalled { .. } => GroupState::Critical,
@@ -149,7 +150,8 @@ pub(crate) struct GroupList(Vec<GroupHealth>);
 
 impl GroupList {
     pub(crate) fn new(mut groups: Vec<GroupHealth>) -> Self {
-        // A lag of a few entries is normal, and must not reorder the list.
+        // Compare lags only by order of magnitude, from 100 entries up. A lag of a few entries is
+        // normal, and must not reorder the list.
         let badness = |group: &GroupHealth| (group.causes.len(), (group.lag.unwrap_or(0) / 100).checked_ilog10());
         groups.sort_by(|one, other| {
             (one.state, badness(other), &one.name).cmp(&(other.state, badness(one), &other.name))
@@ -173,7 +175,7 @@ impl GroupList {
         format!("{}: {critical} critical, {warning} warning, {ok} ok", counted(self.0.len(), "group", "groups"))
     }
 
-    /// Names the critical groups, if there are any.
+    /// Returns a message that names the groups in which writes are stalled, if there are any.
     pub(crate) fn stalled(&self) -> Option<String> {
         let stalled = self.with_state(GroupState::Critical);
         (!stalled.is_empty()).then(|| format!("writes are stalled in {}", Self::names(stalled.iter())))

@@ -51,7 +51,7 @@ const DUPLICATE_WINDOW_US: u64 = 1_000_000;
 enum Mark {
     Campaigned,
     Elected,
-    /// A commit that follows a pause in commits. See `COMMIT_GAP_US`.
+    /// A commit after at least `COMMIT_GAP_US` without any commits.
     Committed,
 }
 
@@ -159,8 +159,8 @@ impl HistoryTracker {
         None
     }
 
-    /// An outage keeps a view that explains it. If the current outage's view shows no lasting cause
-    /// and `view` does, keeps `view` instead.
+    /// Each outage stores a cluster view that explains it. Replaces the view of the current outage
+    /// if `view` shows a lasting cause and the stored view does not.
     fn update_outage_cause(&mut self, view: &ClusterView) {
         let has_cause =
             |view: &ClusterView| explain(view).is_some_and(|explanation| !explanation.reason.is_transient());
@@ -234,11 +234,11 @@ impl HistoryTracker {
         }
     }
 
-    /// Adds a node's journal, which was received at `now_unix_us`. Entries after the session's
-    /// start at `began_unix_us` are skipped, because the session observed those directly.
+    /// Adds a node's journal, which was received at `now_unix_us`. The session started at
+    /// `began_unix_us`. Later entries are skipped, because the session observed those directly.
     ///
-    /// Clocks differ between machines, so the journal includes its machine's current time, which is
-    /// used to convert its timestamps to the local clock.
+    /// Clocks differ between machines, so `part` includes the node's current time. The difference
+    /// from `now_unix_us` converts the journal's timestamps to the local clock.
     pub(crate) fn add_journal(&mut self, node: NodeId, part: JournalPart, now_unix_us: u64, began_unix_us: u64) {
         let JournalPart { now_unix_us: of_node, entries, missing } = part;
         let before = self.before();
@@ -297,7 +297,8 @@ fn sample(view: &ClusterView) -> TimelineSample {
         Verdict::Unknown { .. } | Verdict::Stalled { .. } | Verdict::Slow { .. } => (None, None),
     };
     let is_written = per_second.is_some_and(|per_second| per_second > 0.0);
-    // Without current writes, the reported latency is outdated.
+    // Ignore the reported latency if nothing is being written, because it then describes earlier
+    // writes.
     let latency = latency.filter(|_| is_written).unwrap_or_default();
     TimelineSample {
         at_us: view.now_us,

@@ -1,7 +1,7 @@
 //! Compares the nodes' logs to find the state of each entry on each node.
 //!
-//! Reports have different ages, so a follower's entries from the current term are hidden until the
-//! leader's report includes them.
+//! A follower's report may be newer than the leader's, so the follower could appear to be ahead.
+//! Its entries from the current term are therefore hidden until the leader's report includes them.
 
 use crate::model::{ClusterView, EntryContent, NodeView};
 use crate::raft::{Index, NodeId, Role, Term};
@@ -9,7 +9,7 @@ use crate::raft::{Index, NodeId, Role, Term};
 /// Above this write rate, log entries scroll by too fast to read.
 const READABLE_PER_SECOND: f32 = 20.0;
 
-/// The state of one log entry on one node. The payload is the entry's term.
+/// The state of one log entry on one node. The number in a variant is the entry's term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cell {
     Unknown,
@@ -37,8 +37,8 @@ impl Cell {
     }
 }
 
-/// Returns `leader` if it is running and `node` follows it. Its report is used as a limit, so that
-/// a follower's log never appears to be ahead of the leader's.
+/// Returns `leader` if it is running and `node` follows it. Callers cap the follower's progress at
+/// this leader's, so that the follower never appears to be ahead.
 fn followed_leader<'a>(node: &NodeView, leader: Option<&'a NodeView>) -> Option<&'a NodeView> {
     let follows = |leader: &&NodeView| {
         node.role != Some(Role::Leader) && node.leader == Some(leader.id) && node.term == leader.term
@@ -60,8 +60,8 @@ pub(crate) fn cell(node: &NodeView, leader: Option<&NodeView>, index: Index) -> 
     if of_leader.and_then(|leader| leader.last).is_some_and(|last| index > last.index) {
         return Cell::Missing;
     }
-    // A leader's commit index may be too low after a restart. Use it as an upper bound only for
-    // entries from the leader's current term.
+    // Cap the node's commit index at the leader's, but only for entries from the leader's current
+    // term. For older entries, the leader's commit index may be too low after a restart.
     let commit = of_leader
         .filter(|leader| leader.term == Some(term))
         .and_then(|leader| leader.commit)

@@ -40,8 +40,8 @@ pub(crate) struct MaintenanceMetrics {
     pub sync_us: Option<u64>,
     pub disk: Option<DiskSpace>,
     pub database: Option<DatabaseSize>,
-    /// How far the node's clock is ahead of its peers' clocks. This is the median of the peers'
-    /// measurements, each reduced by its margin of error.
+    /// How far the node's clock is ahead of its peers' clocks. Each peer measures the offset, which
+    /// is then reduced by its margin of error. This field is the median of the results.
     pub clock_us: Option<i64>,
     /// The software version that the node runs.
     pub version: Option<String>,
@@ -133,8 +133,8 @@ pub(super) fn is_fragmented(database: &DatabaseSize) -> bool {
 /// Describes a database's size, as in `is 1.7 GB of a quota of 2.1 GB (80%), 1.1 GB in use`.
 pub(crate) fn describe_database(database: &DatabaseSize) -> String {
     let quota = database.quota_bytes.map_or_else(
-        // An engine that does not report `in_use_bytes` has no quota, so do not say "quota unknown"
-        // for it.
+        // Say "quota unknown" only if the engine reports `in_use_bytes`. The other engines have no
+        // quota at all.
         || if database.in_use_bytes.is_some() { " (quota unknown)".to_owned() } else { String::new() },
         |quota| format!(" of a quota of {} ({}%)", size(quota), percent(database.bytes, quota)),
     );

@@ -51,8 +51,8 @@ impl ProblemTracker {
         let learners = view.members.learners().iter();
         let now = voters.map(|id| (*id, true)).chain(learners.map(|id| (*id, false))).collect();
         let before = std::mem::replace(&mut self.members, now);
-        // Report no changes if the two lists share no member. Then this is the first list, or the
-        // old list was only inferred from addresses.
+        // Report no changes if the old and new member lists are disjoint. In that case there was no
+        // old list, or it was only inferred from addresses.
         if before.keys().all(|id| !self.members.contains_key(id)) {
             return Vec::new();
         }
@@ -89,13 +89,14 @@ impl ProblemTracker {
         {
             return self.problems.drain(..).map(|old| note("resolved: ", &old)).collect();
         }
-        // Counters and probes lag behind. Just after a member has found its leader, they still show
-        // the old problem, so ignore them.
+        // Traffic counters and probes are slow to show a recovery. Ignore the problems of a member
+        // that has only just found its leader.
         let has_just_recovered = |id: &NodeId| {
             let node = evidence.view.node(*id).filter(|node| node.leader.is_some());
             node.and_then(|node| node.vitals.in_role_us).is_some_and(|us| us < evidence.max_election_timeout_us)
         };
-        // Counters also still show a member as silent just after its disk recovers.
+        // Just after a member's disk recovers, the traffic counters still show the member as
+        // silent. That is not a blocked link.
         let had_stuck_disk = |id: &NodeId| {
             self.problems.iter().any(|(node, problem)| node == id && matches!(problem, NodeProblem::DiskStuck { .. }))
         };

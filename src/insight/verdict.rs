@@ -93,7 +93,7 @@ impl Verdict {
         for_us.filter(|for_us| *for_us >= DISPLAYED_DURATION_MIN_US)
     }
 
-    /// Whether a write submitted now is applied as usual.
+    /// Whether a write submitted now is expected to succeed without delay.
     #[must_use]
     pub const fn is_healthy(self) -> bool {
         matches!(self, Self::Idle | Self::Ok { .. })
@@ -152,8 +152,8 @@ pub fn verdict(view: &ClusterView) -> Verdict {
     }
     let Some(commit_source) = evidence.commit_source() else { return Verdict::Unknown { for_us: None } };
     let vitals = &commit_source.vitals;
-    // A node that is not polled counts applied commands only while it leads, so ignore a follower's
-    // rate.
+    // A native node counts applied commands only while it leads, so ignore the rate of a native
+    // follower.
     let per_second = vitals.applied_per_second.filter(|_| vitals.polling.is_some() || evidence.leader().is_some());
     let is_written = per_second.is_some_and(|per_second| per_second > 0.0);
     let is_served = || evidence.reporting().any(|node| node.vitals.read_probe == Some(ReadProbe::Ok));
@@ -165,7 +165,7 @@ pub fn verdict(view: &ClusterView) -> Verdict {
     }
 }
 
-/// Returns the view as if the cluster's clock were running. Otherwise the dashboard would show a
+/// Returns the view as if the cluster's clock were running. This keeps the dashboard from showing a
 /// stopped clock as an outage.
 pub(crate) fn as_running(view: &ClusterView) -> Cow<'_, ClusterView> {
     if !view.stopped {
@@ -186,8 +186,8 @@ pub fn is_electing(view: &ClusterView) -> bool {
     let evidence = Evidence::of(view);
     let is_in_time = match verdict(view) {
         Verdict::Slow { .. } => true,
-        // In a local cluster all faults are known, so the console can predict that the election
-        // succeeds.
+        // In a cluster that the console started, it knows all faults. It can therefore predict that
+        // an election will succeed, even if writes have already stalled.
         Verdict::Stalled { for_us: Some(us) } => {
             view.session.hosting != Hosting::Attached && us <= COMMIT_STALL_TIMEOUTS * evidence.max_election_timeout_us
         }
@@ -235,7 +235,7 @@ impl Evidence<'_> {
     }
 
     /// Returns the absent voters if there is no leader and no reachable majority. The list is empty
-    /// if the voters are unknown.
+    /// if the console does not know which members vote.
     pub(super) fn absent_majority(&self) -> Option<Vec<(NodeId, NodeProblem)>> {
         if self.commit_source().is_some() {
             return None;

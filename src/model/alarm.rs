@@ -22,7 +22,7 @@ pub struct Alarm {
 
 impl Alarm {
     /// Returns the display prefix that names the reporting node. `Diverged` and `Endpoint` alarms
-    /// have no prefix. The console raises them itself, and the node that they name may be healthy.
+    /// have no prefix, because the console raises them itself. Their `node` may be healthy.
     pub(crate) fn prefix(&self) -> String {
         match self.kind {
             AlarmKind::Diverged { .. } | AlarmKind::Endpoint { .. } => String::new(),

@@ -81,7 +81,7 @@ pub enum SessionMode {
         /// The real time until the session becomes read-only again.
         #[serde(rename = "left_us")]
         remaining_us: u64,
-        /// The operator's reason for arming the session.
+        /// The operator's reason for unlocking changes.
         reason: String,
     },
 }
@@ -204,13 +204,13 @@ pub struct SessionView {
     pub hosting: Hosting,
     /// The session's current permissions.
     pub mode: SessionMode,
-    /// The highest access level for which the session can be armed.
+    /// The highest access level that the session can unlock with `arm`.
     #[serde(rename = "may")]
     pub max_access: operation::Access,
     /// The cluster was created with fault injection allowed; each node can still refuse it.
     pub chaos_allowed: bool,
-    /// Whether at least one node accepts injected faults. The session must first be armed with
-    /// `Access::Chaos`.
+    /// Whether at least one node accepts injected faults. To inject one, the session must first
+    /// unlock `Access::Chaos` with `arm`.
     pub chaos: bool,
     /// Whether events show only the key of each command and hide its value.
     pub values_masked: bool,
@@ -219,7 +219,7 @@ pub struct SessionView {
 }
 
 impl SessionView {
-    /// Returns an error message if the session cannot be armed for `access`.
+    /// Returns an error message if `arm` cannot unlock `access` for this session.
     pub(crate) fn arm_error(&self, access: operation::Access) -> Option<String> {
         if access == operation::Access::Chaos && !self.chaos {
             return Some(
@@ -339,7 +339,8 @@ impl ClusterView {
         !self.members.voters().is_empty()
     }
 
-    /// Replaces member names and engine IDs in a command line with numeric node IDs for the parser.
+    /// Rewrites a command line so that the parser sees numeric node IDs. The user may identify a
+    /// member by its name, or by the ID that its engine gave it.
     pub(crate) fn with_node_numbers(&self, line: &str) -> String {
         let is_separator = |c: char| c.is_whitespace() || ",/>".contains(c);
         let number = |word: &str| {

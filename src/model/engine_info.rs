@@ -23,15 +23,15 @@ pub enum Repair {
     EnablePreVote,
     /// Clear an alarm whose cause is gone.
     ClearAlarm,
-    /// Unseal a member.
+    /// Unseal a member. A sealed member responds, but takes no part in Raft.
     Unseal,
     /// Find out which members hold different data.
     CompareData,
     /// Start a member whose process has exited.
     Start,
-    /// Remove a member that will not return, where no replacement is needed.
+    /// Remove a permanently lost member without replacing it.
     Retire,
-    /// Let this console reach the API of a member.
+    /// Make a member's API reachable from this console.
     Expose,
     /// Renew a certificate before it expires.
     Renew,
@@ -39,16 +39,21 @@ pub enum Repair {
     Promote,
     /// Fix a problem that the engine's API reports.
     Fix(Cause),
-    /// Unseal a member that has joined, and may not have received any data yet.
+    /// Unseal a learner. It has joined the cluster, but may not have received any data yet.
     UnsealLearner,
 }
 
 /// The instructions for a [`Repair`] on one engine.
 ///
-/// Both texts may contain placeholders. `{node}` is the member's name in this console, `{name}` and
-/// `{id}` identify it in the engine's tools, and `{address}` is its address. `{leader_address}` is
-/// the leader's address, `{voter_addresses}` lists the responsive voters, and `{new}` is the ID for
-/// a new member. Values in the command are quoted for the shell.
+/// `steps` and `command` may contain the placeholders below. In `command`, their values are quoted
+/// for the shell.
+///
+/// - `{node}`: the member's name in this console.
+/// - `{name}` and `{id}`: its name and ID in the engine's own tools.
+/// - `{address}`: its address.
+/// - `{leader_address}`: the leader's address.
+/// - `{voter_addresses}`: the addresses of the responsive voters.
+/// - `{new}`: the ID for a new member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Procedure {
     pub repair: Repair,

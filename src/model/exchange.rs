@@ -51,8 +51,8 @@ pub struct Member {
     pub id: NodeId,
     /// The address on which the member accepts Raft connections.
     pub peer_address: String,
-    /// The member's control address, if known. A wildcard host is replaced by the member's source
-    /// IP.
+    /// The address on which the member accepts consoles, if known. A wildcard host is replaced by
+    /// the IP address from which the member connects.
     pub control_address: Option<String>,
 }
 
@@ -80,7 +80,7 @@ pub enum SubscriptionLevel {
     },
 }
 
-/// The node state that the operator saw when requesting an operation.
+/// A condition on a request: the node must still be in the state that the operator saw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Precondition {
     pub epoch: Epoch,

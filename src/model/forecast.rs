@@ -44,7 +44,8 @@ pub struct EntriesAtRisk {
 pub struct Forecast {
     /// The operation, with the target `leader` resolved to a node ID.
     pub operation: Operation,
-    /// Whether the nodes are remote, so that their state is known only from their reports.
+    /// Whether the forecast is only an estimate. This is the case for remote nodes, whose state is
+    /// known only from their reports.
     pub is_estimate: bool,
     /// The leader and its term before the operation.
     pub leader: Option<(NodeId, Term)>,
@@ -69,7 +70,7 @@ pub struct ObservedOutcome {
     pub waited_us: u64,
 }
 
-/// Part of a forecast that can be wrong.
+/// One of the predictions in a forecast: who will lead, or what will happen to writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ForecastClaim {
     Leader,

@@ -16,7 +16,7 @@ use crate::util::units::or_dash;
 /// The rule that drops all messages on a link.
 pub(crate) const CUT: LinkRule = LinkRule::Cut { kind: None };
 
-/// The shortest election timeout assumed if no node reports one.
+/// The assumed minimum election timeout, if no node reports its own.
 const TIMEOUT_TICKS: u64 = 15;
 
 /// The consequences of a disruptive operation. All texts are sanitized.
@@ -33,8 +33,8 @@ pub struct Impact {
     pub loses_leader: bool,
     /// Whether the cluster would lose its quorum.
     pub loses_quorum: bool,
-    /// The text that the user must type to confirm. Empty if the leader and the quorum both
-    /// survive.
+    /// The text that the user must type to confirm the operation. Empty if the cluster keeps both
+    /// its leader and its quorum.
     pub confirmation: String,
 }
 
@@ -196,7 +196,7 @@ pub(super) fn new_rules(view: &ClusterView, operation: &Operation) -> Vec<(Links
 }
 
 /// Whether the operation's effect on an attached cluster ends when the session closes. This is true
-/// of link, disk and clock faults, and of a load without a duration.
+/// of link, disk and clock faults, and of a load generator with no time limit.
 pub(crate) const fn ends_with_session(operation: &Operation) -> bool {
     match operation {
         Operation::Isolate(_) | Operation::Partition(_) | Operation::FillDisk(_) => true,
@@ -263,7 +263,8 @@ pub(crate) fn undo_all(operation: &Operation) -> Vec<Operation> {
     [undo(operation)].into_iter().chain(restart).collect()
 }
 
-/// Returns operations that undo one fault while leaving other faults active where possible.
+/// Returns the operations that undo the fault injected by `operation`. They leave other faults
+/// active where possible.
 pub(crate) fn undo_only(operation: &Operation) -> Vec<Operation> {
     match operation {
         Operation::Link { links, .. } => vec![Operation::HealLinks(*links)],

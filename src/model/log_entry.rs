@@ -80,12 +80,12 @@ impl LogEntry {
 }
 
 impl EntryContent {
-    /// The label of a client's command.
+    /// Returns the command's short label, or `None` if the entry is not a client command.
     pub(crate) fn value(&self) -> Option<&str> {
         if let Self::Command { label, .. } = self { Some(label) } else { None }
     }
 
-    /// The command, or the reason why Raft wrote the entry.
+    /// Returns the text of a client command. For an internal entry, explains why Raft wrote it.
     pub(crate) fn text(&self) -> &str {
         match self {
             Self::Elected => "internal entry: every leader begins its term with an empty entry",

@@ -88,7 +88,8 @@ pub struct Dropped {
     /// Messages dropped because the peer was not attached to the network.
     #[serde(rename = "by_death")]
     pub by_detach: u64,
-    /// Outgoing messages that were too long for a frame, or had the wrong sender id or epoch.
+    /// Outgoing messages dropped because they were too long for a frame, or had the wrong sender id
+    /// or epoch (start count).
     #[serde(rename = "unfit")]
     pub invalid: u64,
     /// The number of incoming messages whose node ids or epoch (start count) differed from those in
@@ -140,8 +141,7 @@ pub struct ProbeCounts {
 pub struct LinkMeasurements {
     pub peer: NodeId,
     /// The time at which this node began to expect probes from the peer. It is reset when this node
-    /// resumes from a pause. It also keeps being reset while a fault rule on this node cuts the
-    /// link.
+    /// resumes from a pause, and repeatedly while a fault rule on this node cuts the link.
     pub due_since_us: u64,
     /// The time at which the peer's newest probe arrived.
     #[serde(rename = "heard_at_us")]

@@ -120,7 +120,7 @@ pub(crate) fn describe_event(cluster_event: &ClusterEvent) -> Option<String> {
             | MessageKind::TransferVote
             | MessageKind::InstallSnapshot
             | MessageKind::InstallSnapshotReply => Some(format!("a fault on {from}>{to} dropped {count} {kind}")),
-            // These drops are too frequent to display, since they recur with every heartbeat or
+            // Do not display dropped messages of these kinds. They recur with every heartbeat or
             // election.
             MessageKind::PreVote
             | MessageKind::PreVoteReply
@@ -143,8 +143,8 @@ pub(crate) const fn is_displayed(event: &Event) -> bool {
         EventKind::BecameFollower { leader: None } => !is_vote_request(event.cause),
         // Display these events only on the leader, because followers merely repeat its decision.
         EventKind::Committed { .. } | EventKind::MembersChanged { .. } => !is_follower_cause(event.cause),
-        // Display only granted votes. The voter has its own event for a refusal, and individual
-        // pre-votes would be too much detail.
+        // Display only real votes that were granted. The voter reports a refusal in its own event,
+        // and individual pre-votes would be too much detail.
         EventKind::VoteCounted { granted, pre, .. } => *granted && !*pre,
         // A pre-vote request from an old term has no effect.
         EventKind::VoteRefused { pre: true, why: VoteRefusal::OldTerm, .. }
@@ -162,7 +162,7 @@ pub(crate) const fn is_displayed(event: &Event) -> bool {
     }
 }
 
-/// A step that a node repeats for as long as it finds no leader.
+/// A part of a failing election. A node repeats it for as long as it finds no leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ElectionRetry {
     /// The node's election timeout expires.
@@ -228,8 +228,8 @@ pub(crate) fn describe_leader(view: &ClusterView) -> String {
     }
 }
 
-/// The event text for `stop`. `CLOCK_RUNS` is the text for `resume`, and `CLOCK_PACE` begins the
-/// text for `pace`.
+/// The event texts for the operations `stop`, `resume` and `pace`, in that order. `CLOCK_PACE` is
+/// only the start of its text.
 pub(crate) const CLOCK_STOPPED: &str = "the cluster's clock is stopped";
 pub(crate) const CLOCK_RUNS: &str = "the cluster's clock runs";
 pub(crate) const CLOCK_PACE: &str = "cluster time runs at";

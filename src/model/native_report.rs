@@ -100,7 +100,7 @@ pub struct DiskSpace {
 pub struct Traffic {
     /// Traffic with each other member.
     pub peers: Vec<PeerTraffic>,
-    /// The connections closed during their handshake because too many were pending.
+    /// The number of connections closed because too many handshakes were already in progress.
     #[serde(rename = "turned_away")]
     pub rejected: u64,
     /// The connections that sent invalid data. In-process clusters count corrupt messages instead.

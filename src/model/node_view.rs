@@ -52,7 +52,8 @@ pub struct FollowerProgress {
     pub silent_us: Option<u64>,
     /// The acknowledged and total bytes of a snapshot in transfer.
     pub snapshot: Option<(u64, u64)>,
-    /// Whether the follower counts toward a commit quorum. False during quarantine.
+    /// Whether the follower counts toward a commit quorum. It does not while it is quarantined,
+    /// because it may have lost part of its log.
     pub counted: bool,
 }
 
@@ -62,7 +63,7 @@ pub enum Backlog {
     #[default]
     Unknown,
     Empty,
-    /// The oldest entry has waited this long, in microseconds of cluster time.
+    /// The oldest entry in the backlog has waited this long, in microseconds of cluster time.
     Waiting(u64),
 }
 
@@ -92,7 +93,7 @@ pub struct Vitals {
     /// Byte counters for each peer. They are used for engines whose members send each other no
     /// probes.
     pub traffic: Vec<LinkTraffic>,
-    /// How many leaders the process has seen, and the microseconds since it started.
+    /// The number of leaders that the member's process has seen, and its uptime in microseconds.
     pub leaders_seen: Option<(u64, u64)>,
     /// Whether the member has pre-vote enabled.
     pub pre_vote: Option<bool>,
@@ -106,7 +107,8 @@ pub struct Polling {
     /// The shortest polling interval.
     #[serde(rename = "every_us")]
     pub interval_us: u64,
-    /// Whether the samples span enough time to detect a counter that has stopped increasing.
+    /// Whether the console has polled the member for long enough to notice a counter that has
+    /// stopped increasing.
     pub is_warm: bool,
     /// How long ago the counters were read.
     pub counters_age_us: Option<u64>,
@@ -140,8 +142,8 @@ pub struct DatabaseSize {
 }
 
 impl DatabaseSize {
-    /// Microseconds until the quota is reached at the present growth; `None` if the database is not
-    /// growing.
+    /// Returns the microseconds until the database reaches its quota at the recent growth rate.
+    /// Returns `None` if it is not growing or has no known quota.
     pub(crate) fn time_to_quota_us(&self) -> Option<u64> {
         let (grown, within_us) = self.growth.filter(|(grown, _)| *grown > 0)?;
         let free = self.quota_bytes?.saturating_sub(self.bytes);
@@ -243,7 +245,8 @@ pub struct ConnectionInfo {
     pub chaos: Option<bool>,
     /// The last connection error, while the node is unreachable.
     pub failure: Option<ConnectFailure>,
-    /// The peers' reports about the node. Recordings store them in a separate record.
+    /// What the peers report about the node. Recordings store this separately, as
+    /// `Record::Indirect`.
     #[serde(skip)]
     pub indirect: IndirectEvidence,
 }
@@ -251,10 +254,11 @@ pub struct ConnectionInfo {
 /// Indirect information about a polled member that does not respond to this console.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndirectEvidence {
-    /// Whether the console does not expect to reach this member. That is the case if the user did
-    /// not list its address and no discovered address has worked.
+    /// True if the console does not expect to reach this member. That is the case if the user did
+    /// not list the member's address, and none of the addresses that the console discovered by
+    /// itself has worked.
     pub is_out_of_reach: bool,
-    /// The most favorable `PeerContact` that any peer reports for this member.
+    /// The strongest sign of contact with this member that any peer reports.
     pub peers: Option<PeerContact>,
 }
 
@@ -265,7 +269,7 @@ pub enum PeerContact {
     Within(u64),
     /// A connection is open, although the process behind it may be frozen.
     Connected,
-    /// More samples are needed to determine the contact state.
+    /// The console needs more samples to tell whether the two members are in contact.
     Pending,
     Lost,
 }
@@ -311,9 +315,10 @@ pub struct NodeView {
     pub sent: Vec<SentMessage>,
     /// The newest log entries, or empty if the node does not report them.
     pub tail: Arc<[LogEntry]>,
-    /// The cluster time of the node's last report. Each node counts from its own start.
+    /// The cluster time of the node's last report, measured from that node's own start.
     pub reported_us: u64,
-    /// Details that only native nodes report. The write status must not depend on them.
+    /// Details that only raft-tui's own nodes report. The verdict on whether writes succeed must
+    /// not depend on these details.
     #[serde(rename = "own")]
     pub native: Option<Box<NativeReport>>,
 }

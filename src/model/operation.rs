@@ -78,9 +78,9 @@ impl std::str::FromStr for ReadLevel {
 /// time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pace {
-    /// The numerator: the amount of cluster time that passes.
+    /// The cluster time that passes in `real` units of real time.
     pub cluster: u32,
-    /// The denominator: the amount of real time that passes.
+    /// The real time in which `cluster` units of cluster time pass.
     pub real: u32,
 }
 
@@ -171,8 +171,8 @@ pub enum MemberOperation {
     },
     /// Change a member's Raft address.
     Move { node: NodeId, address: String },
-    /// Apply a change even if too few voters seem to be running. Some voters may be running but
-    /// unreachable from the console.
+    /// Apply the wrapped change even if too few voters seem to be running. This is useful when
+    /// voters are running but the console cannot reach them.
     Forced(Box<Self>),
 }
 
@@ -201,7 +201,8 @@ pub enum Operation {
     Submit {
         /// The encoded state machine command.
         command: Bytes,
-        /// The only node to contact. Redirects to the leader are not followed.
+        /// If set, the command is sent only to this node. Redirects to the leader are then not
+        /// followed.
         via: Option<NodeId>,
     },
     /// Query the state machine.
@@ -223,7 +224,8 @@ pub enum Operation {
     Restart(Target),
     /// Cut every link of a node.
     Isolate(Target),
-    /// Cut every link between the groups. Nodes in no group are isolated.
+    /// Cut every link between the groups. With one group, the unlisted nodes form a second group.
+    /// With several, each unlisted node is isolated.
     Partition(Vec<Vec<NodeId>>),
     /// Apply a fault rule to network links.
     Link {
@@ -305,7 +307,7 @@ pub enum Access {
 }
 
 impl Access {
-    /// Returns the name used in token files, on the command line and on screen.
+    /// Returns the access level's name, as used in token files, on the command line and on screen.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Viewer => "viewer",
@@ -352,7 +354,7 @@ pub struct Capabilities {
     pub disks: Supported,
     /// Support for corrupting the files of a stopped node.
     pub files: Supported,
-    /// Support for arming and disarming the session.
+    /// Support for `arm` and `disarm`, which unlock and lock changes to the cluster.
     pub arm: Supported,
     /// Support for rewinding time and holding individual messages.
     pub simulation: Supported,

@@ -1,9 +1,12 @@
 //! Defines the permissions that each operation requires.
 //!
-//! Every operation requires an access level, which a token grants. Most changes also require that
-//! the session is armed, with a reason and a time limit. Healing needs no arming, so that a session
-//! can clean up after its time expires. Nodes do not require arming from programs that submit
-//! commands. A session never has more access than its connection.
+//! Every operation requires an access level, which a token grants. A session never has more access
+//! than its connection.
+//!
+//! Most changes also require that the session is armed: the operator has unlocked changes with
+//! `arm`, giving a reason and a time limit. Healing needs no arming, so that a session can still
+//! remove its faults after the time limit. Nodes do not require arming from programs that submit
+//! commands.
 
 use super::cluster_view::{SessionMode, SessionView};
 use super::operation::{Access, Capabilities, Operation, Supported};
@@ -11,10 +14,10 @@ use super::refusal::RefusalCode;
 use super::simulation::SimulationOperation;
 use crate::util::text::sanitize_str;
 
-/// Longest time for which a session can be armed, in milliseconds.
+/// The longest time for which `arm` can unlock changes, in milliseconds.
 pub(crate) const ARM_MS_MAX: u64 = 60 * 60 * 1_000;
 
-/// The maximum length of the reason given for arming a session.
+/// The maximum length of the reason that the operator gives with `arm`.
 pub(crate) const REASON_BYTES_MAX: usize = 256;
 
 /// The permissions that an operation requires.
@@ -22,7 +25,7 @@ pub(crate) const REASON_BYTES_MAX: usize = 256;
 pub(crate) struct Policy {
     /// The access level that the session's token must grant.
     pub access: Access,
-    /// Whether the session must also be armed.
+    /// Whether the session must also have unlocked that access level with `arm`.
     pub armed: bool,
 }
 
@@ -38,7 +41,8 @@ impl Policy {
         has_access && session.mode.allows(self.armed_for())
     }
 
-    /// Returns the access level for which the session must be armed, or `Viewer` if it need not be.
+    /// Returns the access level that the session must unlock with `arm`, or `Viewer` if `arm` is
+    /// not required.
     pub(crate) const fn armed_for(self) -> Access {
         if self.armed { self.access } else { Access::Viewer }
     }
@@ -137,7 +141,8 @@ impl ChaosFlags {
     }
 }
 
-/// Validates a request to arm a session. `access` must not exceed the connection's access level.
+/// Validates an `arm` request, which unlocks changes for a limited time. `access` must not exceed
+/// `granted`, the connection's access level.
 pub(crate) fn arm(
     access: Access,
     duration_ms: u64,
@@ -180,7 +185,7 @@ pub(crate) enum Forbidden {
          --enable-chaos"
     )]
     ChaosDisabled,
-    /// The session is not armed.
+    /// The session has not unlocked the `needed` access level with `arm`.
     #[error("arm first and give a reason: `arm {} 15m REASON`", if *.needed == Access::Chaos { "drill" } else { "operate" })]
     NotArmed { needed: Access },
     /// The access level, duration or reason of an `arm` request is invalid.

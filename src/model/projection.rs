@@ -18,8 +18,8 @@ pub(crate) fn project(view: &ClusterView, operation: &Operation) -> Option<Clust
     if let Operation::Restart(target) | Operation::Unpause(target) = operation {
         forget_probes(&mut projected, &impact::target_nodes(view, *target));
     }
-    // With an injected disk delay, `unsynced_us` only reflects that fault. Clear it, so that the
-    // disk does not look slow once the fault is healed.
+    // On a node with an injected disk delay, that delay explains `unsynced_us`. Clear the field, so
+    // that the disk does not look slow if the operation heals the fault.
     let delayed = view.faults.iter().filter(|fault| fault.disk_delay_us.is_some()).flat_map(|fault| &fault.nodes);
     for node in projected.nodes.iter_mut().filter(|node| delayed.clone().any(|id| *id == node.id)) {
         node.vitals.unsynced_us = None;

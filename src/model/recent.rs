@@ -48,7 +48,7 @@ pub struct ReplacedRun {
 /// A node's recent elections, leadership terms and log truncations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecentActivity {
-    /// The last vote request that this node refused from each candidate. The list is cleared when
+    /// For each candidate, the last vote request that this node refused. The list is cleared when
     /// the node learns of a leader.
     pub refused: Vec<RefusedVote>,
     /// The number of elections that the node has started since it last knew a leader.

@@ -25,7 +25,7 @@ pub enum RefusalCode {
     NoLeader,
     /// The node does not answer.
     Unreachable,
-    /// The session must be armed first.
+    /// The session must first unlock changes with `arm`.
     NotArmed,
     /// The session's access level is too low.
     AccessDenied,

@@ -34,7 +34,7 @@ pub enum SimulationOperation {
     Release(Release),
 }
 
-/// The action to take on a held message.
+/// What to do with a message that the simulation has held back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Release {
     #[default]
@@ -46,7 +46,7 @@ pub enum Release {
 /// A condition that stops the simulation's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Breakpoint {
-    /// More than this number of nodes claim to be leader, in any terms.
+    /// The number of nodes that claim to be leader exceeds this value. Their terms may differ.
     LeadersOver(u64),
     /// A node has reached this term.
     Term(u64),

@@ -123,7 +123,8 @@ impl Recording {
                 rest = rest.split_at(skipped).1;
                 continue;
             };
-            // Skip blocks that go back in time, as they do in two concatenated files.
+            // Skip a block that starts before the previous one ends. This happens if two recordings
+            // were concatenated.
             if recording.blocks.last().is_none_or(|last| last.last_ms <= block.first_ms) {
                 recording.blocks.push(block);
             } else {

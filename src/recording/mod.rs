@@ -23,10 +23,10 @@ use crate::raft::NodeId;
 use crate::util::text::sanitize_str;
 use crate::util::{codec, units};
 
-/// A block is closed at the next view once it reaches this uncompressed size.
+/// Once a block reaches this uncompressed size, it ends with the next recorded view.
 const BLOCK_BYTES: usize = 256 << 10;
 
-/// A block is closed at the next view once it spans this much time.
+/// Once a block spans this much time, it ends with the next recorded view.
 const BLOCK_MS: u64 = 10_000;
 
 /// The maximum uncompressed size of a block.
@@ -53,13 +53,14 @@ pub enum Record {
         line: String,
         #[serde(rename = "is_good")]
         is_ok: bool,
-        /// False if an event or the dashboard header already shows this result.
+        /// Whether the result is news to the user. It is false if an event or the dashboard header
+        /// already shows the result.
         is_milestone: bool,
     },
     /// The user changed the layout of the dashboard.
     Layout(RecordedLayout),
-    /// Indirect evidence about the nodes in the next view. A serialized view omits this evidence,
-    /// so [`Block::records`] adds it back.
+    /// The `IndirectEvidence` for the nodes in the next `View` record. Serializing a view omits
+    /// this data, so it is stored here and [`Block::records`] adds it back.
     Indirect(Vec<(NodeId, IndirectEvidence)>),
 }
 
@@ -150,7 +151,7 @@ pub struct SessionRecorder {
     max_bytes: usize,
     is_truncated: bool,
     ends_with_view: bool,
-    /// The newest view, if [`Self::record_idle`] left it out.
+    /// The newest view, if [`Self::record_idle`] did not record it.
     skipped: Option<TimedRecord>,
     blocks: VecDeque<Block>,
     /// The uncompressed current block, as length-prefixed records.
@@ -209,8 +210,9 @@ impl SessionRecorder {
         }
     }
 
-    /// Records an unchanged view only if it directly precedes or follows another kind of record. A
-    /// replay can then show the cluster before and after each event.
+    /// Records a view in which nothing has changed. Such a view is kept only if it directly
+    /// precedes or follows another kind of record. A replay can then show the cluster before and
+    /// after each event.
     pub(crate) fn record_idle(&mut self, at_ms: u64, view: &ClusterView) {
         let record = Record::View(Box::new(view.clone()));
         if self.ends_with_view {

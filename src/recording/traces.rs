@@ -89,7 +89,8 @@ struct Cluster {
     nodes: BTreeMap<NodeId, TracedNode>,
     /// The leader of each term.
     leaders: BTreeMap<Term, NodeId>,
-    /// The arrival times for each message key, latest first.
+    /// The times at which messages arrived, latest first. Each message is identified by the result
+    /// of `key`.
     arrivals: BTreeMap<String, Vec<u64>>,
     recorder: SessionRecorder,
     slowdown: u64,

@@ -12,8 +12,8 @@ use crate::model::ClusterView;
 use crate::transport::net::BoxFuture;
 
 const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
-/// The pause after a survey is at least this many times as long as the survey took. This limits the
-/// load on the servers.
+/// After reading all groups, pause at least this many times as long as the reading took. This
+/// limits the load on the servers.
 const PAUSE_FACTOR: u32 = 5;
 
 /// Reads the state of all Raft groups in a cluster.

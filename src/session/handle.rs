@@ -21,10 +21,11 @@ const ARM_DURATION_US: u64 = 15 * 60 * 1_000_000;
 /// How long a new session waits for a node before treating it as unreachable, in microseconds.
 const CONNECT_GRACE_US: u64 = 1_000_000;
 
-/// The extra time that the hub gets to report whether a timed-out write or read was ever sent.
+/// How much longer to wait after a write or read times out. This lets the hub report whether the
+/// request was ever sent.
 const REPLY_GRACE: Duration = Duration::from_millis(500);
 
-/// The delay before another attempt to unlock changes, when no node could be reached.
+/// The delay before `arm` is retried if it reached no node.
 const ARM_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The result of [`Session::request`].
@@ -105,8 +106,9 @@ impl Session {
         self.router.open_channels()
     }
 
-    /// Like [`Self::open_channels`], but an unused session without clones returns the hub's own
-    /// channels. Simulations rely on this, because a forwarding task would change their timing.
+    /// Like [`Self::open_channels`], but returns the hub's own channels if the session is unused
+    /// and has no clones. This avoids a forwarding task, which would change the timing of a
+    /// simulation.
     pub fn into_channels(self) -> Channels {
         self.router.into_channels()
     }
@@ -169,8 +171,8 @@ impl Session {
         }
     }
 
-    /// Unlocks changes with [`Self::arm`] if necessary, and then sends the operation. If no node is
-    /// reachable, this retries until the timeout, which covers both steps.
+    /// Unlocks changes with [`Self::arm`] if necessary, and then sends the operation. Retries while
+    /// no node is reachable. `timeout` covers both the unlocking and the operation.
     pub(crate) async fn request_armed(
         &self,
         operation: Operation,
@@ -187,7 +189,7 @@ impl Session {
             });
             let refused = match armed.await {
                 Ok(Ok(())) => match self.request(operation.clone(), Some(remaining())).await {
-                    // The unlocked period expired between the two requests.
+                    // The access granted by `arm` expired before the operation arrived. Arm again.
                     Ok(Answer::Refused { code: RefusalCode::NotArmed, .. }) => continue,
                     reply => return reply,
                 },
@@ -223,8 +225,9 @@ impl Session {
     }
 }
 
-/// Returns the extra time that polled members need. Their counters must be sampled for two election
-/// timeouts before they show whether the member makes progress.
+/// Returns how much longer to wait for the state of polled members. The console must sample a
+/// member's counters for two election timeouts before it can tell whether the member makes
+/// progress.
 fn warm_up(view: &ClusterView) -> Duration {
     let cold = view.nodes.iter().filter(|node| node.vitals.polling.as_ref().is_some_and(|polling| !polling.is_warm));
     Duration::from_micros(cold.filter_map(|node| node.vitals.election_timeout_us).max().unwrap_or(0)) * 3

@@ -104,8 +104,8 @@ pub(crate) trait ProcessControl {
     /// Stops a node abruptly, as SIGKILL does.
     fn kill(&mut self, node: NodeId);
 
-    /// Restarts a node once its previous incarnation has exited and closed its store. `epoch` is
-    /// the node's last known epoch.
+    /// Restarts a node once its previous run has exited and closed its store. `epoch` is the node's
+    /// last known start count.
     fn restart(&mut self, node: NodeId, epoch: Option<Epoch>);
 
     /// Pauses or resumes one node.
@@ -126,7 +126,8 @@ pub(crate) trait DiskControl {
     /// Corrupts one byte in a file of a stopped node, and returns a description of the damage.
     fn flip_byte(&mut self, node: NodeId, file: StoredFile) -> Result<String, String>;
 
-    /// Marks nodes that an injected disk fault will halt, so that the halt is not an error.
+    /// Tells the launcher that an injected disk fault will halt `nodes`. Their halt is then not an
+    /// error.
     fn expect_halt(&mut self, nodes: &[NodeId]);
 }
 

@@ -172,7 +172,8 @@ pub trait NodeHandle: Send + Sync + 'static {
         MemberCapabilities::NONE
     }
 
-    /// Sends a request once. A native node refuses it if `if_unchanged` no longer holds.
+    /// Sends a request without retrying. A native node refuses the request if the precondition
+    /// `if_unchanged` no longer holds.
     fn send(&self, _request: ControlRequest, _if_unchanged: Option<Precondition>) -> Box<dyn ReplyFuture> {
         unsupported(READ_ONLY)
     }

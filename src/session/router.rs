@@ -28,7 +28,7 @@ pub struct Channels {
 /// The destination of an answer.
 enum Caller {
     Task(oneshot::Sender<Answer>),
-    /// The stream of a [`Channels`], and the request ID that its owner chose.
+    /// The answer goes to the stream of a [`Channels`], under the request ID that the caller chose.
     Stream(mpsc::WeakSender<Observation>, OperationId),
 }
 
@@ -38,7 +38,7 @@ struct Routes {
     callers: HashMap<OperationId, Caller>,
     /// Receivers that miss events when their queue is full.
     subscribers: Vec<mpsc::Sender<Arc<ClusterEvent>>>,
-    /// Receivers that never miss an event, because delivery waits for them.
+    /// Receivers that never miss an event. If their queue is full, the router waits.
     streams: Vec<mpsc::Sender<Observation>>,
     is_closed: bool,
 }
@@ -48,7 +48,8 @@ pub(super) struct Router {
     /// The hub's output, until the delivery task takes it.
     observations: Mutex<Option<mpsc::Receiver<Observation>>>,
     started: Once,
-    /// The runtime that created the session. A caller's own runtime may shut down earlier.
+    /// The runtime that created the session. The router uses it instead of a caller's runtime,
+    /// which may shut down before the session ends.
     runtime: Handle,
     routes: Arc<Mutex<Routes>>,
 }
@@ -133,7 +134,8 @@ impl Router {
         })
     }
 
-    /// Updates the routes and starts delivery. Returns `None` if the hub has exited.
+    /// Calls `add` on the routes, and starts the task that forwards the hub's output. Returns
+    /// `None` if the hub has exited.
     fn add_route<T>(&self, add: impl FnOnce(&mut Routes) -> T) -> Option<T> {
         let mut routes = lock(&self.routes);
         let added = (!routes.is_closed).then(|| add(&mut routes));

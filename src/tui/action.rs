@@ -332,8 +332,8 @@ impl Requirement {
             Self::Clock => Operation::Stop,
             Self::Pace => Operation::Pace(Pace::REAL),
             Self::Arm => Operation::Disarm,
-            // Use `Branch` to test for a simulation. `Step` is unsuitable, because real clusters
-            // support it too and a replay does not.
+            // `Branch` is supported exactly when the cluster is simulated. `Step` would not work
+            // here: real clusters support it too, and a replay does not.
             Self::Simulation => Operation::Simulation(SimulationOperation::Branch(None)),
         })
     }

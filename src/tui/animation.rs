@@ -19,21 +19,22 @@ use crate::drill::scene::Scene;
 use crate::session::Session;
 
 const SCREEN: Rect = Rect { x: 0, y: 0, width: 104, height: 32 };
-/// The rows for notices and keys, which the image leaves out.
+/// The number of rows at the bottom that hold notices and key hints. The image leaves them out.
 const KEY_ROWS: u16 = 2;
 
 /// The interval between polls of the cluster, in milliseconds. `FRAME_MS` is the interval between
 /// frames.
 const TICK_MS: u64 = 10;
 const FRAME_MS: u64 = 100;
-/// How long a finished step stays, so that it can be read.
+/// How long a scene's finished step stays on screen, so that the viewer can read it.
 const READING_MS: u64 = 3_000;
 const STEP_TIMEOUT_MS: u64 = 180_000;
 
 /// The SVG elements of one screen: backgrounds and texts.
 type Frame = [Vec<String>; 2];
 
-/// Plays the scenes on a session, and returns the image. An error says why a step did not finish.
+/// Plays the scenes on a session, and returns them as an animated SVG image. If a step of a scene
+/// does not finish, the error says why.
 pub(crate) async fn record(session: Session, scenes: Vec<Scene>, theme: &Theme) -> Result<String, String> {
     let mut state = State::new(session.latest(), session.capabilities);
     let views = session.view.clone();
@@ -51,8 +52,9 @@ pub(crate) async fn record(session: Session, scenes: Vec<Scene>, theme: &Theme) 
         if let Some(reason) = show.error.clone().or_else(|| is_late.then(|| show.wait_reason(&state.view))) {
             return Err(reason);
         }
-        // Record frames only once the first step is done. An image viewer without animation shows
-        // the first frame, which should be a working cluster.
+        // Start recording frames when the first step of the presentation is done. An image viewer
+        // without animation shows only the first frame, so that frame should show a working
+        // cluster.
         if now_ms.is_multiple_of(FRAME_MS) && (show.is_ready() || !frames.is_empty()) {
             let mut buffer = Buffer::empty(SCREEN);
             view::draw(&state, theme, SCREEN, &mut buffer);

@@ -35,8 +35,8 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The maximum number of observations handled between two frames.
 const MAX_OBSERVATIONS_PER_FRAME: usize = 4096;
 
-/// The maximum delay from a key press to the next frame, whatever the frame rate. Keys within the
-/// delay share a frame.
+/// The maximum delay from a key press to the next frame, whatever the frame rate. Keys pressed
+/// during the delay are drawn in the same frame.
 const INPUT_FRAME_DELAY: Duration = Duration::from_millis(20);
 /// A frame that takes longer than this to draw indicates a slow terminal.
 const SLOW_FRAME: Duration = Duration::from_millis(50);
@@ -77,7 +77,7 @@ pub(crate) async fn run(session: Session, options: TuiOptions) -> Result<ExitRea
     if let Some(file) = app.options.record.take() {
         app.recorder.recording().save(&file)?;
         let note = app.recorder.truncation_note();
-        // Restore the terminal before printing the note.
+        // Dropping `app` restores the terminal, which must happen before `note` is printed.
         drop(app);
         let _ = note.map(|note| io::Write::write_all(&mut io::stderr(), format!("{note}\n").as_bytes()));
     }
@@ -106,7 +106,8 @@ struct App {
     recorded_layout: Option<RecordedLayout>,
     branches: Branches,
     screen: Screen,
-    /// Set when the terminal has answered its last startup query, to trigger the first frame.
+    /// Whether the terminal has answered all startup queries. Setting this triggers the first
+    /// frame.
     has_terminal_replies: bool,
 }
 
@@ -252,7 +253,8 @@ impl App {
         };
         self.screen.copy(&text).map_err(|_| ExitReason::TerminalClosed)?;
         let message = match text.lines().count() {
-            // The terminal does not confirm a copy, and tmux drops it by default.
+            // Do not claim success under tmux. It ignores clipboard requests by default, and the
+            // terminal never confirms a copy.
             _ if std::env::var_os("TMUX").is_some() => {
                 "sent to tmux, which copies only with `set -g set-clipboard on`".to_owned()
             }
@@ -368,7 +370,8 @@ impl App {
         })
     }
 
-    /// Returns events for `first` and for the observations queued behind it.
+    /// Converts `first` and the observations queued behind it to UI events. A `first` of `None`
+    /// means that the session has ended.
     fn drain(&mut self, first: Option<Observation>) -> Vec<UiEvent> {
         let Some(first) = first else { return vec![UiEvent::SessionEnded] };
         let mut events = vec![UiEvent::Observed(first)];
@@ -395,9 +398,8 @@ impl App {
             UiEvent::Observed(Observation::Branch { name, at_us }) => {
                 self.leave_replay();
                 self.branches.switch_to(name.clone(), *at_us, &mut self.state, &mut self.recorder);
-                // The branch's first view may have been ignored, because it arrived before this
-                // notification. A stopped cluster sends no further views, so read the current one
-                // again.
+                // If the branch's first view arrived before this notification, it was ignored. A
+                // stopped cluster sends no further views, so read the current view again.
                 self.session.view.mark_changed();
             }
             _ => self.record(&event),
@@ -501,8 +503,8 @@ impl App {
             Effect::AnswerDrill => self.drills.answer(),
             Effect::Mouse(is_used) => self.screen.set_mouse_capture(is_used).map_err(|_| ExitReason::TerminalClosed)?,
             Effect::WriteNotes(text) => {
-                // A failed write must not stop the presentation. The speaker will notice the stale
-                // notes.
+                // A failure to write the notes file must not stop the presentation. The speaker
+                // will notice that the notes are stale.
                 let _ = self.options.notes.as_ref().map(|file| std::fs::write(file, text));
             }
             Effect::Replay(seek) => self.seek(seek),
@@ -570,8 +572,8 @@ fn send(channels: &Channels, request: Request) -> Option<Observation> {
     Some(Observation::Answered { id, answer: Answer::Refused { code, message: String::from(reason) } })
 }
 
-/// Returns the interval between frames. The rate is 20 per second normally, 10 over SSH, 4 after a
-/// slow frame, and 2 without animation.
+/// Returns the interval between frames. The normal rate is 20 frames per second. It drops to 10
+/// over SSH, to 4 after a frame that was slow to draw, and to 2 without animation.
 fn frame_interval(is_remote: bool, motion: bool, took: Duration) -> Duration {
     Duration::from_millis(match () {
         () if !motion => 500,

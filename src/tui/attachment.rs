@@ -14,7 +14,7 @@ pub struct Attachment {
     pub is_production: bool,
     /// The contexts that `:ctx` can switch to.
     pub contexts: Vec<String>,
-    /// A message to show at the start, such as why a switch failed.
+    /// A message to show when the dashboard opens, such as why `:ctx` failed to switch clusters.
     pub notice: Option<String>,
 }
 
@@ -51,8 +51,8 @@ impl Attachment {
             let is_fault = operation.is_some_and(impact::ends_with_session);
             words.extend(is_fault.then_some(["--hold", "30s"]).into_iter().flatten());
         } else if let Some(Operation::Restart(target)) = operation {
-            // The command runs on a new cluster, in which every node is up. Crash the node first,
-            // so that it can be restarted.
+            // The copied command will run on a new cluster, in which every node is up. Make it
+            // crash the node first, so that there is something to restart.
             return format!(
                 r"printf 'crash {target}\nrestart {target}\n' | raft-tui ctl --script - --endpoints {lab} --yes"
             );

@@ -27,8 +27,9 @@ pub(crate) struct Branches {
 }
 
 impl Branches {
-    /// Returns whether a view of `branch` should be displayed. Views and branch-change notices use
-    /// separate channels, so they can arrive in either order.
+    /// Returns whether a view of `branch` should be displayed, which requires that it is the
+    /// current branch. Views and notices of a branch switch use separate channels, so a view of
+    /// another branch can arrive around a switch.
     pub(crate) fn accept(&mut self, branch: &str) -> bool {
         if self.current.is_empty() {
             branch.clone_into(&mut self.current);
@@ -55,8 +56,8 @@ impl Branches {
         state.entry_history = new.entries;
         *recorder = new.recorder;
         state.panels.diagram.set_flights(Flights::default());
-        // Set the time now, because the reply to `rewind` needs a timestamp and can arrive before
-        // the first view.
+        // The reply to `rewind` takes its timestamp from the view, and can arrive before the new
+        // branch's first view. So update the time here.
         std::sync::Arc::make_mut(&mut state.view).now_us = at_us;
         state.display.invalidate();
     }

@@ -26,8 +26,8 @@ const BASELINE: f64 = 12.5;
 /// The foreground and background that stand in for the terminal's default colors.
 const DEFAULT_COLORS: (Color, Color) = (Color::Rgb(212, 212, 212), Color::Rgb(18, 18, 18));
 
-/// How long an asciicast keeps its full frame rate after a change. This covers an election timeout
-/// in slow motion.
+/// How long an asciicast keeps its full frame rate after the cluster changes. This is long enough
+/// to show an election timeout in slow motion.
 const FULL_RATE_MS: u64 = 3_000;
 
 /// Adjacent cells with the same style.
@@ -217,10 +217,11 @@ impl Canvas {
         buffer
     }
 
-    /// Plays the replay to its end, and returns each frame's time in milliseconds and terminal
-    /// output.
+    /// Plays the replay to its end. Returns each frame as `(time in milliseconds, terminal
+    /// output)`.
     ///
-    /// Frames are `every_ms` apart after a change. The interval grows while the cluster is idle.
+    /// Just after the cluster changes, frames are `every_ms` apart. The interval grows while the
+    /// cluster is idle.
     pub(crate) fn play(&mut self, replay: &mut Replay, every_ms: u64) -> Vec<(u64, String)> {
         let first_ms = replay.position().at_ms;
         terminal::force_colors();

@@ -87,7 +87,8 @@ impl CurrentTheme {
         if modified == self.modified {
             return None;
         }
-        // Store the times even if loading fails, so that the error is reported only once.
+        // Store the new modification times even if loading fails, so that the error is reported
+        // only once.
         self.modified = modified;
         let source = self.source.clone();
         Some(self.load(&source))

@@ -45,10 +45,11 @@ pub struct EntryHistory {
     proposed: IndexTimes,
     /// When each node's durable index advanced, according to the leader.
     on_disk: BTreeMap<NodeId, IndexTimes>,
-    /// Hashes of the leader's log up to selected indexes.
+    /// Pairs of an index and the hash of the leader's log up to that index. Only some indexes are
+    /// included.
     chains: VecDeque<(Index, Digest)>,
-    /// Entries that a node reported before they were committed. They are kept so that a discarded
-    /// one can be named.
+    /// Entries that a node reported while they were uncommitted. If one is later overwritten, the
+    /// event log can still show its command.
     uncommitted: VecDeque<(NodeId, LogEntry)>,
 }
 
@@ -66,8 +67,8 @@ impl EntryHistory {
         }
     }
 
-    /// Forgets the entries of `node` that the leader of `term` replaced, and returns the first
-    /// command among them.
+    /// Records that the leader of `term` overwrote the entries at `indexes` on `node`. Forgets
+    /// those entries, and returns the first command among them.
     pub(crate) fn discarded(&mut self, node: NodeId, indexes: &RangeInclusive<Index>, term: Term) -> Option<String> {
         let is_gone = |(holder, entry): &(NodeId, LogEntry)| {
             *holder == node && indexes.contains(&entry.position.index) && entry.position.term < term
@@ -153,8 +154,8 @@ impl EntryHistory {
     /// Returns when the leader appended an entry. This is an upper bound, because reports are
     /// periodic.
     pub(crate) fn proposed_us(&self, index: Index) -> Option<u64> {
-        // An entry is proposed before it is committed. The commit time is exact, so use it to
-        // tighten the bound.
+        // The entry cannot have been proposed after it was committed. The commit time is known
+        // exactly, so cap the estimate at that time.
         Some(reached_us(&self.proposed, index)?.min(self.committed_us(index).unwrap_or(u64::MAX)))
     }
 

@@ -79,10 +79,12 @@ impl Routine {
 /// bury other events.
 const MERGE_WINDOW_US: u64 = 300_000;
 
-/// The merge window for failed election attempts, which repeat after each election timeout.
+/// Failed election attempts less than this many microseconds apart are merged into one line. They
+/// repeat after each election timeout.
 const ELECTION_MERGE_WINDOW_US: u64 = 1_000_000;
 
-/// How many recent lines are searched for a merge candidate. This allows a few lines per node.
+/// How many recent lines to search for one into which a new event can be merged. This is enough for
+/// a few lines per node.
 const MERGE_LOOKBACK: usize = 32;
 
 /// A bounded log of events that drops its oldest lines.
@@ -130,8 +132,9 @@ impl EventLog {
             if let Some(earlier) = recent.into_iter().find(joins) {
                 earlier.count += 1;
                 earlier.last_us = line.at_us;
-                // A merged line for commits or applies shows the latest event. Any other merged
-                // line keeps the text and time of its first event, so that the lines stay in order.
+                // When commit or apply events are merged, the line shows the latest one. Any other
+                // merged line keeps the text and time of its first event, so that the lines stay in
+                // order.
                 if routine.is_normal_work() {
                     *earlier = EventLine { serial: earlier.serial, count: earlier.count, ..line };
                 }
@@ -153,7 +156,8 @@ impl EventLog {
     }
 
     /// Replaces the lines from before this session with `earlier`, which is sorted oldest first.
-    /// Returns the shift in the serial numbers of the other lines.
+    /// All lines are then renumbered. Returns how far the serial numbers of this session's lines
+    /// have moved.
     pub(crate) fn replace_journal_lines(&mut self, earlier: Vec<EventLine>) -> i64 {
         let known = self.lines.iter().take_while(|line| line.is_from_journal).count();
         let first = self.lines.get(known).map_or(self.next_serial, |line| line.serial);

@@ -13,7 +13,8 @@ use crate::raft::{Index, MessageKind, NodeId};
 const ANIMATION_MS: (u64, u64) = (400, 1_200);
 /// The duration of a lost message's animation.
 const LOST_MS: u64 = 900;
-/// The duration of the animation of a sampled heartbeat or load entry.
+/// The animation time of a heartbeat, or of an entry from the load generator. Only a sample of
+/// these messages is animated.
 const SAMPLE_MS: u64 = 1_600;
 /// The maximum number of messages on the screen. The oldest are dropped.
 const FLIGHTS_MAX: usize = 48;
@@ -76,7 +77,8 @@ impl Flights {
         }
     }
 
-    /// Returns the messages that were in flight at the time of `view`, at their positions then.
+    /// Returns the messages that were in flight at the time of `view`. Each is positioned where it
+    /// was at that time.
     pub(crate) fn at(view: &ClusterView) -> Self {
         let flight = |(from, message): (NodeId, SentMessage)| {
             let due_us = message.due_us.filter(|due_us| *due_us >= view.now_us)?;
@@ -132,7 +134,8 @@ fn sent(view: &ClusterView) -> impl Iterator<Item = (NodeId, SentMessage)> {
     running.flat_map(|node| node.sent.iter().map(|message| (node.id, *message)))
 }
 
-/// Returns whether a message is a heartbeat, or a reply that confirms nothing beyond `confirmed`.
+/// Returns whether a message carries no news. It is either a heartbeat, or a reply that
+/// acknowledges no entry after the index `confirmed`.
 fn is_quiet(message: &SentMessage, confirmed: Option<Index>) -> bool {
     message.kind == MessageKind::Heartbeat
         || (message.kind == MessageKind::AppendEntriesReply

@@ -144,8 +144,8 @@ impl Glyphs {
         if ascii { &ASCII } else { &UNICODE }
     }
 
-    /// In the ASCII set, replaces the dashboard's Unicode punctuation and arrows with ASCII. Other
-    /// characters are unchanged.
+    /// If `self` is the ASCII set, replaces the dashboard's Unicode punctuation and arrows in
+    /// `text` with ASCII. Other characters are unchanged.
     pub(crate) fn transliterate<'a>(&self, text: &'a str) -> Cow<'a, str> {
         if self.ellipsis == UNICODE.ellipsis || text.is_ascii() {
             return Cow::Borrowed(text);

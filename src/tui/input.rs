@@ -12,7 +12,8 @@ use super::event::{Key, KeyCode, Mouse, MouseAction, UiEvent};
 /// How long to wait after ESC for the rest of a sequence.
 const ESCAPE_TIMEOUT_MS: u64 = 100;
 
-/// How long after a reported Esc key the following bytes may still be parsed as a delayed sequence.
+/// An ESC that was reported as the Esc key may really have started a slow escape sequence. For this
+/// long afterwards, further bytes may still be parsed as the rest of that sequence.
 const LATE_SEQUENCE_MS: u64 = 1_000;
 
 /// The maximum pause within an escape sequence. `SEQUENCE_TIMEOUT_MS` limits the sequence's total
@@ -20,8 +21,8 @@ const LATE_SEQUENCE_MS: u64 = 1_000;
 const SEQUENCE_IDLE_MS: u64 = 1_000;
 const SEQUENCE_TIMEOUT_MS: u64 = 5_000;
 
-/// The maximum pause within a paste. A paste is also limited to `PASTE_MAX` bytes, and the excess
-/// is dropped.
+/// The longest time that may pass between two bytes of a paste. `PASTE_MAX` limits the size of a
+/// paste, and further bytes are dropped.
 const PASTE_IDLE_MS: u64 = 5_000;
 const PASTE_MAX: usize = 1 << 20;
 
@@ -42,7 +43,8 @@ const ESC: u8 = 0x1b;
 /// Without replies, the defaults apply.
 pub(crate) const STARTUP_QUERIES: &str = "\x1b]11;?\x1b\\\x1b[?2026$p\x1b[H●○\x1b[6n\x1b[H\x1b[K\x1b[c";
 
-/// How long the first frame waits for the terminal's replies, which decide the colors.
+/// How long the first frame waits for the terminal to answer `STARTUP_QUERIES`. The answers decide
+/// the colors.
 pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_millis(150);
 
 /// The parser's position within an escape sequence.
@@ -174,7 +176,7 @@ impl InputParser {
                 0x07 => events.extend(parse_control_string(&text)),
                 b'\\' if escaped => events.extend(parse_control_string(&text)),
                 ESC => self.state = ParseState::Text { escaped: true, text },
-                // The text was cut off by another sequence.
+                // A new escape sequence began before the control string ended. Discard the string.
                 byte if escaped && self.start_sequence(byte, now_ms) => {}
                 _ => {
                     if text.len() < TEXT_MAX {
@@ -227,8 +229,8 @@ impl InputParser {
         let late = self.escaped_ms.take().is_some_and(|escaped_ms| now_ms <= escaped_ms + LATE_SEQUENCE_MS);
         if late && self.start_sequence(byte, now_ms) {
             // `byte` is either a key pressed after Esc, or the rest of an escape sequence that
-            // arrived slowly. Only `P` can both start a sequence and trigger a key binding, so
-            // remember it.
+            // arrived slowly. Of the bytes that start a sequence, only `P` is also bound to an
+            // action. Remember it, so that it can be reported as a key if nothing follows.
             self.ambiguous_key = (byte == b'P').then_some(byte);
             return;
         }
@@ -278,8 +280,8 @@ impl InputParser {
         match byte {
             ESC => self.begin(ParseState::Escape, now_ms),
             0x18 | 0x1a => {}
-            // rxvt ends the sequence for a shifted key with one number and `$`. A terminal report
-            // has two numbers before its `$`, and continues after it.
+            // In rxvt, a key pressed with Shift is sent as one number and a final `$`. A terminal
+            // report can contain `$` too, but has two numbers before it and does not end there.
             b'$' if bytes[..bytes.len() - 1].iter().all(u8::is_ascii_digit) => {}
             // The function keys of the Linux console: `ESC [ [ A`.
             b'[' if bytes.len() == 1 => self.state = ParseState::Csi(bytes),

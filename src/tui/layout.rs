@@ -10,7 +10,8 @@ use super::elements::Pane;
 use super::state::State;
 use crate::model::{Hosting, NodeView};
 
-/// The minimum terminal width and height for each layout feature.
+/// This constant and the next four are minimum terminal sizes, as `(width, height)`. They enable a
+/// single pane, the full dashboard, full borders, the detail panel and the side panels.
 const SINGLE: (u16, u16) = (40, 10);
 const FULL: (u16, u16) = (60, 16);
 const BOXED: (u16, u16) = (100, 30);
@@ -33,7 +34,7 @@ const EVENTS_ROWS: (u16, u16) = (5, 8);
 const TABLE_COLUMNS: u16 = 62;
 /// Up to this many nodes, the table shows every node, even if that takes rows from the log pane.
 const ALL_NODES_UP_TO: u16 = 9;
-/// The minimum height of the events pane below a row of panels.
+/// The minimum height of the events pane when a row of panels is placed above it.
 const EVENTS_BELOW: u16 = 14;
 
 /// The user's arrangement of the main screen.
@@ -92,9 +93,9 @@ impl PaneLayout {
 /// The size class of the terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SizeClass {
-    /// Below 40x10: one line.
+    /// Below 40x10, the dashboard shows only one line.
     Line,
-    /// Below 60x16: one pane and the verdict.
+    /// Below 60x16, the dashboard shows one pane and whether writes work.
     Single,
     /// The full dashboard, with header, verdict, panes and key hints.
     Full,
@@ -186,9 +187,9 @@ fn header_rows(state: &State) -> u16 {
     1 + u16::from(state.view.session.hosting == Hosting::Attached)
 }
 
-/// Decides whether to show the diagram, unless the user has chosen a layout. It is shown for a
-/// small cluster whose clock is slow enough to watch messages. The node table must still fit as
-/// well.
+/// Decides whether to show the diagram, unless the user has chosen a layout. The diagram is shown
+/// if the cluster is small, its clock is slow enough to watch messages, and the node table fits
+/// too.
 pub(crate) fn apply_automatic(state: &mut State) {
     if state.layout.is_automatic {
         let is_slowed = state.view.pace.is_slow();
@@ -409,8 +410,8 @@ pub(crate) fn log_end(state: &State) -> u64 {
         .leader()
         .filter(|leader| !leader.is_stale())
         .and_then(|leader| Some((leader.id, leader.term, leader.last?)));
-    // Ignore the leader's followers. Their logs look longer only when their reports are newer than
-    // the leader's.
+    // Ignore the leader's followers. If a follower's log looks longer than the leader's, its report
+    // is merely newer.
     let follows = |node: &&NodeView| {
         leader.is_some_and(|(id, term, _)| node.id != id && node.leader == Some(id) && node.term == term)
     };

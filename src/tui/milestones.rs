@@ -23,8 +23,8 @@ pub(crate) fn describe(
         ClusterEventKind::RunState { .. } | ClusterEventKind::Note { .. } | ClusterEventKind::Polled { .. } => {
             Some(message.to_owned())
         }
-        // Skip pace changes and pauses, which the header shows. The other clock events are
-        // simulation breakpoints.
+        // Pace changes and pauses are not milestones, because the header shows them. Any other
+        // clock event reports a simulation breakpoint, and is one.
         ClusterEventKind::Clock { message: what } => (!narrate::is_clock_setting(what)).then(|| message.to_owned()),
         ClusterEventKind::Faults { message: what } => Some(narrate::safe(what)),
         ClusterEventKind::Outage(outage) => Some(format!("writes work again after {}", duration(outage.duration_us))),
@@ -32,7 +32,8 @@ pub(crate) fn describe(
     }
 }
 
-/// Returns the milestone text for node events that need different wording from the full event log.
+/// Returns a node event's text for the default list, which shows only milestones. Covers only
+/// events that are worded differently there than in the full event log.
 fn describe_node_event(view: &ClusterView, node: NodeId, event: &Event, dropped: Option<&str>) -> Option<String> {
     Some(match &event.kind {
         EventKind::Started { epoch, last, quarantined: false, .. } if epoch.0 > 1 => {
@@ -82,7 +83,8 @@ fn without_reference(message: &str) -> &str {
     message.rsplit_once(" (").filter(is_reference).map_or(message, |(start, _)| start)
 }
 
-/// Returns whether an answer only repeats what an event or the header shows.
+/// Returns whether an operation's answer is redundant, because an event or the header already shows
+/// the result.
 pub(crate) fn is_echo(operation: &Operation, answer: &Answer) -> bool {
     let is_shown = match operation {
         // These disk faults show no effect until later, so the answer is the user's only

@@ -127,9 +127,10 @@ impl Replay {
         replay
     }
 
-    /// Moves to the first moment at which all nodes follow a leader. If there is none, moves to the
-    /// first report. Only the blocks within `STARTUP_MS` are searched, so that an outage at the
-    /// start of a recording is not skipped.
+    /// Moves to the first moment at which all nodes follow a leader, or else to the first report.
+    ///
+    /// Only blocks that begin in the first `STARTUP_MS` are searched. A longer time without a
+    /// leader is an outage, which must not be skipped.
     pub(crate) fn skip_startup(&mut self) {
         let until_ms = self.position.first_ms + STARTUP_MS;
         let blocks = self.recording.blocks.iter().take_while(|block| block.first_ms <= until_ms);
@@ -150,8 +151,9 @@ impl Replay {
         self.layouts.iter().rfind(|(at_ms, _)| *at_ms <= self.position.at_ms).map(|(_, layout)| *layout)
     }
 
-    /// Returns the milliseconds since the previous cluster change and until the next, for a
-    /// recording from a file. The start and end of the recording count as changes.
+    /// Returns the milliseconds since the cluster last changed, and until it changes next. The
+    /// start and end of the recording count as changes. Other changes are known only for a
+    /// recording from a file.
     pub(crate) fn distance_to_changes_ms(&self) -> (u64, u64) {
         let Position { at_ms, first_ms, last_ms, .. } = self.position;
         let (past, future) = self.changes_ms.split_at(self.changes_ms.partition_point(|ms| *ms <= at_ms));
@@ -243,8 +245,8 @@ impl Replay {
         self.position.at_ms = last.map_or(before, |last| last.at_ms);
     }
 
-    /// Returns the positions in `records` at which a step through the replay stops. For each event,
-    /// it stops just after the next view.
+    /// Returns the positions in `records` at which the replay stops when the user steps through it.
+    /// Each is just after the first view that follows an event or answer.
     fn stops(&self) -> Vec<usize> {
         let mut has_event = false;
         let mut stops = Vec::new();
@@ -296,7 +298,8 @@ impl Replay {
     /// Returns the cluster view at the playback position.
     pub(crate) fn view(&self) -> Arc<ClusterView> {
         let here = self.records.iter().take(self.played).rev().find_map(|recorded| view_in(&recorded.record));
-        // A block may start with events before its first view, so fall back to earlier blocks.
+        // Playback may not have reached the first view of the current block yet. In that case, use
+        // the last view of an earlier block.
         let before = || {
             let blocks = self.recording.blocks.iter().take(self.block).rev();
             blocks

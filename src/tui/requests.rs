@@ -17,7 +17,7 @@ pub struct Requests {
     last_id: OperationId,
     /// The most recent operation as a command line.
     last_line: Option<String>,
-    /// The operation whose success ends the dashboard.
+    /// The dashboard quits when this operation succeeds.
     quit_after: Option<OperationId>,
 }
 
@@ -110,7 +110,8 @@ impl UndoStack {
         }
     }
 
-    /// Removes and returns the newest active fault, discarding faults that have already ended.
+    /// Removes and returns the undo step of the newest active fault. Newer steps are discarded,
+    /// because their faults have already ended.
     pub(crate) fn pop(&mut self, view: &ClusterView) -> Option<UndoStep> {
         while let Some(step) = self.0.pop() {
             if step.operations.iter().any(|operation| is_needed(view, operation)) {

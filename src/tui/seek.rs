@@ -32,7 +32,7 @@ pub struct Position {
     pub at_ms: u64,
     pub first_ms: u64,
     pub last_ms: u64,
-    /// The cluster time at the end, in microseconds.
+    /// The cluster time at the end of the recording, in microseconds.
     pub last_us: u64,
     pub is_playing: bool,
     /// An index into [`SPEEDS`].

@@ -148,7 +148,7 @@ impl State {
         self.clock.now_ms().saturating_sub(self.clock.view_at_ms()) * 1000
     }
 
-    /// Returns what remains of a countdown that stood at `left_us` in the last view.
+    /// Brings a countdown up to date. `left_us` is its value in the latest cluster view.
     pub(crate) fn left_us(&self, left_us: u64) -> u64 {
         left_us.saturating_sub(self.since_view_us())
     }
@@ -178,8 +178,8 @@ impl State {
 
     /// Returns whether an animation needs further frames.
     pub(crate) fn is_moving(&self) -> bool {
-        // Heartbeats (`is_heartbeat`) do not count. They advance only when a view arrives, so that
-        // a quiet cluster needs few frames.
+        // Heartbeats need no frames of their own. They are redrawn only when a view arrives, which
+        // keeps the frame rate of a quiet cluster low.
         self.display.is_animated()
             && self.shows_flights()
             && self.replay.is_none()

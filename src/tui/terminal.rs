@@ -64,8 +64,8 @@ impl Screen {
         let created = Terminal::new(CrosstermBackend::new(BufWriter::with_capacity(64 * 1024, io::stdout())));
         let terminal = created.inspect_err(|_| restore())?;
         let mut out = io::stdout();
-        // The queries print Unicode symbols to measure their width. Without UTF-8 such symbols are
-        // never drawn, so replace them with spaces.
+        // The startup queries print Unicode symbols to measure how wide they are. Without UTF-8 the
+        // dashboard never draws such symbols, so print spaces instead.
         let has_unicode = glyphs::has_unicode(|name| std::env::var(name).ok());
         let queries: String =
             STARTUP_QUERIES.chars().map(|c| if has_unicode || c.is_ascii() { c } else { ' ' }).collect();
@@ -213,15 +213,15 @@ fn open_terminal() -> io::Result<OwnedFd> {
     if stdin.is_terminal() && supports_poll(&stdin) {
         return stdin.as_fd().try_clone_to_owned();
     }
-    // macOS cannot poll `/dev/tty`, so open the terminal by its device name. That fails after `su`,
-    // so fall back to `/dev/tty`.
+    // macOS cannot poll `/dev/tty`, so first try the terminal's own device file. Opening that file
+    // fails after `su`. In that case, fall back to `/dev/tty`.
     let by_name = rustix::termios::ttyname(io::stdout(), Vec::new())
         .and_then(|name| rustix::fs::open(name, OFlags::RDONLY | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty()));
     by_name.or_else(|_| File::open("/dev/tty").map(OwnedFd::from))
 }
 
-/// Returns whether `poll` accepts `terminal`. On macOS, it rejects a descriptor that was opened as
-/// `/dev/tty`, as in `raft-tui </dev/tty`.
+/// Returns whether `poll` accepts `terminal`. On macOS, `poll` rejects a descriptor that was opened
+/// as `/dev/tty`, as in `raft-tui </dev/tty`.
 fn supports_poll(terminal: &io::Stdin) -> bool {
     let mut polled = [PollFd::new(terminal, PollFlags::IN)];
     poll(&mut polled, Some(&Timespec::default())).is_ok() && !polled[0].revents().contains(PollFlags::NVAL)

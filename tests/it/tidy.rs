@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The modules from the lowest layer up, each with the modules that it may import besides `util`.
+/// Maps each module to the modules that it may import, starting with the lowest layer. Every module
+/// may also import `util`.
 const MAY_IMPORT: &[(&str, &str)] = &[
     ("util", ""),
     ("raft", ""),
@@ -174,7 +175,7 @@ fn collect_rust_files(dir: &Path, into: &mut Vec<PathBuf>) {
     let entries = fs::read_dir(dir).expect("the source directory should exist");
     for entry in entries.flatten() {
         let path = entry.path();
-        // Generated files follow no style rules.
+        // Skip the directories of generated files, to which the style rules do not apply.
         if path.is_dir() && !path.ends_with("target") && !path.ends_with("frozen") {
             collect_rust_files(&path, into);
         } else if path.extension().is_some_and(|extension| extension == "rs") {
@@ -282,8 +283,8 @@ fn is_below(name: &str, prefixes: &[&str]) -> bool {
     prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
-/// Returns whether `line` contains a path prefix such as `rand::`. A match does not count if it
-/// follows an identifier character or one of `not_after`.
+/// Returns whether `line` contains a Rust path that starts with `path`, such as `rand::`. A match
+/// is ignored if the preceding character is part of an identifier or is in `not_after`.
 fn contains_path(line: &str, path: &str, not_after: &[char]) -> bool {
     line.match_indices(path).any(|(index, _)| {
         let before = line.split_at(index).0.chars().next_back();
@@ -335,7 +336,7 @@ fn console_modules_name_no_engine_or_wire_protocol() {
     );
 }
 
-/// Help text may mention engines: doc comments, `help.rs` and the `EXAMPLE` constants.
+/// Help text is exempt. That covers doc comments, `help.rs` and the `EXAMPLE` constants.
 #[test]
 fn cli_names_no_engine_outside_help_text() {
     let mut violations = Vec::new();
@@ -356,7 +357,8 @@ fn cli_names_no_engine_outside_help_text() {
     assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
-/// The calls that use real time instead of the launcher's clock.
+/// Calls that use real time. Code in `session/hub/` must use the clock that its `Launcher` provides
+/// instead.
 const REAL_TIME_CALLS: &[&str] =
     &["Instant::now", ".elapsed()", "time::sleep", "time::timeout", "time::interval", "SystemTime"];
 
@@ -465,7 +467,8 @@ fn functions_stay_within_line_limit() {
             if !opens.is_some_and(|line| line.ends_with('{')) {
                 continue;
             }
-            // rustfmt indents the closing brace like the signature.
+            // The function ends at the first closing brace with the same indentation as its
+            // signature, as rustfmt guarantees.
             let end = format!("{}}}", line.split_at(line.len() - code.len()).0);
             let length = lines.iter().skip(index).position(|line| *line == end).map_or(0, |last| last + 1);
             if length > FUNCTION_LINES_MAX {

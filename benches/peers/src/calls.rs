@@ -55,8 +55,8 @@ pub(crate) async fn count(system: &System, options: &Options, load: Load, round:
     Ok(CallCount { system: system.name(), round, clients, value_bytes, leader, follower })
 }
 
-/// Starts perf, which counts while a helper command runs. The helper prints when it starts, and
-/// exits when its standard input closes.
+/// Starts `perf stat` on a process. perf counts for as long as a helper command runs. The helper
+/// prints a line to signal that it has started, and exits when its standard input closes.
 async fn start(process_id: u32) -> anyhow::Result<Child> {
     let mut command = Command::new("perf");
     command.args(["stat", "-x,", "-e", CALLS, "-e", SWITCHES, "-p", &process_id.to_string()]);

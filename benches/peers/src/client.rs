@@ -22,8 +22,8 @@ const STREAM: &str = "peers";
 /// The timeout for asking a node for the current leader.
 const LEADER_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A connection that its clones share. The raft-tui client connects to every node, but writes only
-/// to the leader.
+/// A connection to a system under test. Clones share the connection. The raft-tui client connects
+/// to every node, but writes only to the leader.
 #[derive(Clone)]
 pub(crate) enum Connection {
     RaftTui(raft_tui::Client),

@@ -1,7 +1,7 @@
 //! Measures how long a restarted or new follower takes to serve a linearizable read.
 //!
-//! The time is measured from the start of its process, without concurrent writes. All systems are
-//! polled at the same rate.
+//! Timing begins when the follower's process starts. No writes run in the meantime. Reads are
+//! attempted at the same rate for all systems.
 
 use std::time::{Duration, Instant};
 

@@ -166,8 +166,8 @@ impl Ratios<'_> {
         }
     }
 
-    /// Adds the ratios of the failover times. Election timeouts are random, so this compares
-    /// medians over all failovers instead of single rounds.
+    /// Adds the ratios of the failover times. A single failover says little, because election
+    /// timeouts are random. So this compares medians over all failovers.
     fn failover(&mut self) {
         let all = &self.report.failovers;
         let times = |system, equal| {

@@ -1,8 +1,8 @@
 //! Tracks a cluster's throughput, memory and disk usage over many writes.
 //!
-//! The first half of the writes creates up to about a million keys, and the rest overwrites them,
-//! so any later growth is overhead. All steps of a round use the same cluster. A failed write
-//! aborts the measurement.
+//! The first half of the writes creates up to about a million keys. The rest overwrites them, so
+//! any growth from then on is overhead. The writes are measured in `STEPS` equal parts, all on the
+//! same cluster. A failed write aborts the measurement.
 
 use std::time::Instant;
 
@@ -15,7 +15,8 @@ use crate::report::{grouped, spread, table};
 use crate::server::Tracing;
 
 const STEPS: u64 = 10;
-/// The limit on distinct keys, which only the first step may exceed.
+/// The maximum number of distinct keys. Only the first of the `STEPS` parts of the run may create
+/// more.
 const KEYS_MAX: u64 = 1_000_000;
 
 /// One system's measurements for one of the `STEPS` parts of the run.

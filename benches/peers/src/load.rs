@@ -19,7 +19,8 @@ use crate::values::Values;
 const LAST_ANSWERS: Duration = Duration::from_secs(5);
 /// How long a client waits after a failure, so that it does not spin.
 const AFTER_FAILURE: Duration = Duration::from_millis(10);
-/// The interval at which due operations are released. It is below Tokio's timer resolution.
+/// How often the operations that are due are handed to the clients. The interval is shorter than
+/// Tokio's timer resolution.
 const HAND_OUT_EVERY: Duration = Duration::from_micros(200);
 
 /// The kind of operation that the clients send.
@@ -36,7 +37,8 @@ pub(crate) struct Load {
     pub(crate) work: Work,
     pub(crate) clients: u64,
     pub(crate) value_bytes: u64,
-    /// The total operations per second, or `None` for a closed loop.
+    /// The operations per second across all clients. With `None`, each client sends again as soon
+    /// as it gets a reply (a closed loop).
     pub(crate) per_second: Option<f64>,
     /// The time for which the load runs before the measurement starts.
     pub(crate) warm_up: Duration,
@@ -71,7 +73,8 @@ struct Schedule {
     begins: Instant,
     ends: Instant,
     per_second: Option<f64>,
-    /// Holds one permit per due operation that no client has claimed. Closed when the load ends.
+    /// Holds one permit for each operation that is due but that no client has started. The
+    /// semaphore is closed when the load ends.
     due: Semaphore,
     taken: AtomicU64,
 }

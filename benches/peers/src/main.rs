@@ -65,7 +65,8 @@ fn run(options: &Options) -> anyhow::Result<bool> {
     let command = std::env::args().collect::<Vec<_>>().join(" ");
     let notes = systems.iter().map(|system| note(system, options.nodes)).collect();
     let mut report = Report::new(command, options, machine, notes);
-    // Spawn all processes from this thread, because they are killed when their parent thread exits.
+    // A child process is killed when the thread that spawned it exits. So spawn them all from this
+    // thread.
     let finished = tokio::runtime::Runtime::new()?.block_on(async {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;

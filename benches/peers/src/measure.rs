@@ -31,7 +31,7 @@ pub(crate) const WARM_UP: Duration = Duration::from_secs(1);
 /// How long syncs are counted.
 const SYNCS_FOR: Duration = Duration::from_secs(2);
 
-/// All measurements of a report.
+/// Runs all measurements for one report.
 pub(crate) struct Bench<'a> {
     pub(crate) options: &'a Options,
     pub(crate) systems: &'a [System],
@@ -132,8 +132,8 @@ impl Bench<'_> {
         systems
     }
 
-    /// Returns the systems that support the cluster size. Omits `raft-tui load`, which is the same
-    /// server with its own load generator.
+    /// Returns the systems that support the requested cluster size. Omits `raft-tui load`, which
+    /// differs from `raft-tui` only in its load generator.
     fn servers(&self) -> impl Iterator<Item = &System> {
         self.systems.iter().filter(|system| !system.own_load && self.options.nodes <= system.kind.nodes_max())
     }
@@ -371,14 +371,15 @@ struct Used {
 impl Used {
     fn now(cluster: &Cluster) -> Self {
         let own = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-        // `raft-tui load` is a child of this process.
+        // Include child processes, because the client may be `raft-tui load`, which runs as a
+        // child.
         let clients_us = cpu_us(&own, UserAndSystem::Own) + cpu_us(&own, UserAndSystem::Children);
         let servers_us = cluster.cpu_us();
         let machine = ProcessorTime::now();
         Self { servers_us, clients_us, machine, at: std::time::Instant::now() }
     }
 
-    /// Adds the CPU usage since `before` to `run`.
+    /// Returns `run` with the CPU usage between `before` and `self` filled in.
     fn since(self, before: Self, operations: u64, run: Run) -> Run {
         let took_us = (self.at - before.at).as_secs_f64() * 1e6;
         let servers_us = self.servers_us - before.servers_us;

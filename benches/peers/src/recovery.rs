@@ -55,8 +55,8 @@ pub(crate) async fn failover(system: &System, options: &Options, number: u64) ->
     })
 }
 
-/// Writes keys, kills all nodes, starts them again, and reads. Then restarts a follower, and
-/// replaces one.
+/// Measures recovery times. Writes `keys` keys, kills and restarts all nodes, and waits for a read
+/// to succeed. Then measures restarting a follower and replacing a follower.
 pub(crate) async fn restart(system: &System, options: &Options, keys: u64, round: u64) -> anyhow::Result<Restart> {
     let mut cluster = Cluster::start(system, options.nodes, &options.data_dir, Tracing::None).await?;
     let value_bytes = options.value_bytes.first().copied().unwrap_or(256);

@@ -18,9 +18,10 @@ use crate::memory::{self, MemoryRun};
 use crate::options::Options;
 use crate::snapshots::{self, SnapshotRun};
 
-/// Raised when a field of the JSON is renamed or removed.
+/// The version of the JSON report. Increase it when a field is renamed or removed.
 const VERSION: u32 = 1;
-/// The names of the systems that form the numerator of each ratio.
+/// The names under which raft-tui is measured. Each ratio in the report divides one of their
+/// results by another system's.
 const OURS: [&str; 2] = ["raft-tui", "raft-tui load"];
 /// The names of other builds of raft-tui start with this.
 pub(crate) const BASELINE: &str = "baseline ";
@@ -56,8 +57,7 @@ impl Profile {
         }
     }
 
-    /// Whether the systems can be compared under this profile, which requires that they all get the
-    /// same load.
+    /// Whether this profile gives all systems the same load, so that their results can be compared.
     const fn is_compared(self) -> bool {
         !matches!(self, Self::HalfOfPeak | Self::MostOfPeak | Self::Overload)
     }
@@ -71,7 +71,8 @@ pub(crate) struct Run {
     pub(crate) round: u64,
     pub(crate) clients: u64,
     pub(crate) value_bytes: u64,
-    /// The requested rate, or `None` for a closed loop.
+    /// The requested operations per second. `None` means a closed loop, in which each client sends
+    /// again as soon as it gets a reply.
     pub(crate) target_per_second: Option<f64>,
     pub(crate) per_second: f64,
     #[serde(flatten)]
@@ -344,8 +345,8 @@ impl Report {
                 };
                 let by_round: Vec<_> =
                     ratios(&|run| run.per_second).iter().map(|ratio| format!("{ratio:.2}")).collect();
-                // A baseline is another build of raft-tui. Compare it only with `OURS[0]`, which
-                // uses the same load generator.
+                // A baseline is another build of raft-tui. Compare it only with `OURS[0]`, because
+                // both are driven by the same load generator.
                 if by_round.is_empty() || (other.starts_with(BASELINE) && *ours != OURS[0]) {
                     continue;
                 }

@@ -24,9 +24,9 @@ const LAST_LINES: usize = 5;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Tracing {
     None,
-    /// Each sync takes longer by this time.
+    /// Each sync is delayed by this duration.
     SlowSyncs(Duration),
-    /// Each sync is written to a file beside the node's log, see [`Server::syncs`].
+    /// strace records each sync call in a file beside the node's log file. See [`Server::syncs`].
     RecordedSyncs,
 }
 
@@ -169,8 +169,9 @@ fn kib(status: &str, name: &str) -> Option<u64> {
     line.split_whitespace().next()?.parse().ok()
 }
 
-/// Counts the syncs in strace lines such as `PID SECONDS.MICROSECONDS fdatasync(7) = 0`. A call
-/// that overlaps with another thread's has a second line containing `resumed>`, which is skipped.
+/// Counts the syncs in strace lines such as `PID SECONDS.MICROSECONDS fdatasync(7) = 0`. When calls
+/// on two threads overlap, strace prints one of them as two lines. The second line contains
+/// `resumed>`, and is skipped.
 fn syncs(record: &str, from: f64, to: f64) -> usize {
     let began = |line: &&str| {
         let mut words = line.split_whitespace();
@@ -181,9 +182,9 @@ fn syncs(record: &str, from: f64, to: f64) -> usize {
     record.lines().filter(began).count()
 }
 
-/// Finds free ports on 127.0.0.1. Recent ports are skipped, because old clients may still connect
-/// to them. The search starts at an offset based on the process id, so concurrent runs rarely
-/// collide.
+/// Finds free ports on 127.0.0.1. Recently used ports are skipped, because clients of an earlier
+/// cluster may still connect to them. The search starts at an offset based on the process id, so
+/// concurrent runs rarely collide.
 pub(crate) fn free_ports(nodes: u64) -> anyhow::Result<Vec<Ports>> {
     static TRIED: AtomicU32 = AtomicU32::new(0);
     let count = u32::from(PORTS.end - PORTS.start);

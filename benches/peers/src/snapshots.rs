@@ -1,9 +1,11 @@
 //! Measures how snapshots of a large state affect raft-tui's clients.
 //!
 //! All keys are written while a follower is down. They are then overwritten while that follower
-//! receives a snapshot and the nodes take their regular snapshots. A snapshot is in progress while
-//! a node's snapshot directory has a temporary file. Any write or gap that overlaps a snapshot is
-//! attributed to it. A run without a snapshot fails.
+//! receives a snapshot and the nodes take their regular snapshots.
+//!
+//! A snapshot counts as in progress while a node's snapshot directory has a temporary file. Any
+//! write, or gap between acknowledgements, that overlaps that time is attributed to the snapshot. A
+//! run without a snapshot fails.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -23,7 +25,8 @@ use crate::systems::Start;
 
 const CLIENTS: u64 = 64;
 const LOOK_EVERY: Duration = Duration::from_millis(10);
-/// The extra time attributed to a snapshot, for deleting the previous one and compacting the log.
+/// How long a snapshot still counts as in progress after it is written. The node then deletes the
+/// previous snapshot and compacts its log.
 const AFTERWARDS: Duration = Duration::from_millis(250);
 
 /// The results of one snapshot benchmark.
@@ -49,7 +52,8 @@ struct Part {
 }
 
 impl Part {
-    /// Summarizes the writes and gaps that `belongs` selects. `writes` must be sorted by end time.
+    /// Summarizes the latencies of `writes` and the gaps between their acknowledgements. Only time
+    /// ranges that pass `belongs` count. `writes` must be sorted by end time.
     fn of(writes: &[Range<Instant>], belongs: impl Fn(&Range<Instant>) -> bool) -> Option<Self> {
         let us = |time: Range<Instant>| (time.end - time.start).as_micros() as u64;
         let own: Vec<_> = writes.iter().filter(|time| belongs(time)).cloned().map(us).collect();
@@ -90,7 +94,7 @@ pub(crate) async fn measure(system: &System, options: &Options, keys: u64, round
     Ok(SnapshotRun { round, keys, value_bytes, caught_up_seconds, sent, taken, rest })
 }
 
-/// The time from now until a node has applied an entry.
+/// Waits until node `id` has applied the entry at `index`. Returns the start and end of the wait.
 async fn catch_up(system: &System, cluster: &Cluster, id: usize, index: u64) -> anyhow::Result<Range<Instant>> {
     let began = Instant::now();
     let line = format!("ctl wait applied n{id} {index} timeout 120s");

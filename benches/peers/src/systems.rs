@@ -202,7 +202,7 @@ pub(crate) fn config(kind: Kind, layout: &Layout, id: usize) -> Option<String> {
     ))
 }
 
-/// How the first node of a cluster is started, for the report.
+/// Returns the command line and configuration of a cluster's first node, as shown in the report.
 pub(crate) fn settings(kind: Kind, program: &Path, nodes: u64) -> String {
     let ports = (1..=nodes as u16).map(|id| Ports { clients: 7_000 + id, peers: 7_100 + id }).collect();
     let layout = Layout { dir: "DIR".into(), ports };

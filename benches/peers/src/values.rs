@@ -5,7 +5,8 @@
 use bytes::Bytes;
 use raft_tui::raft::rng::Rng;
 
-/// The size of the random pool, which is much larger than a compression window.
+/// The size of the pool of random bytes. It is much larger than a compressor's window, so that
+/// values cut from it stay incompressible.
 const POOL_BYTES: usize = 4 << 20;
 
 /// A source of values; clones share the bytes.

@@ -19,14 +19,14 @@ use crate::server::Timing;
 use crate::session::{FaultDuration, Guard, Session};
 use crate::util::text::sanitize_str;
 
-/// The margin added to the TTL of faults on an existing cluster. A fault expires after this extra
-/// time if the drill fails to heal it.
+/// On an existing cluster, the TTL of faults is extended by this margin. A fault that the drill
+/// fails to heal then expires by itself.
 const TTL_MARGIN: Duration = Duration::from_secs(15);
 
 /// The one-way delay between simulated nodes, typical of a single data center.
 const SIMULATED_LINK_US: u64 = 200;
 
-/// How long the members of another engine may take to start.
+/// How long the servers of an external engine, such as etcd, may take to start.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the configuration of a new cluster for a drill.
@@ -80,8 +80,8 @@ pub(super) async fn open(
         let (session, guard, addresses) =
             arguments.local.start(arguments.nodes, arguments.endpoints.connect.engine.member_election_timeout, seed)?;
         cluster.endpoints = addresses;
-        // Wait for the members to report their election timeouts, which scale the drill's
-        // durations.
+        // Wait for the members to start. The drill scales its durations to the election timeouts
+        // that they report.
         let _ = tokio::time::timeout(
             STARTUP_TIMEOUT,
             session.view.clone().wait_for(|view| view.nodes.iter().all(|node| node.run_state != RunState::Starting)),
@@ -168,8 +168,8 @@ fn variables(cluster: &ClusterContext, context: Option<String>, is_attached: boo
             (names.user, None),
             (names.password, None),
         ];
-        // For an attached cluster, do not unset inherited variables. The drill itself uses them to
-        // connect.
+        // A value of `None` unsets the variable. Skip those for an attached cluster, because the
+        // drill itself may have connected with the inherited values.
         all.extend(client_variables.into_iter().filter(|(_, value)| value.is_some() || !is_attached));
     }
     all.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()

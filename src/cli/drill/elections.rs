@@ -92,7 +92,7 @@ struct Row {
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 struct Summary {
     trials: u64,
-    /// Trials without a leader after two minutes.
+    /// The number of trials that still had no leader after two minutes.
     unsettled: u64,
     /// Trials with at least one split vote.
     with_split_votes: u64,

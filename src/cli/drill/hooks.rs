@@ -34,7 +34,8 @@ pub(super) fn allowed(target: &ClusterTarget, drill: &Drill, arguments: &RunArgu
             hooks::print(&call.undo)
         ),
         None if !uses_hooks(drill, &hooks) => return Ok(hooks),
-        // With --endpoints, the drill could watch one cluster while its hooks break another.
+        // Hooks act on the context's cluster. If `--endpoints` were allowed, the drill could watch
+        // one cluster while its hooks break another.
         None if !arguments.endpoints.endpoints.is_empty() => {
             "hooks apply only to their context's endpoints: omit --endpoints".to_owned()
         }

@@ -58,14 +58,15 @@ const DEFAULT_NODES: u64 = 5;
 /// must give a reason of their own.
 const DEFAULT_REASON: &str = "raft-tui drill";
 
-/// The question that a teaching suite asks before each drill.
+/// The question that asks the user to predict a drill's result. Suites meant for teaching show it
+/// before each drill.
 const PREDICTION_PROMPT: &str = "What will happen? Which node will lead, and how many writes will fail?";
 
 /// The maximum number of buffered lines of terminal input.
 const LINES_MAX: usize = 16;
 
-/// The snapshot interval for drills and scenes. It is small so that a snapshot exists by the time a
-/// drill corrupts one or a scene shows one.
+/// The number of entries between snapshots in drills and scenes. It is small because a drill may
+/// need a snapshot to corrupt, and a scene may need one to show.
 pub(super) const SNAPSHOT_ENTRIES: u64 = 100;
 
 /// How long a drill may take after a signal to heal its faults and compute its verdict.
@@ -317,7 +318,8 @@ fn show(name: &str, out: &mut dyn Write) -> anyhow::Result<()> {
     if let Some(suite) = catalog::suite(name) {
         return suite.drills.iter().try_for_each(|drill| print_summary(drill, out));
     }
-    // Validate the argument first, so that an unknown name gets a suggestion.
+    // Call `find` before reading the file, because its error suggests a correction for a misspelled
+    // drill name.
     find(name)?;
     Ok(write!(out, "{}", read_drill_text(Path::new(name))?)?)
 }
@@ -344,8 +346,8 @@ pub(crate) fn run(
                 let drill = read(path)?;
                 if let Some((message, about)) = drill.find_contradiction() {
                     let text = read_drill_text(path)?;
-                    // Prefer a quoted match, because the text may also appear in the hypothesis or
-                    // a comment.
+                    // Find the offending text in the file. Prefer a match in quotes, because the
+                    // same words may also appear in the drill's `hypothesis` or in a comment.
                     let at = text.find(&format!("\"{about}\"")).or_else(|| text.find(&about)).unwrap_or(0);
                     return Err(with_line(path, &text, DrillFileError::Value { at, message }, &[]).into());
                 }
@@ -363,7 +365,8 @@ pub(crate) fn run(
 fn run_all(arguments: &RunArguments, out: &mut dyn Write, err: &mut (dyn Write + Send)) -> anyhow::Result<Exit> {
     let drills = find(&arguments.what)?;
     if let Some(dir) = &arguments.report {
-        // Check the report directory before any fault is injected.
+        // Prepare the report directory now, so that a problem with it is found before any fault is
+        // injected.
         reports::create_directory(dir).with_context(|| format!("creating {}", dir.display()))?;
         reports::check_files(dir)?;
     }
@@ -412,7 +415,7 @@ async fn run_each(
     let mut reports: Vec<DrillReport> = Vec::new();
     let runs: Vec<_> = drills.iter().flat_map(|drill| (0..arguments.repeat).map(move |run| (drill, run))).collect();
     let names_from = |first: usize| runs[first..].iter().map(|(drill, _)| drill.name.clone()).collect::<Vec<_>>();
-    // An inconclusive drill that has run a step may have left its fault active.
+    // If a drill ran a step but was inconclusive, that step's fault may still be active.
     let is_unclear = |last: &DrillReport| last.verdict == DrillVerdict::Inconclusive && !last.steps.is_empty();
     // Inject no further faults into an existing cluster that a drill may have harmed.
     let harmed = |last: &DrillReport| {
@@ -424,7 +427,8 @@ async fn run_each(
         }
         let about = match &drill.question {
             None => drill.hypothesis.clone(),
-            // Hide the hypothesis if the user will be asked to predict the result.
+            // The user will be asked to predict the result. The hypothesis would give it away, so
+            // show the steps instead.
             Some(_) => drill.steps.iter().map(|step| step.note.as_str()).collect::<Vec<_>>().join(", then "),
         };
         writeln!(err, "{}: {about}", drill.name)?;
@@ -447,10 +451,10 @@ async fn run_each(
     Ok((reports, not_run))
 }
 
-/// Builds the report of a drill that could not start.
+/// Builds the report of a drill that could not start because of `error`.
 ///
-/// If the very first drill cannot start, the settings are probably wrong, so `error` is returned
-/// instead. An unreachable cluster or denied access always gets a report.
+/// If this is the first drill, the settings are probably wrong, so `error` is returned instead.
+/// That does not apply if the cluster was unreachable or denied access.
 fn failed_start_report(
     drill: &Drill,
     arguments: &RunArguments,
@@ -485,7 +489,7 @@ async fn run_one(
     let recorder = arguments.report.as_ref().map(|_| Arc::new(Mutex::new(SessionRecorder::new(DEFAULT_LIMIT_BYTES))));
     let settings = DrillSettings {
         seed,
-        // A simulated run must depend only on its seed.
+        // Avoid a random run ID in a simulation, which must depend only on its seed.
         run_id: if arguments.simulated { seed } else { random },
         reason: format!("{}: {}", arguments.arm, drill.name),
         confirmed: arguments.yes,

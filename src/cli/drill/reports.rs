@@ -1,7 +1,7 @@
 //! Writes the report files of a drill.
 //!
-//! Reports follow the user's umask, so that a CI agent can read them. Recordings contain client
-//! values, and stay private.
+//! Reports get their permissions from the user's umask, so that a CI agent can read them.
+//! Recordings contain client values, so only their owner can read them.
 
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
@@ -37,7 +37,7 @@ pub(crate) fn save_report(suite: &SuiteReport) -> Result<PathBuf, String> {
     written.map(|()| dir).map_err(|error| format!("the report could not be written: {error:#}"))
 }
 
-/// Refuses a directory in which the report would replace another program's file.
+/// Fails if writing the reports to `directory` would overwrite a file that raft-tui did not create.
 pub(super) fn check_files(directory: &Path) -> anyhow::Result<()> {
     let signatures: [(&str, Signature); 4] = [
         ("drill.html", &["<!doctype html>\n<html lang=\"en\">\n<head>\n"]),

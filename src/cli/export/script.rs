@@ -1,8 +1,8 @@
 //! Converts the operations in a recording to a script for `raft-tui --plain`.
 //!
-//! Leaders and timing differ between runs, so the script refers to the leader by role and waits for
-//! a leader wherever the recording had one. Timestamps, refused operations and unparsable lines
-//! become comments.
+//! Elections can turn out differently when the script runs. It therefore says `leader` instead of
+//! naming a node, and waits for a leader wherever the recording had one. Timestamps, refused
+//! operations and unparsable lines become comments.
 
 use std::fmt::Write as _;
 
@@ -35,7 +35,8 @@ fn generalize(line: &str, view: &ClusterView, grammar: Grammar) -> String {
         {
             *node = Target::Leader;
         }
-        // The stopped node may have a different id in the next run, so target all nodes.
+        // When the script is replayed, a different node may be the one that is stopped. Only one
+        // node is stopped, so targeting all nodes has the same effect.
         Operation::Restart(node) | Operation::Unpause(node)
             if view.nodes.iter().filter(|node| !node.is_running()).count() == 1 =>
         {
@@ -61,7 +62,8 @@ pub(crate) fn script(recording: Recording, grammar: Grammar) -> String {
         // Writing to a string cannot fail.
         let _ = match extract_command(&line.text, grammar).filter(|_| line.tone != Tone::Bad) {
             Some(command) => {
-                // Waiting is refused while the clock is stopped.
+                // If there was a leader when the command ran, make the script wait for one. Skip
+                // this while the clock is stopped, because `wait` would be refused.
                 if view.leader().is_some() && !is_stopped {
                     script.push_str("wait leader\n");
                 }

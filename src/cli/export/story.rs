@@ -1,7 +1,8 @@
-//! Converts a recording to the JSON data behind the HTML replay.
+//! Converts a recording to the JSON data that the HTML replay displays.
 //!
-//! Times in milliseconds are real time since the recording started. Times in microseconds are
-//! cluster time. Unless views had to be dropped, the data matches `raft-tui replay --at`.
+//! Fields in milliseconds are real time since the recording started. Fields in microseconds are
+//! cluster time. The data matches `raft-tui replay --at`, unless the recording is so long that some
+//! views are omitted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +25,8 @@ pub const MAX_FRAMES: usize = 6_000;
 /// The maximum number of messages exported. Heartbeats and append replies are dropped first, and
 /// then the oldest messages.
 pub const MESSAGES_MAX: usize = 10_000;
-/// The number of recent events exported. Older events are dropped unless they are milestones.
+/// The export includes this many of the most recent events. Of the older events, only the
+/// non-routine ones (milestones) are kept.
 pub const EVENTS_MAX: usize = 20_000;
 
 /// The number of recent entries shown for each log.
@@ -40,7 +42,8 @@ pub(crate) struct ClusterFrame {
     cut: Vec<(String, String)>,
     /// The indexes of the active faults in the string table.
     faults: Vec<usize>,
-    /// The log indexes shown, and the string table index of each node's tab-separated log cells.
+    /// The visible part of the Raft logs. The first list holds the log indexes. The second holds
+    /// one string table reference per node, to that node's tab-separated cells.
     logs: (Vec<u64>, Vec<usize>),
 }
 
@@ -68,8 +71,8 @@ struct ReplayEvent {
     routine: bool,
 }
 
-/// A message's send time, arrival time, sender, receiver, kind, and index in the string table. The
-/// arrival time is `None` if the message was lost.
+/// A message as (send time, arrival time, sender, receiver, kind, description). The description is
+/// an index into the string table. The arrival time is `None` if the message was lost.
 type MessageRow = (u64, Option<u64>, String, String, &'static str, usize);
 
 /// The data that the HTML replay displays.
@@ -134,8 +137,9 @@ fn node_frame(view: &ClusterView, node: &NodeView) -> NodeFrame {
     )
 }
 
-/// Returns the log indexes to show and each node's row. These cover the newest entries, plus the
-/// first conflicting entry if it is older.
+/// Returns the log indexes to show, and each node's row as an index into `strings`. The newest
+/// entries are always shown. If the logs conflict before those, the first conflicting entry is
+/// shown too.
 fn log_rows(view: &ClusterView, strings: &mut StringTable) -> (Vec<u64>, Vec<usize>) {
     let end = view.nodes.iter().filter_map(NodeView::status).map(|status| status.last.index.0).max().unwrap_or(0);
     let first = end.saturating_sub(VISIBLE_ENTRIES) + 1;
@@ -199,7 +203,8 @@ fn messages(sent: SentMessages, strings: &mut StringTable) -> Vec<MessageRow> {
     all
 }
 
-/// Describes which of the views, events and messages were truncated, given (shown, total) counts.
+/// Describes what the export leaves out. `counts` holds a `(shown, total)` pair for views, events
+/// and messages, in that order.
 fn omissions(counts: [(usize, usize); 3]) -> Vec<String> {
     let named = counts.into_iter().zip(["moments", "events", "messages"]).filter(|((shown, all), _)| shown < all);
     named.map(|((shown, all), noun)| format!("{shown} of {all} {noun}")).collect()

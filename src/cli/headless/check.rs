@@ -39,10 +39,11 @@ Exit codes follow the monitoring plugin convention:
 With --sysexits they are 0, 3, 4 and 5, plus 64 for an invalid command line and
 77 for an invalid token.";
 
-/// The note for clusters that allow lease reads (Raft thesis, section 6.4.1).
+/// The caveat that `check` shows for a cluster that allows lease reads (Raft thesis, section
+/// 6.4.1).
 const LEASE_READS: &str = "lease reads can be stale if clock speeds differ by more than 20%";
 
-/// The minimum time to wait for an election to finish before reporting it.
+/// `check` gives an ongoing election at least this long to finish before reporting a problem.
 const MIN_ELECTION_WAIT: Duration = Duration::from_secs(1);
 
 /// How often to check whether an election has finished.
@@ -122,7 +123,7 @@ pub struct CheckResult {
     pub line: String,
     /// The output in JSON format.
     pub document: CheckDocument,
-    /// Whether an election in progress could explain all findings.
+    /// Whether all reported problems may be temporary effects of an ongoing election.
     may_be_transient: bool,
 }
 
@@ -151,7 +152,8 @@ pub struct CheckDocument {
     lag_critical: Option<Number>,
     seen_us: Option<Number>,
     seen_critical_us: Option<Number>,
-    /// This field and the next three hold the worst value of any node.
+    /// The fewest days until any node's certificate expires. The next three fields likewise hold
+    /// the worst value across all nodes.
     certificate_days: Option<i64>,
     sync_us: Option<Number>,
     disk_free_bytes: Option<Number>,
@@ -276,7 +278,8 @@ fn up_count(view: &ClusterView) -> Option<usize> {
     insight::count_up(view).filter(|_| !view.is_polled() || view.knows_voters())
 }
 
-/// Returns how long the leader or this console has gone without hearing from a node, if known.
+/// Returns the time since the leader or this console last heard from `node`, whichever is longer.
+/// Returns `None` if neither is known.
 fn silent_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
     let by_leader = view.leader().and_then(|leader| leader.follower(node.id));
     let by_leader = by_leader.and_then(|peer| peer.silent_us);
@@ -303,9 +306,10 @@ struct Findings {
     warnings: Vec<String>,
     /// The highest lag of a running node in entries, or `None` if any node's lag is unknown.
     lag: Option<u64>,
-    /// The number of findings that an election in progress would explain.
+    /// The number of critical messages and warnings that may be temporary, because an ongoing
+    /// election could cause them.
     transient_count: usize,
-    /// The longest time since any node was last seen.
+    /// The time since the longest-silent node was last heard from.
     seen_us: Option<u64>,
     worst: WorstMetrics,
 }
@@ -317,7 +321,7 @@ struct WorstMetrics {
     sync_us: Option<u64>,
     free_bytes: Option<u64>,
     clock_us: Option<u64>,
-    /// The largest database, and its quota.
+    /// The size and quota of the largest database among the members, in bytes.
     database: Option<(u64, Option<u64>)>,
 }
 
@@ -332,7 +336,8 @@ impl WorstMetrics {
         }
     }
 
-    /// Formats the metrics as plugin performance data. A threshold that ends in `:` is a minimum.
+    /// Formats the metrics as Nagios plugin performance data. In that format, a threshold that ends
+    /// in `:` is a minimum.
     fn perf_data(&self, limits: &MaintenanceLimits) -> Vec<String> {
         let seconds = |us: u64| us as f64 / 1e6;
         let least = limits.certificate_days.map(|days| format!("{days}:")).unwrap_or_default();
@@ -457,8 +462,9 @@ impl Findings {
         }
     }
 
-    /// Adds the findings about all Raft groups. If several groups share a problem, one warning for
-    /// all of them replaces the warning for the group that the session watches.
+    /// Adds the problems found in all of the cluster's Raft groups. If several groups share a
+    /// problem, they get one combined warning. It replaces the separate warning about the session's
+    /// own group.
     fn with_groups(mut self, groups: Option<&GroupList>, arguments: &CheckArguments) -> Self {
         let Some(groups) = groups else { return self };
         self.critical.extend(groups.stalled());
@@ -489,8 +495,8 @@ impl Findings {
         }
     }
 
-    /// Warns about a running node that has lost its leader, because that node adds no fault
-    /// tolerance.
+    /// Warns if `node` is running but is not following the current leader. Such a node adds no
+    /// fault tolerance.
     fn check_follows_leader(&mut self, view: &ClusterView, node: &NodeView) {
         let Some(leader) = view.leader().filter(|leader| leader.id != node.id) else { return };
         if let Presence::Silent { for_us } = insight::presence(view, node) {
@@ -507,7 +513,7 @@ impl Findings {
         }
     }
 
-    /// Formats the performance data that follows the `|` in the plugin output.
+    /// Formats the performance data, which follows the `|` in a monitoring plugin's output.
     fn perf_data(&self, view: &ClusterView, arguments: &CheckArguments) -> String {
         let bounds = [arguments.lag_warning, arguments.lag_critical]
             .map(|limit| limit.map(|limit| limit.to_string()).unwrap_or_default())

@@ -68,7 +68,7 @@ struct ParsedRequest {
     timeout: Duration,
 }
 
-/// Returns a shareable handle. Fails unless the cluster runs the key-value store.
+/// Returns `session` if its cluster runs the key-value store, and fails otherwise.
 fn check_supported(session: Session) -> anyhow::Result<Session> {
     anyhow::ensure!(
         machine::is_default(session.commands),
@@ -91,8 +91,8 @@ struct Requester {
 }
 
 impl Requester {
-    /// Runs one request. Connecting and arming count toward this request's timeout, and do not
-    /// block other requests.
+    /// Runs one request. It may first have to wait for the connection, and for write access to be
+    /// enabled. That wait counts toward its timeout, but does not block other requests.
     async fn run(
         mut self,
         ParsedRequest { op, operation, timeout: time_limit }: ParsedRequest,
@@ -153,8 +153,8 @@ pub async fn run(
     let mut ending = false;
     while reading || !in_flight.is_empty() {
         tokio::select! {
-            // Poll the connection before the input, so that a connection error is reported even for
-            // empty input.
+            // Poll `connecting` before the input. Otherwise, empty input could end the loop before
+            // a connection error is reported.
             biased;
             () = end.requested(), if !ending => {
                 // Stop reading, but still respond to the lines that were already read.
@@ -163,7 +163,8 @@ pub async fn run(
                 exit = Exit::Failed;
             }
             session = &mut connecting, if connect.borrow().is_none() => {
-                // After a connection error, every request fails with that error's message.
+                // If connecting failed, keep the error message, so that every request can fail with
+                // it.
                 let session = session.and_then(check_supported).map_err(|error| {
                     let message = sanitize_str(&with_causes(&error));
                     connect_error = Some(error);
@@ -235,13 +236,15 @@ fn example(f: &str) -> &'static str {
     }
 }
 
-/// Parses one input line. The error holds the line's `op` field, if valid, and a message.
+/// Parses one input line. On failure, returns the line's request ID (`op`) and an error message.
+/// The ID is `null` if it is missing or invalid.
 fn parse_request(line: &str, default_timeout: Duration) -> Result<ParsedRequest, (Value, String)> {
     let mut fields: Value = serde_json::from_str(line).map_err(|error| {
         (Value::Null, format!("{}; write one object per line, as in {}", describe_json_error(&error), example("get")))
     })?;
     let op = fields.get("op").cloned().unwrap_or_default();
-    // A number wider than 64 bits would be rounded when it is echoed in the response.
+    // The response must echo `op` exactly. Reject numbers wider than 64 bits, which would be
+    // rounded.
     let is_exact = !op.as_f64().is_some_and(|op| op.abs() >= 2_f64.powi(64));
     if !fields.is_object() || !((op.is_number() && is_exact) || op.is_string()) {
         let message = "the field `op` is missing or is not a 64-bit number or a string; write it as in";

@@ -1,7 +1,8 @@
 //! `raft-tui ctl` runs one operation, or a script of operations in sequence.
 //!
-//! Nothing runs until every line has been parsed, and every operation that would cause leader or
-//! quorum loss has been confirmed. A script stops at the first failure.
+//! The whole script is checked before anything runs. Every line must parse, and any operation that
+//! would cost the cluster its leader or quorum must be confirmed. A script stops at the first
+//! failure.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -80,9 +81,11 @@ pub struct CtlArguments {
 }
 
 impl CtlArguments {
-    /// Returns how long injected faults should last: for the `--hold` time if given, or else until
-    /// this command ends. In a script, a held fault lasts at least a minute, because the operations
-    /// after it also take time.
+    /// Returns how long injected faults should last. This is the `--hold` time if given, and
+    /// otherwise until `ctl` exits.
+    ///
+    /// With `--script`, the `--hold` time is raised to at least a minute, so that a fault also
+    /// lasts through the operations that follow it.
     pub(crate) fn fault_lifetime(&self) -> FaultDuration {
         let minimum = if self.script.is_some() { Duration::from_mins(1) } else { Duration::from_secs(1) };
         match self.hold_time() {
@@ -135,15 +138,15 @@ fn read_text(file: &Path) -> anyhow::Result<String> {
 type Plan = Vec<(InputLine, Operation)>;
 
 impl Script {
-    /// Takes the operation from the arguments, or reads the script file. Fails if the text is
-    /// invalid for every state machine.
+    /// Takes the operation from the arguments, or reads the script file. The cluster's state
+    /// machine is not known yet, so this reports only syntax errors that do not depend on it.
     pub fn read(arguments: &CtlArguments) -> anyhow::Result<Self> {
         let script = match &arguments.script {
             None => Self::Words(arguments.operation.clone()),
             Some(file) => Self::Lines(read_text(file)?),
         };
-        // Check the syntax now, except for an external engine. Its script may use member names,
-        // which are known only after connecting.
+        // Check the syntax before connecting. Skip this for an external engine, where the script
+        // may use member names that are not known yet.
         if !arguments.endpoints.resolve().is_ok_and(|found| found.is_foreign()) {
             script.parse_any()?;
         }
@@ -184,8 +187,9 @@ impl Script {
         self.parse(session.commands)
     }
 
-    /// Parses the script, and accepts any text as a state machine command. Errors refer to the
-    /// syntax of the default state machine.
+    /// Parses the script without knowing the cluster's state machine. It tries the default
+    /// machine's syntax, and then treats commands as plain text. If both fail, it returns the first
+    /// error.
     fn parse_any(&self) -> Result<Plan, GrammarError> {
         self.parse(machine::default_commands()).or_else(|error| self.parse(&PlainText).map_err(|_| error))
     }
@@ -200,7 +204,7 @@ fn access(plan: &Plan) -> Access {
     plan.iter().map(|(_, operation)| policy::required_for(operation).access).max().unwrap_or(Access::Viewer)
 }
 
-/// Returns the text of the last operation if it is a fault that expires with the session.
+/// If the plan ends with a fault that lasts only as long as the session, returns that fault's text.
 fn trailing_fault(plan: &Plan) -> Option<String> {
     let (input_line, operation) = plan.last()?;
     impact::ends_with_session(operation).then(|| sanitize_str(input_line.text.trim()))
@@ -238,14 +242,15 @@ fn no_response_message(end: &ShutdownSignal) -> &'static str {
     }
 }
 
-/// Fails if a risky operation is unconfirmed, or if the last fault would expire immediately.
+/// Fails if a risky operation has not been confirmed. Also fails if the plan ends with a fault that
+/// would expire at once, when the session closes.
 fn check(plan: &Plan, view: &ClusterView, arguments: &CtlArguments) -> anyhow::Result<()> {
     for (input_line, operation) in plan {
         let Some(impact) = impact::estimate(view, operation).filter(|impact| !impact.is_mild()) else { continue };
         let Impact { target, count, confirmation, .. } = impact;
         let expected = insight::describe_expected_effect(view, operation);
-        // Unlike a fault, a membership change cannot be undone with `heal`. It therefore needs
-        // `--confirm` instead of `--yes`.
+        // Unlike a fault, a membership change cannot be undone with `heal`. A plain `--yes` is
+        // therefore not enough, and the user must name the cluster with `--confirm`.
         let (is_confirmed, add) = if matches!(operation, Operation::Members(_)) {
             (arguments.confirm.as_ref() == Some(&confirmation), format!("--confirm {confirmation}"))
         } else {
@@ -275,8 +280,8 @@ fn forecast_document(view: &ClusterView, operation: &Operation) -> Option<Foreca
     insight::forecast(view, operation).map(|forecast| ForecastDocument::of(view, &forecast))
 }
 
-/// Returns whether an operation must be checked against the state of all nodes. Other operations
-/// need not wait for unresponsive nodes.
+/// Returns whether checking `operation` requires the state of all nodes. If not, it can be sent
+/// without waiting for unresponsive nodes to report.
 fn needs_whole_view(operation: &Operation) -> bool {
     policy::required_for(operation).armed_for() == Access::Chaos
         || matches!(operation, Operation::Members(_) | Operation::Transfer(_))
@@ -367,7 +372,8 @@ pub async fn run(
     }
     match arguments.hold {
         Some(hold) => {
-            // Stop holding early on a signal, or if the session ends.
+            // Stay connected for the `--hold` duration, so that the faults remain active. Stop
+            // waiting on a signal, or if the session ends.
             let over = async {
                 tokio::select! { () = end.requested() => {}, () = session.wait_until_closed() => {} }
             };

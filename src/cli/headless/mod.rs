@@ -160,7 +160,8 @@ pub(crate) fn time(text: &str) -> Result<Duration, values::ValueError> {
     values::duration(text.trim()).map(Duration::from_micros)
 }
 
-/// Converts a refusal to arm the session into an error with the right exit code.
+/// The session was refused permission to change the cluster. Converts that refusal into an error
+/// with the right exit code.
 pub(crate) fn arming_error(refused: Refused) -> anyhow::Error {
     match refused.code {
         RefusalCode::Unreachable => UnreachableError(refused.message).into(),
@@ -256,8 +257,8 @@ impl Headless {
             Self::Man(arguments) => manual::man(arguments, out),
             Self::Recover(arguments) => recover::run(arguments, &mut io::stdin().lock(), out, err),
             Self::Snapshot(arguments) if !arguments.is_save() => snapshot::run(arguments, out),
-            // `out` ignores write errors. `client` may have endless input, so it writes to standard
-            // output directly in order to notice when that is closed.
+            // `client` may have endless input, so it must notice when standard output is closed.
+            // `out` ignores write errors, so bypass it.
             Self::Client(_) => self.run_with_session(&mut io::stdout(), err),
             Self::UpgradeCheck(arguments) => block_on(plan::upgrade_check(arguments, out)),
             Self::Snapshot(arguments) if let Some(save) = arguments.planned_save() => {
@@ -315,8 +316,8 @@ impl Headless {
             Self::Ctl(arguments) => Some(ctl::Script::read(arguments)?),
             _ => None,
         };
-        // Validate the topic of `why` before connecting. Skip this for external engines: their
-        // topic may be a member name, and the names are not known yet.
+        // Validate the argument of the `why` command before connecting. Skip this for an external
+        // engine, where the argument may be a member name that is known only after connecting.
         if let Self::Why(arguments) = self
             && !arguments.endpoints.resolve().is_ok_and(|target| target.is_foreign())
         {
@@ -380,7 +381,8 @@ fn block_on<T>(command: impl Future<Output = anyhow::Result<T>>) -> anyhow::Resu
     runtime.block_on(command)
 }
 
-/// Runs a streaming command. Returns `abandoned` if standard output is closed first.
+/// Runs `command` until it finishes or standard output is closed. In the latter case, the exit code
+/// is `abandoned`.
 async fn until_stdout_closes(
     command: impl Future<Output = anyhow::Result<Exit>>,
     abandoned: Exit,
@@ -396,8 +398,8 @@ async fn wait_for_shutdown(guard: Guard) {
     let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, guard.join()).await;
 }
 
-/// Runs `client`, which accepts input immediately while the connection is retried in the
-/// background.
+/// Runs the `client` subcommand. It starts reading input at once, while connection attempts
+/// continue in the background.
 async fn run_client(
     arguments: &client::ClientArguments,
     access: Access,

@@ -1,4 +1,4 @@
-//! Watches a cluster until a one-shot command can describe it.
+//! Watches a cluster just long enough for a one-shot command, such as `why`, to report on it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,10 +18,12 @@ const SURVEY_INTERVAL: Duration = Duration::from_secs(2);
 /// timeout.
 const ELECTION_TIMEOUTS: u32 = 4;
 
-/// A reader of all groups, if the cluster has many and the user has not chosen one.
+/// Reads the state of all Raft groups in a cluster. It is `None` if there is only one group, or if
+/// the user has selected one.
 pub type Groups = Option<Box<dyn SurveyGroups>>;
 
-/// Observes the cluster for the duration that `needed` returns, and then returns the latest view.
+/// Watches the cluster for a while, and returns the latest view. `needed` computes from the current
+/// view how long to watch.
 pub(super) async fn view(
     session: &Session,
     timeout: Duration,

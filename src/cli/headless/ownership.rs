@@ -1,7 +1,7 @@
-//! Gives a data directory that root has created to the user who will run the node.
+//! Changes the owner of a new data directory from root to the user who will run the node.
 //!
 //! Operators run `recover` and `snapshot restore` with sudo, but the service runs as an ordinary
-//! user, and data files are readable only by their owner.
+//! user. Data files are readable only by their owner, so the service could not open them otherwise.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -16,13 +16,16 @@ use rustix::fs::{Dir, Mode, OFlags, open, openat};
 use crate::cli::paths::resolved;
 use crate::util::durable::is_system_entry;
 
-/// The flags for opening a file to change its owner. Symbolic links are never followed, because the
-/// new owner may control the parent directory and could plant one.
+/// The flags for opening a file to change its owner. They forbid following symbolic links.
+/// Otherwise, a user who controls the parent directory could plant a link and gain ownership of its
+/// target.
 const OPEN_FLAGS: OFlags = OFlags::RDONLY.union(OFlags::NOFOLLOW).union(OFlags::NONBLOCK).union(OFlags::CLOEXEC);
 
-/// A change of owner that is planned before the data directory is created, and applied afterwards.
+/// A pending `chown` of a new data directory. The owner is determined before the directory is
+/// created, and set afterwards.
 pub(super) struct OwnerChange {
-    /// The data directory, or the topmost directory that has to be created for it.
+    /// The root of the tree whose owner is changed. This is the data directory, or its topmost
+    /// ancestor that does not exist yet.
     tree: PathBuf,
     /// The directory whose owner is copied.
     reference: PathBuf,
@@ -31,8 +34,9 @@ pub(super) struct OwnerChange {
 }
 
 impl OwnerChange {
-    /// Plans to give `data_dir` the owner of `reference`, or of its nearest existing ancestor.
-    /// Returns `None` unless this process runs as root and that owner is another user.
+    /// Plans to give `data_dir` the same owner as `reference`. If `reference` does not exist, its
+    /// nearest existing ancestor is used. Returns `None` if this process is not root, or if the
+    /// owner would be root anyway.
     pub(super) fn plan(data_dir: &Path, reference: &Path) -> Option<Self> {
         if !rustix::process::geteuid().is_root() {
             return None;
@@ -44,7 +48,7 @@ impl OwnerChange {
         Some(Self { tree, reference, uid: metadata.uid(), gid: metadata.gid() })
     }
 
-    /// Changes the owner and reports it.
+    /// Changes the owner of everything in `tree`, and prints a confirmation to `out`.
     pub(super) fn apply(&self, out: &mut dyn Write) -> anyhow::Result<()> {
         let Self { tree, reference, uid, gid } = self;
         open(tree, OPEN_FLAGS, Mode::empty())

@@ -1,8 +1,8 @@
-//! Runs operations that an engine provides as a plan, for `ctl`, `snapshot save` and
+//! Runs the multi-step plans with which an external engine implements `ctl`, `snapshot save` and
 //! `upgrade-check`.
 //!
-//! The plan is printed first. Its steps run only if the command line has all required
-//! confirmations.
+//! The plan is printed first. Its steps run only if the user has passed all required confirmation
+//! flags.
 
 use std::io::Write;
 
@@ -49,7 +49,7 @@ pub struct UpgradeCheckArguments {
     pub endpoints: Endpoints,
 }
 
-/// The flags with which the user allows a plan to run.
+/// The command-line flags that decide whether a multi-step plan may run.
 #[derive(Clone, Copy)]
 pub(super) struct Approval<'a> {
     pub(super) dry_run: bool,
@@ -65,7 +65,8 @@ impl PlanArguments {
 }
 
 impl Approval<'_> {
-    /// Fails with a list of all flags that the plan still needs.
+    /// Checks that the user has passed every flag needed to run `plan`, such as `--yes`. The error
+    /// lists all missing flags.
     fn check(&self, plan: &Plan, target: &ClusterTarget) -> Result<(), NotAllowed> {
         let needs_name = match plan.effect {
             Effect::ReadsOnly => false,
@@ -99,19 +100,19 @@ struct Document<'a> {
     results: &'a [StepOutcome],
 }
 
-/// Returns the planner of the target's engine. Invalid settings give `None`, and are reported when
-/// the command connects.
+/// Returns the `Planner` of the engine that `endpoints` refers to, if it has one. Also returns
+/// `None` if the settings are invalid. That error is reported later, when the command connects.
 pub(super) fn planner(endpoints: &Endpoints) -> Option<Planner> {
     endpoints.resolve().ok()?.engine()?.planner
 }
 
-/// Returns the operation for a request that can only run as a plan.
+/// Converts `request` into a multi-step operation. Fails if the cluster's engine cannot plan it.
 pub(super) fn require(endpoints: &Endpoints, request: PlanRequest) -> anyhow::Result<Box<dyn PlannedOperation>> {
     let planner = endpoints.resolve()?.engine().and_then(|engine| engine.planner).ok_or_else(unsupported)?;
     Ok(planner(request)?.ok_or_else(unsupported)?)
 }
 
-/// Lists the engines that have a planner, for error messages.
+/// Returns the names of the engines that support multi-step plans, for use in error messages.
 pub(super) fn engine_names() -> String {
     EngineDescriptor::matching(|engine| engine.planner.is_some())
         .map(|engine| engine.name)

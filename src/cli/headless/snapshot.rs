@@ -122,8 +122,8 @@ impl SnapshotArguments {
         matches!(self.what, SnapshotCommand::Save(_))
     }
 
-    /// Returns the arguments of `snapshot save` if it runs as a multi-step plan. It does so if the
-    /// cluster's engine has a planner, or with `--dry-run`.
+    /// Returns the arguments if this is a `snapshot save` that must run as a multi-step plan. That
+    /// is the case if the cluster's engine has a `Planner`, or if `--dry-run` is given.
     pub(super) fn planned_save(&self) -> Option<&SaveArguments> {
         let SnapshotCommand::Save(save) = &self.what else { return None };
         (plan::planner(&save.endpoints).is_some() || save.plan.dry_run).then_some(save)
@@ -186,7 +186,8 @@ impl<'a> BackupDocument<'a> {
     }
 }
 
-/// Takes a backup by running an engine's plan.
+/// Backs up the cluster of an external engine, which implements `snapshot save` as a multi-step
+/// plan.
 pub(super) fn save_with_plan(arguments: &SaveArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let SaveArguments { file, force, via, endpoints, output, .. } = arguments;
     if via.is_some() {

@@ -28,12 +28,14 @@ impl Spool {
         Ok(Self { named: named.to_owned(), directory })
     }
 
-    /// The file to read or write.
+    /// Returns the path to read or write. This is a temporary file if the user named a stream, and
+    /// otherwise the user's file.
     pub(super) fn file(&self) -> PathBuf {
         self.directory.as_ref().map_or_else(|| durable::link_target(&self.named), |it| it.path().join("backup"))
     }
 
-    /// Copies the stream into the file.
+    /// If the user named a stream, copies it into the temporary file. Fails if it is not a raft-tui
+    /// backup.
     pub(super) fn fill(self) -> anyhow::Result<Self> {
         let copy = || {
             let stream = input::open(&self.named)?;
@@ -50,7 +52,8 @@ impl Spool {
         Ok(self)
     }
 
-    /// Copies the file into the stream.
+    /// Copies the temporary file to the destination that the user named. Does nothing if no
+    /// temporary file is in use.
     pub(super) fn drain(&self) -> anyhow::Result<()> {
         if self.directory.is_some() {
             let copy = || io::copy(&mut File::open(self.file())?, &mut output::create(&self.named)?);

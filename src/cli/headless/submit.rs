@@ -160,8 +160,8 @@ fn print_outcome(
     match outcome {
         OperationOutcome::Ok { reply, value, .. } if output == Output::Table => match value {
             ReplyValue::Bytes(bytes) if raw => out.write_all(bytes)?,
-            // Use standard error, so that `value=$(raft-tui read key)` does not capture the
-            // message.
+            // Report a missing key on standard error, so that `value=$(raft-tui read key)` does not
+            // mistake the message for a value.
             ReplyValue::Missing if is_read => writeln!(err, "{}", commands.print_reply(reply))?,
             _ => writeln!(out, "{}", commands.print_reply(reply))?,
         },
@@ -173,7 +173,8 @@ fn print_outcome(
         }
     }
     let is_done = match outcome {
-        // A failed swap exits with an error, so that scripts can use `submit CAS` as a lock.
+        // A compare-and-swap that did not swap gives a failing exit code, so that scripts can use
+        // `submit CAS` as a lock.
         OperationOutcome::Ok { swapped: Some(swapped), .. } => *swapped,
         OperationOutcome::Ok { value, .. } => !(is_read && *value == ReplyValue::Missing),
         OperationOutcome::Fail { .. } | OperationOutcome::Info { .. } => false,

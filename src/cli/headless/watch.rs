@@ -139,11 +139,12 @@ impl EventPrinter {
     }
 }
 
-/// Returns the state that triggers a new status line when it changes. It excludes counters that
-/// rise constantly.
+/// Summarizes the cluster's state. A new status line is printed whenever this summary changes, so
+/// it excludes counters that rise constantly.
 fn standing(form: LineFormat, view: &ClusterView) -> Vec<String> {
     let mut standing = vec![insight::stable_summary(view)];
-    // Only JSON status lines include these details, so text output ignores changes in them.
+    // Only JSON status lines list run states, faults and alarms. In text output, a change in them
+    // must not trigger a new line.
     if form == LineFormat::Json {
         standing.extend(view.nodes.iter().map(|node| format!("{} {}", node.id, node.run_state.name())));
         standing.extend(view.faults.iter().map(|fault| fault.text.clone()));

@@ -45,7 +45,8 @@ pub struct WhyArguments {
 }
 
 impl WhyArguments {
-    /// Parses the topic to explain. `view` supplies the member names of other engines.
+    /// Parses the topic to explain. On an external engine, the topic may be a member's name, which
+    /// is looked up in `view`.
     pub(crate) fn topic(&self, view: &ClusterView) -> Result<Topic, GrammarError> {
         match grammar::parse(&view.with_node_numbers(&format!("why {}", self.about.join(" "))))? {
             Operation::Why(topic) => Ok(topic),
@@ -54,7 +55,8 @@ impl WhyArguments {
     }
 }
 
-/// Adds the problems of all Raft groups to an explanation. Returns a prefix for its message.
+/// Adds the problems of all Raft groups to `explanation`. Returns text to prepend to the
+/// explanation's message, such as `in GROUP, `.
 fn add_groups(explanation: &mut Explanation, view: &ClusterView, list: &SurveyResult) -> String {
     let followed = format!("in {}, ", safe(if view.name.is_empty() { "the default group" } else { &view.name }));
     let list = match list {

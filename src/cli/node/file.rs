@@ -32,7 +32,8 @@ use crate::util::text::sanitize_str;
 
 const EXAMPLE: &str = include_str!("../../../docs/node.toml");
 
-/// Deserializes a node ID, which may be a number or a string. It is validated later, like a flag.
+/// Deserializes a node ID from a TOML number or string. The text is validated later, in the same
+/// way as the value of `--id`.
 pub(super) fn number_or_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     struct ValueVisitor;
     impl Visitor<'_> for ValueVisitor {
@@ -122,8 +123,8 @@ impl<'de> Deserialize<'de> for PeerList {
 #[derive(Clone, Debug, Default)]
 pub struct NodeFile {
     pub values: NodeArguments,
-    /// Warnings about relative paths that were resolved against the working directory instead of
-    /// this file's directory.
+    /// A warning for each relative path that was resolved against the working directory. Such paths
+    /// are normally relative to the settings file.
     pub warnings: Vec<String>,
     path: PathBuf,
     text: String,
@@ -139,8 +140,9 @@ impl NodeFile {
             if written.as_os_str().is_empty() {
                 return Err(config.invalid(key, "the path is empty: set a path or remove the line".to_owned()));
             }
-            // A relative path is normally resolved against the settings file. If it already names
-            // data or credentials under the working directory, the node must keep using those.
+            // A relative path is normally resolved against the settings file. The exception is a
+            // path that already leads to node data or a file from the working directory. The node
+            // must keep using what is there.
             let is_in_use = if key == "data-dir" { has_node_data(written) } else { written.is_file() };
             let resolved = resolve_path_unless(path, written, |_| is_in_use);
             config.warnings.extend(resolved.warning);

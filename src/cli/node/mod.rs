@@ -36,7 +36,7 @@ pub use settings::NodeArguments;
 use settings::Settings;
 pub(super) use settings::{DEFAULT_CLUSTER_NAME, cluster_name};
 
-/// The delay between a panic and the exit, during which consoles can be notified.
+/// How long the process stays alive after a panic, so that it can notify the connected consoles.
 const PANIC_GRACE: Duration = Duration::from_millis(1_500);
 
 /// Runs the startup checks on a settings file. Returns whether the node still needs `--bootstrap`.
@@ -60,7 +60,8 @@ pub(crate) fn run(arguments: &NodeArguments) -> anyhow::Result<Exit> {
     let from_file = arguments.config.is_some();
     let settings = match arguments.settings() {
         Ok(settings) => settings,
-        // Without a settings file, an invalid setting is a usage error.
+        // Without a settings file, a missing or invalid setting is a mistake in the invocation, so
+        // report a usage error.
         Err(error @ (ConfigError::Missing(_) | ConfigError::Value { .. })) if !from_file => {
             print_stderr(&format!("raft-tui: {error}"));
             return Ok(Exit::Usage);
@@ -187,7 +188,8 @@ enum ShutdownRequest {
     None,
     /// The first SIGTERM was received. A leader may transfer its leadership before it stops.
     Graceful,
-    /// A second signal or a keyboard signal was received, or the parent process has exited.
+    /// Stop without transferring leadership. This follows a second signal, a keyboard signal such
+    /// as Ctrl-C, or the exit of the parent process.
     Immediate,
 }
 

@@ -29,13 +29,14 @@ pub(super) fn notify(state: &str) {
     }
 }
 
-/// Lets a variable supply each flag of `raft-tui node`: `RAFT_TUI_NODE_DATA_DIR` for `--data-dir`.
+/// Lets environment variables set the flags of `raft-tui node`. For example,
+/// `RAFT_TUI_NODE_DATA_DIR` sets `--data-dir`.
 pub(in crate::cli) fn with_variables(node: Command) -> Command {
     node.mut_args(|arg: Arg| {
         let Some(flag) = arg.get_long().filter(|flag| !arg.is_hide_set() && *flag != "check") else { return arg };
         let name = variable_of(flag);
-        // clap treats a boolean flag as given whenever its environment variable is set, even to
-        // `false`. In that case, do not connect the variable to the flag.
+        // clap treats a boolean flag as present whenever its environment variable is set, even to
+        // `false`. If the value means "off", do not tell clap about the variable.
         let is_off =
             std::env::var(&name).is_ok_and(|value| ["false", "0", "no", "off"].contains(&&*value.to_lowercase()));
         match arg.get_action().takes_values() {
@@ -46,7 +47,7 @@ pub(in crate::cli) fn with_variables(node: Command) -> Command {
     })
 }
 
-/// Parses `raft-1=4,raft-3=5`.
+/// Parses a mapping from pod names to node IDs, such as `raft-1=4,raft-3=5`.
 pub(super) fn id_map(text: &str) -> Result<Vec<(String, NodeId)>, String> {
     let pair = |part: &str| {
         let (name, id) = part

@@ -263,7 +263,7 @@ impl Settings {
     }
 }
 
-/// Selects one optional setting.
+/// An accessor for one optional field of `NodeArguments`.
 type Field<T> = fn(&NodeArguments) -> &Option<T>;
 
 /// Looks up each setting in the flags first, and then in the settings file.
@@ -281,7 +281,8 @@ impl Sources<'_> {
         switch(self.flags) || switch(&self.file.values)
     }
 
-    /// Parses a setting, if it is set. An error names the flag, or the line of the settings file.
+    /// Parses a setting, or returns `None` if it is unset. Errors say where the value came from:
+    /// the flag, or a line in the settings file.
     fn parse<T: Clone, V, E: ToString>(
         &self,
         flag: &'static str,
@@ -311,8 +312,9 @@ impl Sources<'_> {
         let data_dir = self.get(|args| &args.data_dir).ok_or(ConfigError::Missing("data-dir"))?;
         let (peers, join) = self.peers_and_join(&data_dir)?;
         let id = id.ok_or(ConfigError::Missing("id"))?;
-        // A member that is added to an existing cluster may reuse the founding members' `--peers`,
-        // which does not list it. With `bootstrap_once`, it then joins through those peers.
+        // A node that joins later may be given the same `--peers` as the founding members, so it is
+        // missing from that list. With `bootstrap_once`, such a node joins through the listed
+        // peers.
         let is_later_member = !peers.contains_key(&id) && (id_map.is_some() || host::has_joined(&data_dir));
         Ok(NodeConfig {
             id,
@@ -360,8 +362,8 @@ impl Sources<'_> {
         self.parse("--wire-version", |args| &args.wire_version, check)
     }
 
-    /// Parses the election timeout and the heartbeat interval. If both are set and they conflict,
-    /// the error names the election timeout.
+    /// Parses `--election-timeout` and `--heartbeat`. If both are set and they conflict, the error
+    /// is attributed to `--election-timeout`.
     fn timing(&self, default: Timing) -> Result<Timing, ConfigError> {
         let duration = |text: &String| values::duration(text).map_err(|error| error.to_string());
         let heartbeat_us = self.parse("--heartbeat", |args| &args.heartbeat, duration)?;

@@ -80,7 +80,7 @@ impl AsyncWrite for CapturedOutput {
     }
 }
 
-/// An output that fails with the given error, or blocks forever.
+/// An output whose writes fail with the given error kind. With `None`, they block forever.
 struct BrokenOutput(Option<io::ErrorKind>);
 
 impl AsyncWrite for BrokenOutput {
@@ -158,8 +158,8 @@ impl Harness {
         self.sender.send(Observation::Event(event)).await.expect("the receiver should be open");
     }
 
-    /// Closes the input and confirms the shutdown. Returns the exit code and all lines except the
-    /// first.
+    /// Closes the input, and answers the resulting `Quit` request. Returns the exit code and the
+    /// output lines, without the first line.
     async fn end(mut self) -> (Exit, Vec<String>) {
         drop(self.input.take());
         let quit = self.request().await;

@@ -47,7 +47,8 @@ fn repeated_event_prints_at_powers_of_four_and_with_final_count() {
 #[test]
 fn events_are_not_collapsed_across_nodes_kinds_or_long_gaps() {
     let mut repeats = EventCollapser::new(LineFormat::Text);
-    // Another node, a long gap or an unrelated event each start a new series.
+    // A new series of repeats starts for a different node, after a long gap, or after an unrelated
+    // event.
     assert_eq!(lines(&mut repeats, attempts(3, 3_000, 3)).len(), 2);
     assert_eq!(lines(&mut repeats, attempts(2, 3_000, 1)).len(), 2);
     let later = lines(&mut repeats, attempts(3, 9_000, 1));

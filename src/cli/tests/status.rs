@@ -300,7 +300,8 @@ async fn watch_prints_leader_change_and_stops_on_shutdown() {
                 let leader = view.leader().filter(|leader| leader.id != old)?;
                 Some(format!("{} leads term {}: a majority voted for it", leader.id, leader.term?))
             };
-            // Read the new term from the view, because a split vote may have skipped a term.
+            // Read the new term from the view. After a split vote, it is more than one above the
+            // old term.
             let won = next(&view.wait_for(|view| next(view).is_some()).await.expect("the session should stay open"))
                 .expect("there should be a leader");
             while !reports(&won) {
@@ -336,7 +337,8 @@ async fn watch_stops_after_given_duration() {
         watch::run(session, &arguments, &mut out, &ShutdownSignal::never()).await.expect("the command should run");
     assert_eq!(exit, Exit::Success);
     let text = String::from_utf8(out).expect("the output should be UTF-8");
-    // Ignore the word after "writes". It depends on whether the first entry has been synced yet.
+    // Do not check the verdict that follows "writes". It depends on whether the first entry has
+    // been synced yet.
     assert!(text.starts_with("= n1 leads term 1, 1 of 1 nodes up, writes "), "{text}");
     guard.join().await;
 }

@@ -19,11 +19,11 @@ use crate::util::durable::{self, NewFile};
 use crate::util::input;
 use crate::util::text::{clip, sanitize};
 
-/// The time limit for a hook to inject its fault, and again to undo it.
+/// The time limit for a hook to inject its fault. Undoing the fault has the same limit.
 const HOOK_TIMEOUT: Duration = Duration::from_secs(30);
-/// The time that a hook has to exit before its `undo` command is run anyway.
+/// How long to wait for a hook to exit. After this time, its `undo` command runs anyway.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
-/// How much a hook may print before `ready`.
+/// The maximum output of a hook before it prints `ready`, which signals that its fault is active.
 const OUTPUT_BYTES_MAX: u64 = 1 << 20;
 
 /// A hook's fault that is recorded in the journal until it is undone.
@@ -99,9 +99,10 @@ impl HookLease {
         Err(self.failure(&self.call.run, &problem))
     }
 
-    /// Ends the lease and runs `undo`. The journal keeps the fault unless that succeeds.
+    /// Stops the hook and runs its `undo` command. The fault is removed from the journal only if
+    /// that command succeeds.
     pub(crate) async fn undo(mut self) -> Result<(), String> {
-        // `wait` closes the hook's input.
+        // `wait` closes the hook's standard input, which tells the hook to undo its fault.
         if let Some(mut hook) = self.child.take()
             && timeout(RELEASE_TIMEOUT, hook.wait()).await.is_err()
         {

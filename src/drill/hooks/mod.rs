@@ -14,7 +14,7 @@ use crate::model::{LinkRule, Links, Operation, Target, grammar};
 use crate::raft::NodeId;
 use crate::util::text::sanitize_str;
 
-/// The margin added to a step's duration to get the hook's own timeout.
+/// A hook's timeout is the step's duration plus this margin.
 const GRACE_SECONDS: u64 = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -34,7 +34,8 @@ pub(crate) fn advise(before: &ClusterView, report: &DrillReport) -> Vec<Advice> 
     if before.is_polled() {
         return voter_advice(before).into_iter().chain(alert_advice(report)).collect();
     }
-    // A cluster in slow motion is a demo, so advice on its links and disks would be useless.
+    // Skip advice on links and disks if the cluster's clock is slowed down, because such a cluster
+    // is only a demo.
     if !before.pace.is_slow() {
         all.extend(disk_advice(before, timeout_us));
         all.extend(link_advice(before, timeout_us));
@@ -209,7 +210,7 @@ fn outage_advice(step: &StepReport, outage: &Outage, timeout_us: u64) -> Option<
     })
 }
 
-/// Returns advice on conditions that were met late.
+/// Returns advice if recovery was slow, or if a condition was met only shortly before its deadline.
 fn condition_advice(step: &StepReport) -> Vec<Advice> {
     let held = |result: &&ConditionResult| result.status == ConditionStatus::Held;
     let slow =
@@ -278,8 +279,8 @@ fn client_advice(report: &DrillReport) -> Vec<Advice> {
     all
 }
 
-/// Returns a copy of `now` that shows no loss on links that have lost no probes since `start`.
-/// Older losses may come from an earlier drill.
+/// Returns a copy of `now` without stale packet loss. If a link has lost no probes since `start`,
+/// its loss count is reset, because that loss may come from an earlier drill.
 pub(crate) fn without_earlier_losses(start: &ClusterView, now: &ClusterView) -> ClusterView {
     let lost = |link: &crate::model::LinkMeasurements| link.counts.sent.saturating_sub(link.counts.arrived);
     let mut now = now.clone();

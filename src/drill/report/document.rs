@@ -14,7 +14,7 @@ use crate::util::text::{escape_markup, safe, sanitize_str};
 pub(crate) enum Span {
     /// Trusted text from raft-tui itself, which is never escaped.
     Literal(String),
-    /// Untrusted text.
+    /// Untrusted text, which is escaped in Markdown and HTML.
     Plain(String),
     /// Untrusted text in which the HTML renderer shows backtick-quoted parts as code.
     Prose(String),

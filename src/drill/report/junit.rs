@@ -24,7 +24,7 @@ pub(crate) fn document(suite: &SuiteReport) -> String {
         count(&[DrillVerdict::Violated, DrillVerdict::Inconclusive]) + suite.not_run.len(),
         count(&[DrillVerdict::Refused]),
     );
-    // GitLab keeps only the first of several cases with one name.
+    // Number repeated runs of a drill, because GitLab drops test cases with duplicate names.
     let mut runs = BTreeMap::new();
     let mut case = |name: &String| match runs.entry(name.clone()).and_modify(|run| *run += 1).or_insert(1) {
         1 => escape_markup(name),

@@ -36,7 +36,8 @@ pub(crate) struct SuiteReport {
     pub verdict: DrillVerdict,
     /// The sum of the severities of the drills that held.
     pub score: u64,
-    /// The sum of the severities of the drills that had a result.
+    /// The highest possible `score`: the sum of the severities of all drills that produced a
+    /// result.
     pub score_max: u64,
     /// The command line that repeats this run.
     pub command: String,
@@ -138,7 +139,8 @@ pub(crate) struct StepReport {
     pub forecasts: Vec<StepForecast>,
     #[serde(rename = "figures")]
     pub metrics: Vec<MetricRange>,
-    /// The cluster summary at the longest write stall, or `None` if writes never stalled.
+    /// A summary of the cluster's state during the longest write stall, or `None` if writes never
+    /// stalled.
     pub worst: Option<String>,
 }
 
@@ -186,7 +188,7 @@ pub(crate) struct LeaderChange {
     pub at_us: u64,
     /// The leader that a majority follows, if any.
     pub leader: Option<String>,
-    /// The highest term.
+    /// The highest term that any node reports.
     pub term: Option<u64>,
 }
 
@@ -243,7 +245,7 @@ impl ForecastScore {
     }
 }
 
-/// The coverage of the session's Raft safety checks.
+/// How many Raft safety checks ran during a drill, and how many members they covered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct SafetyCoverage {
     /// The number of safety checks performed during the drill.

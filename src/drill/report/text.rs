@@ -24,7 +24,8 @@ pub(super) fn faults(step: &StepReport) -> Vec<Span> {
     spans![code(&step.faults.join("; ")), ", for ", literal(duration(step.duration_us))]
 }
 
-/// Lists the cluster's state at a step's longest write stall, and the range of each metric.
+/// Returns list items that describe the cluster during the step's longest write stall, and the
+/// range of each metric.
 pub(super) fn observations(step: &StepReport) -> impl Iterator<Item = ListItem> {
     let worst = step.worst.iter().map(|worst| spans!["At the worst moment: ", prose(worst)]);
     let ranges = step.metrics.iter().map(|range| spans![code(&range.metric), ": ", plain(&range.text)]);

@@ -19,7 +19,8 @@ const DOWN_GRACE_US: u64 = 300_000;
 /// How long a node must be silent to count as failed. A node that is merely busy responds sooner.
 const SILENCE_GRACE_US: u64 = 2_000_000;
 
-/// An election may take this many election timeouts, split votes included.
+/// The time allowed for an election, as a multiple of the election timeout. It leaves room for
+/// split votes.
 const ELECTION_TIMEOUTS: u64 = 8;
 
 /// Tracks the reasons to abort a drill.
@@ -109,7 +110,8 @@ impl AbortMonitor {
         }
     }
 
-    /// Returns the reason to abort because of an `abort_if` condition, a timeout or an interrupt.
+    /// Returns why the drill must abort, if it must: an `abort_if` condition held, the time limit
+    /// expired, or the drill was interrupted.
     pub(super) fn reason(&self, now_us: u64) -> Option<String> {
         if let Some(guard) = self.guards.iter().find(|guard| guard.has_held()) {
             let result = guard.result();
@@ -124,7 +126,7 @@ impl AbortMonitor {
 
 /// The parts of the cluster that must keep working while a step's faults are active.
 struct Bystanders {
-    /// The nodes that no fault stops.
+    /// The nodes that are expected to keep running during the faults.
     running: Vec<NodeId>,
     /// The nodes that the faults target.
     targets: Vec<NodeId>,
@@ -162,7 +164,8 @@ impl Bystanders {
             };
             return Some((format!("{} failed ({state}), which is not part of the drill", node.id), DOWN_GRACE_US));
         }
-        // On a local cluster, the remaining symptoms are harmless and count as drill results.
+        // The checks below protect attached clusters. On a local cluster, the same symptoms harm
+        // nobody, so they count toward the drill's result instead of aborting it.
         if view.session.hosting != Hosting::Attached {
             return None;
         }

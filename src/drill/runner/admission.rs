@@ -177,7 +177,8 @@ impl Runner<'_> {
     /// Checks every operation in the steps, and logs the hook commands that will run.
     fn check_steps(&mut self, view: &ClusterView) -> Result<(), Finding> {
         let roles: Vec<NodeId> = match names::roles(view).as_slice() {
-            // Without a leader there are no roles yet, so assign them in node order.
+            // Role names such as `leader` cannot be resolved while there is no leader. For this
+            // check, assign them in node order.
             [] => view.nodes.iter().map(|node| node.id).collect(),
             roles => roles.to_vec(),
         };

@@ -19,7 +19,7 @@ use crate::util::units::duration;
 /// The pause between two runs of the alert command.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The timeout for the run of the alert command before the first fault.
+/// The alert command runs once before the first fault. This is the timeout for that run.
 const INITIAL_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The minimum time that an alert is given to clear after the faults are healed.
@@ -30,7 +30,7 @@ pub(super) struct AlertWatch {
     task: JoinHandle<Option<AlertChange>>,
 }
 
-/// The command result that ended the polling, and the time until it occurred.
+/// The final result of polling the alert command, and how long the polling took.
 struct AlertChange {
     after_us: u64,
     result: CommandResult,
@@ -81,7 +81,8 @@ impl Runner<'_> {
         Err(Finding::new(DrillVerdict::Inconclusive, reason))
     }
 
-    /// Waits for the alert to clear. An alert that keeps firing may have an unrelated cause.
+    /// Waits for the alert to clear after the faults are healed. If it keeps firing, it may have an
+    /// unrelated cause, so the drill is inconclusive.
     async fn wait_for_alert_to_clear(&mut self) -> Result<(), Finding> {
         let Some(mut alert) = self.drill.alert.clone() else { return Ok(()) };
         alert.within_us = alert.within_us.max(MIN_CLEAR_TIMEOUT_US);

@@ -30,7 +30,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between direct writes to a node that a fault targets.
 const DIRECT_WRITE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The time limit for the final reads, and again for deleting the keys.
+/// The time limit for each of the two cleanup phases: reading the keys' final values, and deleting
+/// the keys.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The maximum number of leftover keys to list from an interrupted drill.
@@ -62,14 +63,16 @@ impl Clients {
         self.regular.start(&self.workload, clients as usize, Pacing::PerSecond(rate), None);
     }
 
-    /// Writes directly to each of `nodes` until the next call, and counts the acknowledged writes.
+    /// Starts a writer pinned to each of `nodes`, and counts their acknowledged writes. The writers
+    /// run until this method is called again.
     pub(super) fn write_to_targets(&mut self, nodes: &[NodeId]) {
         self.ledger().count_target_writes(!nodes.is_empty());
         let writes = ExtraWrites::new(&self.workload, nodes.iter().copied().map(Some));
         self.direct.start(&Arc::new(writes), nodes.len(), Pacing::Pause(DIRECT_WRITE_INTERVAL), None);
     }
 
-    /// Runs `clients` additional writers at full speed until the next call.
+    /// Starts `clients` extra writers at full speed, replacing any from a previous call. Pass 0 to
+    /// stop the overload.
     pub(super) fn overload(&mut self, clients: u64) {
         let clients = mutant!("skip_overload", clients, 0) as usize;
         let writes = ExtraWrites::new(&self.workload, std::iter::repeat_n(None, clients));
@@ -88,7 +91,8 @@ impl Clients {
         let reading = stream::iter(reads).for_each_concurrent(limit, |read| self.read_final_value(read));
         let _ = timeout(CLEANUP_TIMEOUT, reading).await;
         let histories = self.ledger().take_histories();
-        // A long search must not block the runtime, which may also be running the nodes.
+        // The linearizability check can be slow. Run it on a blocking thread, because the nodes may
+        // share this runtime.
         tokio::task::spawn_blocking(move || check_all(histories)).await.expect("the history check should not panic")
     }
 
@@ -141,7 +145,8 @@ impl Workload for CheckedWorkload {
     }
 }
 
-/// Writes to a key that is not part of the checked history.
+/// A workload that writes to a separate key. These writes are excluded from the linearizability
+/// check.
 struct ExtraWrites {
     checked: Arc<CheckedWorkload>,
     key: Bytes,

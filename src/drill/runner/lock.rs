@@ -22,8 +22,8 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The lock is abandoned if its value is unchanged for this long. That leaves the holder time to
-/// retry a lost heartbeat.
+/// The lock counts as abandoned if its value has not changed for this long. The time spans several
+/// heartbeats, so that the holder can retry a lost one.
 const EXPIRY: Duration = Duration::from_secs(5);
 
 /// The maximum number of reads used to find out whether the lock has a live holder.

@@ -201,7 +201,8 @@ impl Runner<'_> {
         }
         self.progress.set_activity("measuring the baseline");
         self.measure_baseline().await?;
-        // Advice is based on the state of the nodes and disks under the baseline load.
+        // Refresh `before`, so that the report's advice reflects the nodes and disks under the
+        // baseline load.
         self.before =
             Arc::new(without_earlier_losses(&self.before, &*self.session.status(self.settings.request_timeout).await));
         self.check_no_alert().await?;
@@ -382,8 +383,8 @@ impl Runner<'_> {
         let linearizability = self.clients.close().await;
         let remaining = self.clients.delete_keys().await;
         if remaining > 0 {
-            // Abandon the lock without releasing it, so that the next drill deletes the remaining
-            // keys.
+            // Drop the lock without releasing it. The next drill then sees that this one did not
+            // finish cleanly, and deletes the remaining keys.
             self.lock = None;
             let keys = counted(remaining, "key", "keys");
             self.report.notes.push(format!("{keys} under `{PREFIX}` could not be removed"));

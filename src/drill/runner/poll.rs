@@ -19,8 +19,8 @@ use crate::raft::EventKind;
 /// The interval between two samples of the cluster. Nodes report every 50 ms.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// An external engine's counters may be this much older than the age that the cluster view gives
-/// for them.
+/// The cluster view gives the age of each member's report. An external engine's counters may be
+/// older than that by this much.
 const COUNTERS_LAG_US: u64 = 300_000;
 
 /// Collects the Raft safety violations that the session detects during a drill.

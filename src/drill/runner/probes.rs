@@ -1,5 +1,5 @@
-//! Runs the probes of the user's application throughout a drill, and passes their results to
-//! conditions and to the timeline.
+//! Runs application probes, which are commands that check the user's application throughout a
+//! drill. Conditions can refer to their results, which also appear in the timeline.
 
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -17,7 +17,7 @@ use crate::util::units::{counted, duration, exact_duration, or_dash};
 
 pub(super) struct RunningProbes {
     _tasks: JoinSet<()>,
-    /// Each result, with the time at which its run began.
+    /// Receives the probe name, start time and result of each probe run.
     results: mpsc::UnboundedReceiver<(ProbeName, Instant, CommandResult)>,
     last: BTreeMap<ProbeName, CommandResult>,
     /// When each probe began to fail, in microseconds since the drill began.
@@ -63,8 +63,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Adds a note to the report for each probe that failed. A `within` condition passes at the
-    /// probe's first success, so failures after that would otherwise go unreported.
+    /// Adds a note to the report for each probe that failed. Conditions alone can miss failures: a
+    /// `within` condition passes at the probe's first success, and ignores later results.
     pub(super) fn note_probe_failures(&mut self) {
         for (name, times_us) in self.probes.iter().flat_map(|probes| &probes.failures_us) {
             let count = counted(times_us.len(), "time", "times");

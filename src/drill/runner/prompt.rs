@@ -51,7 +51,8 @@ impl Runner<'_> {
         };
         self.progress.set_question(None);
         if !self.report.steady_before.is_empty() {
-            // The session's write access may have nearly expired during the prompt.
+            // Renew the session's write access, which may have nearly expired while waiting for the
+            // user.
             self.setup.rearm(&self.session, self.settings).await;
         }
         Ok(line)

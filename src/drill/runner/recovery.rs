@@ -14,7 +14,8 @@ use crate::model::{ClusterView, Hosting, MemberOperation, NodeView, Operation, T
 use crate::raft::{Configuration, NodeId};
 use crate::util::units::duration;
 
-/// The length of each measurement after a fault is undone. Nodes send one probe per second.
+/// The duration of each measurement that checks whether a fault has healed. It exceeds the
+/// one-second interval between link probes.
 const MEASUREMENT_US: u64 = 1_500_000;
 
 /// The time within which the effects of an undone fault must disappear.
@@ -217,7 +218,8 @@ impl Runner<'_> {
         let reason = self.describe_unmet(&self.report.steady_after);
         let message = format!("the cluster did not return to steady state within {within}: {reason}");
         if self.abort.is_urgent() {
-            // The shortened timeout is too brief to conclude that the cluster is broken.
+            // An urgent abort waits only briefly for recovery. That does not prove that the cluster
+            // is broken, so only add a note.
             self.report.notes.push(message);
             return Finding::new(DrillVerdict::Held, "");
         }
@@ -227,8 +229,8 @@ impl Runner<'_> {
     }
 }
 
-/// Returns the inverse of a membership change. Removals, replacements and moves have none; in
-/// particular, a removed id can never be added again.
+/// Returns the inverse of a membership change, or `None` for a removal, replacement or move. A
+/// removal is irreversible because a removed ID can never be added again.
 pub(super) fn reverse(change: &MemberOperation) -> Option<MemberOperation> {
     match change {
         MemberOperation::Add { node, .. } => Some(MemberOperation::Remove(*node)),

@@ -1,12 +1,14 @@
-//! Prepares the session for a drill, and restores it afterwards. The session is armed, which lets
-//! it change the cluster, and the cluster is switched to real time.
+//! Prepares the session for a drill, and restores it afterwards.
+//!
+//! Preparation arms the session, which means that it is allowed to change the cluster. It also sets
+//! the cluster's clock to real-time speed.
 
 use super::DrillSettings;
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::model::{Access, Hosting, Operation, Pace};
 use crate::session::Session;
 
-/// How long an attached session is armed for after a prompt.
+/// After a prompt, the session's permission to change an attached cluster is renewed for this long.
 const REARM_DURATION_US: u64 = 15 * 60 * 1_000_000;
 
 /// The access level that a drill needs, and the session state to restore afterwards.

@@ -94,7 +94,8 @@ impl StepStats {
         }
     }
 
-    /// Takes the samples of the leader's queue length, and whether it refused requests as busy.
+    /// Returns the samples of the leader's queue length, and whether the leader refused any request
+    /// as busy. Resets both.
     pub(super) fn take_queue_samples(&mut self) -> (Vec<u64>, bool) {
         (std::mem::take(&mut self.queue_lengths), std::mem::take(&mut self.was_busy))
     }
@@ -122,7 +123,8 @@ impl StepStats {
     /// Returns the phases of the outage that started at `at_us`, if a new leader was elected.
     pub(super) fn outage(&self, ledger: &Ledger, at_us: u64, terms: u64) -> Option<Outage> {
         let ((fault_us, _), elected_us) = self.fault.zip(self.elected_us)?;
-        // In a leadership transfer, the successor starts its election immediately.
+        // If the start of the election was not observed, count the election as instantaneous. In a
+        // leadership transfer, for example, the successor campaigns immediately.
         let campaign_us = self.campaign_us.unwrap_or(elected_us).min(elected_us);
         let elected_at_us = at_us + elected_us.saturating_sub(fault_us);
         let (_, first_us) = ledger.writes_between(elected_at_us, u64::MAX);

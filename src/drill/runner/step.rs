@@ -77,8 +77,8 @@ impl Runner<'_> {
     pub(super) async fn run_step(&mut self, step: &Step, steps_started_us: u64) -> Result<StepReport, Finding> {
         let long_before = take_readings(&*self.fresh_view().await?);
         let long_before_us = self.now_us();
-        // Measure normal traffic first, because a cut can only be verified on a link that was in
-        // use.
+        // Measure normal traffic first. Silence on a link proves that it was cut only if the link
+        // was in use before.
         self.watch(self.now_us() + TRAFFIC_SAMPLE_US, &mut [], false).await?;
         self.wait_for_start(step, steps_started_us).await?;
         let mut view = self.fresh_view().await?;
@@ -176,8 +176,9 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Resolves the roles in a step's `prepare` or `meanwhile` operation, and returns the operation
-    /// with its text. Membership changes are added to the undo log.
+    /// Parses an operation from a step's `prepare` or `meanwhile` list, replacing roles such as
+    /// `leader` with nodes. Returns the operation and its resolved text. Membership changes are
+    /// added to the undo log.
     fn resolve_operation(
         &mut self,
         text: &str,
@@ -246,7 +247,8 @@ impl Runner<'_> {
         let at_us = self.now_us();
         self.context.targets.clone_from(&targets);
         self.context.term_before = term_before;
-        // Include the nodes that were running at the baseline, in case one has failed since then.
+        // Also watch the nodes that were running during the baseline measurement, so that a failure
+        // since then is detected.
         let running =
             view.nodes.iter().chain(&self.before.nodes).filter(|node| node.is_running()).map(|node| node.id).collect();
         self.abort.watch_bystanders(running, targets.clone());

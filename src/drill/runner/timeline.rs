@@ -10,7 +10,7 @@ use crate::recording::{Record, SessionRecorder};
 use crate::util::sync::lock;
 use crate::util::units::duration;
 
-/// The maximum number of events, and of leader changes, in a report.
+/// A report has at most this many events and at most this many leader changes.
 const MAX_ENTRIES: usize = 500;
 
 pub(super) struct Timeline<'a> {
@@ -65,7 +65,8 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Returns the text of an event if the leader has changed since the previous call.
+    /// Returns a line for the timeline if the leader or its term has changed since the previous
+    /// call.
     pub(super) fn describe_leader_change(&mut self, view: &ClusterView) -> Option<String> {
         let leader = majority_leader(view).map(|leader| (leader.id, leader.term));
         if leader == self.announced_leader {

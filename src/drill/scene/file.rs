@@ -49,7 +49,8 @@ pub struct SceneStep {
     pub send: Vec<String>,
     /// The conditions that must hold for the step to be complete.
     pub until: Vec<String>,
-    /// Phrases from the captions, each with the conditions that make it true.
+    /// The claims that the captions make. Each is a phrase from a caption, with the conditions that
+    /// verify it.
     pub facts: Vec<(String, Vec<String>)>,
     /// Whether the cluster's clock is stopped when the step is complete.
     pub pauses: bool,
@@ -69,7 +70,8 @@ pub enum AnswerSource {
     Leader,
     /// The answer is yes if this condition holds at the end of the step.
     Holds(String),
-    /// The answer is the choice that appears in the response to the last operation.
+    /// A multiple-choice question. The correct choice is the one whose text appears in the last
+    /// operation's response.
     Response(Vec<String>),
 }
 

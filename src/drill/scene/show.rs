@@ -1,10 +1,11 @@
 //! The state machine that plays a list of scenes.
 //!
-//! [`Show::next`] handles the speaker's key press. Between presses, [`Show::observe`] returns one
-//! operation at a time for the caller to send, and waits for the step's conditions.
+//! The presenter advances the show with a key press, which [`Show::next`] handles. Between presses,
+//! [`Show::observe`] returns one operation at a time for the caller to send, and waits for the
+//! step's conditions.
 //!
 //! Unless a scene continues the previous one, it starts with all nodes up, no faults and one
-//! leader. Pressing the key twice always advances, so the speaker cannot get stuck.
+//! leader. A second key press skips an incomplete step, so the presenter cannot get stuck.
 
 use std::sync::Arc;
 
@@ -67,12 +68,12 @@ pub struct Show {
     unanswered: Vec<OperationId>,
     /// The operation whose response must arrive before the show continues.
     awaited_id: Option<OperationId>,
-    /// Whether the show must wait for the response to the operation that it returned last.
+    /// Whether the show must wait for a response to its most recent operation.
     is_awaited: bool,
     /// The time of the last operation that was sent to reset the cluster.
     last_reset_us: Option<u64>,
-    /// Whether the speaker pressed the key during an incomplete step. A second press skips the
-    /// step.
+    /// Whether the presenter has tried to advance before the step was complete. A second attempt
+    /// skips the step.
     skip_requested: bool,
     /// The text of the last response.
     answer: String,
@@ -115,7 +116,8 @@ impl Show {
         self.scene()?.steps.get(self.step)
     }
 
-    /// Returns whether a single key press advances the show.
+    /// Returns whether the show is waiting for a key press, either at a question or after a
+    /// completed step.
     pub(crate) const fn is_ready(&self) -> bool {
         matches!(self.phase, Phase::Asking | Phase::Done)
     }
@@ -211,7 +213,8 @@ impl Show {
             None
         };
         if let Some(operation) = missing {
-            // The view lags behind the response, so wait before sending another operation.
+            // The view may not show the effect of the previous operation yet, so wait before
+            // sending another.
             let is_too_soon =
                 self.last_reset_us.is_some_and(|last_reset_us| view.real_us < last_reset_us + RESET_INTERVAL_US);
             if is_too_soon {
@@ -246,8 +249,8 @@ impl Show {
         self.phase = if asks { Phase::Asking } else { Phase::Running(0) };
     }
 
-    /// Returns the step's operation at index `done`. After the last operation, starts waiting for
-    /// the step's conditions.
+    /// Returns the current step's next operation, given that `done` operations have been sent. If
+    /// none remain, starts waiting for the step's conditions.
     fn next_operation(&mut self, done: usize, view: &ClusterView, grammar: Grammar) -> Option<Operation> {
         let step = self.current_step()?.clone();
         let Some(text) = step.run.iter().chain(&step.send).nth(done) else {
@@ -266,9 +269,10 @@ impl Show {
             filled.and_then(|text| names::resolve_roles(&text, &names::roles(view), names::new_node(&members)));
         match filled.map_err(|reason| reason.0).and_then(|line| grammar.parse(&line).map_err(|error| error.message)) {
             Ok(operation) => {
-                // If the show has stopped the clock, resume it before the operation. On an
-                // in-process cluster, faults and heals go first, so that they take effect together.
-                // Child processes cannot accept them while stopped.
+                // If the show has stopped the clock, resume it before the operation. Faults and
+                // heals on an in-process cluster are the exception: they are applied with the clock
+                // stopped, so that they take effect together. That is not possible with child
+                // processes, which accept no requests while stopped.
                 let is_setup =
                     impact::is_fault(&operation) || matches!(operation, Operation::Heal | Operation::HealLinks(_));
                 if self.has_paused && !(is_setup && view.session.hosting == Hosting::InProcess) {
@@ -330,7 +334,7 @@ impl Show {
         self.guess.chosen = Some(choice);
     }
 
-    /// Records the id with which the caller sent the operation from [`Self::observe`].
+    /// Records that the operation returned by [`Self::observe`] has been sent as request `id`.
     pub(crate) fn sent(&mut self, id: OperationId) {
         self.unanswered.push(id);
         if self.is_awaited {

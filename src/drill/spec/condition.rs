@@ -76,7 +76,8 @@ pub(crate) struct MetricInfo {
 const ROLES: &[&str] = &["leader", "follower", "candidate", "pre-candidate", "learner"];
 const PRESENCES: &[&str] = &["up", "silent", "unheard", "starting", "paused", "down", "halted"];
 
-/// The reasons why a node can be blocked. A cut link has one name for each direction.
+/// The names of the reasons why a node can be blocked. A cut link is `cut-from-it` or `cut-to-it`,
+/// depending on its direction.
 const BLOCK_REASONS: &[&str] = &[
     "nothing",
     "down",
@@ -261,7 +262,7 @@ fn invalid(text: &str, reason: &str) -> ConditionError {
 }
 
 fn metric_info(metric: Metric) -> &'static MetricInfo {
-    // Every metric has a row, so the fallback is never used.
+    // Every metric is listed in `METRICS`, so the fallback is never used.
     METRICS.iter().find(|row| row.metric == metric).unwrap_or(&METRICS[0])
 }
 
@@ -408,7 +409,8 @@ impl std::str::FromStr for MetricRef {
     }
 }
 
-/// The properties that every drill checks, which conditions therefore cannot refer to.
+/// The properties that every drill checks automatically. A condition that names one is rejected as
+/// redundant.
 const ALWAYS_CHECKED: [&str; 5] = ["lost_committed", "lost_writes", "digest_equal", "invariant", "linearizable"];
 
 fn find_metric(name: &str) -> Result<&'static MetricInfo, ConditionError> {
@@ -490,7 +492,8 @@ impl fmt::Display for DrillCondition {
 }
 
 impl DrillCondition {
-    /// Returns whether the condition refers to a step's target or starting term.
+    /// Returns whether the condition makes sense only within a step, because it refers to the
+    /// fault's target or to the term at the start of the step.
     pub(crate) fn needs_step(&self) -> bool {
         let uses_target = self.subject == Some(Subject::Target) || self.operand == Operand::Node(Subject::Target);
         let uses_step_start = matches!(self.operand, Operand::TermBefore(_)) || self.metric == Metric::TargetWrites;

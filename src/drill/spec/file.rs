@@ -26,7 +26,8 @@ pub use super::Step;
 
 /// The default duration of a fault.
 const DEFAULT_TTL_US: u64 = 5_000_000;
-/// The maximum duration of a fault. Nodes remove a fault after at most ten minutes.
+/// The maximum duration of a fault. It stays below the ten minutes after which nodes remove a fault
+/// automatically.
 pub const TTL_US_MAX: u64 = 9 * 60 * 1_000_000;
 /// The minimum duration of a fault. A shorter fault cannot be verified.
 const TTL_US_MIN: u64 = 500_000;
@@ -36,8 +37,8 @@ const DEFAULT_BASELINE_US: u64 = 2_000_000;
 const DEFAULT_ALERT_TIMEOUT_US: u64 = 30_000_000;
 /// The default time limit of a drill.
 const DEFAULT_TIME_BOX_US: u64 = 5 * 60 * 1_000_000;
-/// The maximum time limit of a drill. An attached session may change the cluster only for a limited
-/// time after it is armed, and the drill must end within that time.
+/// The maximum time limit of a drill. A session's permission to change an attached cluster expires,
+/// and the drill must end before it does.
 pub const TIME_BOX_US_MAX: u64 = 14 * 60 * 1_000_000;
 /// The default pause between two runs of a probe.
 const DEFAULT_PROBE_INTERVAL_US: u64 = 500_000;
@@ -307,7 +308,7 @@ fn parse_never(texts: &[Text]) -> ParseResult<Vec<String>> {
 
 /// Returns an error with a suggestion if a fault contains a misspelled role.
 fn misspelled_role(text: &str) -> Option<String> {
-    // The first word is the fault.
+    // Skip the first word, which is the fault's verb, such as `crash`.
     let mut words = text.split(|c: char| !c.is_ascii_alphanumeric()).skip(1).filter(|word| word.len() > 3);
     let parse_one = |word: &str| Some((word.to_owned(), nearest(word, &["follower", "leader"])?));
     let (word, suggestion) = words.find_map(parse_one)?;

@@ -56,8 +56,8 @@ pub struct Drill {
     pub alert: Option<ExpectedAlert>,
     pub steps: Vec<Step>,
     pub probes: Vec<ApplicationProbe>,
-    /// The election timeout that the time limits were written for. The limits are scaled up for
-    /// external engines with a longer timeout.
+    /// The election timeout that the drill's time limits assume. If an external engine has a longer
+    /// election timeout, the limits are scaled up.
     pub timed_for_us: Option<u64>,
 }
 
@@ -75,7 +75,8 @@ pub struct ExpectedAlert {
 pub enum Start {
     /// Start as soon as the previous step ends.
     Now,
-    /// Start this many microseconds after the first step could have started.
+    /// Start at this offset in microseconds, measured from when the drill became ready to run its
+    /// first step.
     At(u64),
     /// Start when this condition holds.
     When(DrillCondition),
@@ -153,8 +154,9 @@ impl Drill {
         ))
     }
 
-    /// Disables the drill's clients, and removes the default conditions on client metrics. If the
-    /// user wrote such a condition, it is kept, so that the drill is refused before it starts.
+    /// Disables the drill's clients, and removes the default conditions that need client metrics.
+    /// Conditions that the user wrote are never removed. If one needs client metrics, the drill is
+    /// refused before it starts.
     pub(crate) fn drop_clients(&mut self) {
         self.clients = 0;
         if self.steady_state == default_steady_state() {
@@ -176,8 +178,8 @@ impl Drill {
         })
     }
 
-    /// Checks whether the `never` list forbids the fault in `text`, whatever the cluster's size and
-    /// leader. If so, returns the matching entry.
+    /// Returns the entry of the drill's `never` list that forbids the fault in `text`. Returns
+    /// `None` unless the fault is forbidden for every cluster size and every choice of leader.
     fn always_forbidden_by(&self, text: &str) -> Option<&str> {
         let mut nodes: Vec<_> = (1..=NODES_MAX).map(NodeId).collect();
         let mut word = None;

@@ -113,7 +113,7 @@ fn stale_reads_and_lost_writes_are_counted() {
     let second = ledger.begin(0, 4, 4).expect("the write should start");
     ledger.end(second.op, 5, HistoryEvent::Info { reason: "no answer".into() });
     let reads = ledger.final_reads(6);
-    // A write with an unknown outcome may have taken effect.
+    // The write of 2 has an unknown outcome, so 2 is a valid final value.
     ledger.check_final_value(&reads[0].key, Some(&"2".into()));
     assert_eq!(ledger.totals().lost_writes, 0);
     ledger.check_final_value(&reads[0].key, None);
@@ -124,7 +124,7 @@ fn stale_reads_and_lost_writes_are_counted() {
 fn outage_is_longest_gap_between_acknowledged_writes() {
     let mut ledger = Ledger::new(1, "a drill", 7, 7);
     for at_us in [0, 100, 900, 1_000] {
-        // Every other operation is a write.
+        // Writes and reads alternate, so two operations include exactly one write.
         for _ in 0..2 {
             let sent = ledger.begin(0, at_us, at_us).expect("the client should be idle");
             answer(&mut ledger, &sent, at_us, Some("9"));

@@ -106,7 +106,8 @@ fn link_faults_are_verified_by_probe_counts() {
         ("bandwidth n1<>n2 10kB/s", ProbeCounts { message_bytes: 38_000, ..of(0, 0, 0) }, true),
         ("bandwidth n1<>n2 10kB/s", ProbeCounts { message_bytes: 80_000, ..of(0, 0, 0) }, false),
         ("bandwidth n1<>n2 10kB/s", ProbeCounts { message_bytes: 9_000, ..of(0, 0, 0) }, false),
-        // One probe per second means that the link has no fault and the cluster merely slowed down.
+        // Nodes probe a faulty link faster. The normal rate of one probe per second shows that the
+        // low traffic was not caused by the fault.
         ("bandwidth n1<>n2 10kB/s", ProbeCounts { message_bytes: 38_000, sent: 4, ..ProbeCounts::default() }, false),
         // A loss of one probe in a thousand is indistinguishable from no loss.
         ("loss n1<>n2 0.1%", of(1, 0, 0), false),

@@ -56,8 +56,8 @@ async fn leader_crash_drill_passes() {
     assert_eq!(report.verdict, DrillVerdict::Held, "{report:#?}");
     let step = &report.steps[0];
     let [forecast] = step.forecasts.as_slice() else { panic!("{step:?}") };
-    // On a busy machine, the forecast may name the wrong election winner. Require only that it was
-    // scored.
+    // On a busy machine, the forecast may name the wrong election winner. Accept a right or a wrong
+    // forecast, but not an undecided one.
     assert!(forecast.result != ForecastResult::Undecided && forecast.fault == step.faults[0], "{forecast:?}");
     assert!(forecast.expected.contains("takes over") && forecast.actual.contains("took over"), "{forecast:?}");
     assert!(step.proof.as_ref().is_some_and(|proof| proof.verified), "{step:?}");
@@ -143,7 +143,8 @@ async fn disk_corruption_and_bandwidth_faults_are_verified() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn ineffective_fault_makes_drill_inconclusive() {
-    // The cases include conditions that a healthy cluster meets and one that it does not.
+    // The verdict must not depend on the condition. A healthy cluster fails `up == 0`, and meets
+    // all the other conditions.
     let cases = [
         ("crash follower", "up == 0"),
         ("isolate follower", "leaders == 1"),

@@ -117,7 +117,7 @@ fn conditions_that_can_never_hold_or_name_unknown_nodes_are_rejected() {
 
 #[test]
 fn role_names_in_drill_faults_are_replaced_with_node_ids() {
-    // n3 leads.
+    // In this view, n3 is the leader.
     let roles = names::roles(&views::healthy(5));
     assert_eq!(roles, [3, 4, 5, 1, 2].map(NodeId));
     let fill = |text| names::resolve_roles(text, &roles, names::new_node(&roles));

@@ -64,7 +64,7 @@ pub(crate) struct StepContext {
     pub targets: Vec<NodeId>,
     /// The highest term at the start of the step.
     pub term_before: Option<Term>,
-    /// Whether each probe was ok, if it has a current result.
+    /// Whether each application probe succeeded. Probes without a current result are omitted.
     pub probes: BTreeMap<ProbeName, bool>,
 }
 
@@ -123,7 +123,8 @@ pub(crate) type EntryTest = fn(Option<Cell>) -> bool;
 
 /// A statement about the cluster: a drill condition, or one of the forms that only scenes use.
 pub(crate) enum Fact {
-    /// `Rome is conflicting on n1 n2`. An empty list of nodes means all running nodes.
+    /// The log entry that writes `value` passes `test` on all `nodes`, as in `Rome is conflicting
+    /// on n1 n2`. If `nodes` is empty, all running nodes are checked.
     Entry {
         value: String,
         test: EntryTest,
@@ -137,9 +138,9 @@ pub(crate) enum Fact {
     HasSnapshot(NodeId),
     /// `n3 is removed`
     Removed(NodeId),
-    /// `n1 reaches n2`, `n1 cannot reach n3`
+    /// `n1 reaches n2` if the flag is true, and `n1 cannot reach n2` if it is false.
     Reaches(NodeId, NodeId, bool),
-    /// `the answer has Oslo`
+    /// The response to the last operation contains this text, as in `the answer has Oslo`.
     Answer(String),
     Condition(DrillCondition),
 }
@@ -160,8 +161,10 @@ impl Sample<'_> {
         Some((condition.comparison.holds(value.cmp(&operand)), value))
     }
 
-    /// Returns whether `fact` is true, or `None` if it needs log entries that no node reports.
-    /// Entries up to `since` are ignored. `answer` is the response to the last operation.
+    /// Returns whether `fact` is true. Returns `None` if the fact is about the log and no running
+    /// node reports its entries.
+    ///
+    /// Log entries up to index `since` are ignored. `answer` is the response to the last operation.
     pub(crate) fn evaluate_fact(&self, fact: &Fact, since: Index, answer: &str) -> Option<bool> {
         let view = self.view;
         Some(match fact {
@@ -212,7 +215,8 @@ impl Sample<'_> {
         if let Some(Subject::Probe(name)) = subject {
             return Some(Value::Word(if *step.probes.get(&name)? { "ok" } else { "failed" }));
         }
-        // If no node is reachable, all metrics are unknown, unless every node is known to be down.
+        // If no node is reachable, all metrics are unknown. The exception is when every node is
+        // known to have crashed: then `up` is 0.
         let has_crashed = |node: &NodeView| matches!(node.run_state, crate::model::RunState::Crashed { .. });
         let up = insight::count_up(view)
             .or_else(|| (!view.nodes.is_empty() && view.nodes.iter().all(has_crashed)).then_some(0))?;

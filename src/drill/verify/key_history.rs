@@ -136,8 +136,8 @@ impl KeyHistory {
     }
 }
 
-/// Checks each key for linearizability. Returns the number of keys for which the search reached its
-/// limit.
+/// Checks each key's history for linearizability. Returns the number of keys that remain undecided
+/// because the checker reached its search limit.
 pub(crate) fn check_all(histories: impl IntoIterator<Item = (Bytes, KeyHistory)>) -> Result<usize, Violation> {
     histories.into_iter().map(|(key, history)| Ok(check_history(&history.records(&key))?.undecided.len())).sum()
 }

@@ -1,8 +1,8 @@
 //! Chooses the operations of a drill's clients and records their outcomes.
 //!
-//! Each client writes increasing numbers to its own key and reads the keys of all clients, so stale
-//! reads and lost writes can be detected without a search. The full history is also kept for the
-//! linearizability check. An operation without a response counts as unknown, not as failed.
+//! Each client writes increasing numbers to its own key and reads the keys of all clients. Stale
+//! reads and lost writes can thus be detected by comparing numbers. The full history is also kept
+//! for the linearizability check. An operation without a response counts as unknown, not as failed.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -144,7 +144,8 @@ pub(crate) struct Ledger {
     keys: BTreeMap<Bytes, KeyState>,
     last_value: u64,
     stale_reads: u64,
-    /// The number of acknowledged direct writes to the fault's targets, while these are counted.
+    /// The number of acknowledged writes that were sent directly to the nodes targeted by a fault.
+    /// `None` while counting is off.
     target_writes: Option<u64>,
     lost_writes: u64,
 }
@@ -429,7 +430,7 @@ pub(crate) fn decode_name(encoded: &str) -> String {
 /// The clients' throughput and latency over the course of a drill.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct LoadCurve {
-    /// The length of a slot.
+    /// The duration that each element of `slots` covers.
     #[serde(rename = "every_us")]
     pub slot_us: u64,
     pub slots: Vec<LoadSlot>,

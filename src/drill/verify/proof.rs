@@ -15,12 +15,13 @@ use crate::raft::{Epoch, NodeId};
 use crate::transport::faults::Rules;
 use crate::util::units::{counted, duration, size};
 
-// A node reports its halt reason only as text, so drills search that text for these phrases. Do not
-// change them, because other releases search for them too.
+// A node reports its halt reason only as text, so drills search that text for these phrases. Keep
+// the phrases stable, because the node and the drill may run different raft-tui releases.
 const HALT_DISK_FAILED: &str = "injected fault";
 const HALT_DISK_FULL: &str = "the disk is full";
 
-/// The word that identifies corruption in a node's startup notes, which are reported only as text.
+/// A node reports the storage problems that it finds at startup only as text. This word in that
+/// text indicates corruption.
 const NOTE_DAMAGED: &str = "damaged";
 
 /// The observable effect that a fault should have.
@@ -42,14 +43,15 @@ pub(crate) enum FaultClaim {
     Damaged(Vec<NodeId>),
     /// The cluster receives far more requests than usual.
     Overload,
-    /// The rule applies to messages on these directed links.
+    /// Messages on these directed links are degraded as the `LinkRule` describes.
     Degraded(Vec<(NodeId, NodeId)>, LinkRule),
 }
 
 /// The minimum duration needed to verify a degraded link or a skewed clock.
 const MIN_SAMPLING_US: u64 = 3_000_000;
 
-/// How much two readings of a process's start time can differ if it has not restarted.
+/// The tolerance for comparing two readings of a process's start time. A larger difference means
+/// that the process has restarted.
 const START_JITTER_US: u64 = 1_500_000;
 
 /// A link probe is overdue after this long. Nodes send one probe per second.
@@ -65,8 +67,8 @@ const ROUND_TRIPS_MIN: u64 = 10;
 /// The increase in round-trip time that thread scheduling alone can cause.
 const NOISE_US: u64 = 20_000;
 
-/// To show an overload, the leader's queue length must exceed `OVERLOAD_FACTOR` times its baseline
-/// by this many requests.
+/// The leader's queue length indicates an overload once it reaches `OVERLOAD_FACTOR` times its
+/// baseline plus this many requests.
 const OVERLOAD_QUEUE_MARGIN: u64 = 4;
 /// The factor by which an overload must raise the leader's queue length or the commit rate.
 const OVERLOAD_FACTOR: u64 = 2;
@@ -118,7 +120,8 @@ pub(crate) struct Reading {
     epoch: Option<Epoch>,
     is_down: bool,
     is_leader: bool,
-    /// Whether the node runs an external engine, which counts bytes and has no link probes.
+    /// Whether the node runs an external engine. Such a node reports traffic in bytes instead of
+    /// messages, and sends no link probes.
     is_polled: bool,
     /// The process start time of an external engine's member, on the session's clock.
     started_us: Option<i64>,
@@ -254,7 +257,7 @@ impl FaultClaim {
             Operation::Partition(groups) => {
                 let mut groups = groups.clone();
                 if let [one] = groups.as_slice() {
-                    // If the operation names only one group, the remaining members form the second.
+                    // If the partition lists only one group, all other members form a second group.
                     let rest = members.iter().copied().filter(|node| !one.contains(node)).collect();
                     groups.push(rest);
                 }
@@ -354,7 +357,8 @@ impl FaultClaim {
     }
 }
 
-/// Returns the traffic received on a link between two readings, or `None` if it is unknown.
+/// Returns the traffic that `to` received from `from` between the `first` and `last` readings, or
+/// `None` if it is unknown.
 fn arrived(
     (from, to): (NodeId, NodeId),
     first: &BTreeMap<NodeId, Reading>,
@@ -382,8 +386,8 @@ fn verify_cut(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, Str
             Some(count) => {
                 return (false, format!("{count} {units} from {from} reached {to} although the link was cut"));
             }
-            // A hook may also cut the receiver off from the console, so that it reports no counts.
-            // The link in the opposite direction then serves as the evidence.
+            // A hook's fault may also disconnect `to` from the console, so its counts are
+            // unavailable. If the reverse link is cut too, rely on that link for the evidence.
             None if links.contains(&(to, from)) && measured.late.get(&to).is_some_and(|reading| reading.is_down) => {
                 continue;
             }
@@ -393,8 +397,8 @@ fn verify_cut(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, Str
             return (false, format!("{count} probes from {from} reached {to} although the link was cut"));
         }
         let carried = arrived(*link, &measured.long_before, &measured.before).unwrap_or(0);
-        // A link between followers carries no Raft messages, only one probe per second. Those
-        // probes also count as use of the link.
+        // A link between followers carries no Raft messages, only one probe per second. Count the
+        // link as used if those probes were arriving before the cut.
         let is_alive = measured
             .before
             .get(&to)
@@ -465,7 +469,7 @@ fn verify_paused(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
 /// Verifies that the median wait for a disk write was at least a quarter of the requested delay.
 fn verify_slow_disk(nodes: &[NodeId], delay_us: u64, measured: &Measurements) -> (bool, String) {
     let mut evidence = Vec::new();
-    // The observed wait cannot exceed the duration of the fault, even if the delay does.
+    // Cap the expected delay at the fault's duration, because no longer wait can be observed.
     let wanted_us = delay_us.min(measured.duration_us) / 4;
     for node in nodes {
         let mut waits_us = measured.write_waits_us.get(node).cloned().unwrap_or_default();
@@ -570,7 +574,8 @@ const fn is_probed_often(sent: u64, lasted_us: u64) -> bool {
     sent * 1_000_000 > MAX_NORMAL_PROBE_RATE * lasted_us
 }
 
-/// Verifies a delay by the clients' latency, because external engines have no link probes.
+/// Verifies a link delay by checking that the clients' latency rose. This is used for external
+/// engines, which have no link probes.
 fn verify_client_latency(delay_us: u64, measured: &Measurements) -> (bool, String) {
     let Some(us) = measured.slowdown_us else { return (false, "the clients measured no latency".to_owned()) };
     (
@@ -632,9 +637,9 @@ fn verify_bandwidth(links: &[(NodeId, NodeId)], per_second: u64, measured: &Meas
     if before < per_second / 5 * 6 || max < per_second / 2 {
         return (false, format!("{message}: the load is too low to reach the limit"));
     }
-    // Low traffic alone could be caused by a busy host. Nodes probe a link more often while it has
-    // a fault, so check the probe rate too. Take the higher rate of the two directions, because
-    // probes queue behind other messages.
+    // Low traffic does not prove the bandwidth limit, because a busy host can cause it too. Nodes
+    // probe a link more often while it has a fault, so also check the probe rate. Probes can be
+    // held up behind other messages, so use the direction with the higher rate.
     let sent =
         [(from, to), (to, from)].into_iter().filter_map(|link| Some(probes_during_fault(link, measured)?.sent)).max();
     if !is_probed_often(sent.unwrap_or(0), measured.duration_us) {
@@ -695,8 +700,8 @@ fn verify_probe_share(links: &[(NodeId, NodeId)], rule: LinkRule, measured: &Mea
     if by_chance >= requested {
         return (false, format!("{message}; too few samples, so the fault must last longer"));
     }
-    // The reorder rule delays a probe, which changes the order only if another probe follows soon.
-    // Accept fewer reordered probes than the rule requests.
+    // The reorder rule works by delaying probes. A delayed probe arrives out of order only if the
+    // next one overtakes it, so accept a lower share than `requested`.
     let min = if matches!(rule, LinkRule::Reorder { .. }) {
         requested / 4.0
     } else {
@@ -729,12 +734,13 @@ impl FaultClaim {
     }
 }
 
-/// Returns how many probes arrived and were sent on a link since the fault was undone. Returns
-/// `None` if the receiver is down or reports no counts.
+/// Returns a link's probe counts since the fault was undone, as `(arrived, sent)`. Returns `None`
+/// if the receiver is down or reports no counts.
 fn probes_since_undo((from, to): (NodeId, NodeId), measured: &Measurements) -> Option<(u64, u64)> {
     let late = measured.late.get(&to).filter(|late| !late.is_down)?;
     let last = late.probed.get(&from)?.counts;
-    // A restart resets the counters to zero.
+    // If the receiver has restarted, its counters began again at zero, so ignore the `early`
+    // reading.
     let first = measured.early.get(&to).filter(|early| early.epoch == late.epoch);
     let first = first.and_then(|early| early.probed.get(&from)).map(|item| item.counts).unwrap_or_default();
     Some((last.arrived.saturating_sub(first.arrived), last.sent.saturating_sub(first.sent)))
@@ -744,7 +750,8 @@ fn still_cut(link: (NodeId, NodeId), measured: &Measurements) -> Option<String> 
     let (from, to) = link;
     let ends = [measured.late.get(&from).filter(|item| !item.is_down)?, measured.late.get(&to)?];
     if measured.is_polled() {
-        // Only links to and from the leader carry traffic.
+        // On an external engine, only links to and from the leader carry traffic. Silence on other
+        // links does not indicate a cut.
         let is_silent = ends.iter().any(|end| end.is_leader) && arrived(link, &measured.early, &measured.late)? == 0;
         return is_silent
             .then(|| format!("no message from {from} reached {to} for {} afterward", duration(measured.duration_us)));

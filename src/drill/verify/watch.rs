@@ -38,7 +38,8 @@ pub(crate) struct ConditionResult {
     /// A short description of the observed value.
     #[serde(rename = "seen")]
     pub observed: String,
-    /// The time until the condition was decided, or `None` if it stayed open until the end.
+    /// How long it took to decide the condition, or `None` if it was still undecided when watching
+    /// ended.
     pub after_us: Option<u64>,
 }
 
@@ -62,7 +63,7 @@ pub(crate) struct ConditionWatch {
     /// The time since which the condition has been continuously true.
     true_since_us: Option<u64>,
     decided: Option<(ConditionStatus, u64)>,
-    /// The last known value, formatted, and whether the condition was true for it.
+    /// The metric's last known value as text, and whether that value satisfied the condition.
     last: Option<(String, bool)>,
 }
 
@@ -124,7 +125,8 @@ impl ConditionWatch {
         matches!(self.decided, Some((ConditionStatus::Held, _)))
     }
 
-    /// Returns whether the condition has held, or has no time qualifier and is currently true.
+    /// Returns whether the condition's final status is `Held`. A condition without a time qualifier
+    /// also counts as met while it is true.
     pub(crate) fn is_met(&self) -> bool {
         let is_true = self.last.as_ref().is_some_and(|(_, holds)| *holds);
         self.has_held() || (self.condition.timing == TimeQualifier::AtEnd && is_true)

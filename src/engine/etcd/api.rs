@@ -25,7 +25,8 @@ const VERIFY_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Api {
     pub(super) member: Arc<Member>,
     idle: Arc<Mutex<Vec<Channel>>>,
-    /// The cluster ID and member ID that the server must have to receive calls.
+    /// The expected cluster ID and member ID. If set, calls are sent only to a server with these
+    /// IDs.
     expected: Option<(u64, u64)>,
 }
 
@@ -92,8 +93,8 @@ impl Api {
         let reply =
             self.member.unary(channel, &format!("/etcdserverpb.{method}"), &request.encode_to_vec(), timeout).await?;
         let message = reply.message()?.map_err(|status| match self.member.refusal(&status) {
-            // `refusal` adds advice about logging in. Omit it for `KV/` calls, where a denial
-            // concerns access to the key.
+            // The error from `refusal` includes advice about logging in. Do not use it for `KV/`
+            // calls, where a denial means that the user has no access to the key.
             error if error.failure == ConnectFailure::Denied && !method.starts_with("KV/") => RequestError::from(error),
             _ => status.into(),
         })?;
@@ -116,8 +117,8 @@ impl Api {
         reply
     }
 
-    /// Calls a streaming method with an empty request. The timeout applies to each gap in the
-    /// stream.
+    /// Calls a streaming method with an empty request, and passes each message to `each`. `timeout`
+    /// limits each wait for more data, not the whole call.
     pub(super) async fn stream(
         &self,
         method: &str,

@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt as _;
 
 const MAGIC: u64 = 0xED0C_DAED;
 
-/// The size of a page's header, of each element after it, and of a bucket's header.
+/// The size in bytes of a page header. Page elements and bucket headers have the same size.
 const HEADER: u64 = 16;
 
 /// Offsets in a meta page.
@@ -16,7 +16,7 @@ const META_PAGE_SIZE: u64 = HEADER + 8;
 const META_ROOT: u64 = HEADER + 16;
 const META_TRANSACTION: u64 = HEADER + 48;
 
-/// The flags of a page.
+/// The flag values that mark a page as a branch or a leaf of the B+tree.
 const BRANCH: u64 = 1;
 const LEAF: u64 = 2;
 
@@ -56,8 +56,8 @@ impl Database<'_> {
 
     /// Visits the keys and values in the tree below a page, in the order of the keys.
     fn walk(&self, root: u64, mut visit: impl FnMut(Extent, Extent) -> io::Result<()>) -> io::Result<()> {
-        // Limit the number of elements by the file size, so that a cycle of pages ends with an
-        // error.
+        // In a damaged file, the pages may form a cycle. Fail after visiting more elements than the
+        // file can hold.
         let mut pages = vec![root];
         let mut budget = self.file.metadata()?.len() / HEADER;
         while let Some(page) = pages.pop() {
@@ -78,15 +78,15 @@ impl Database<'_> {
     }
 }
 
-/// The values of a small bucket.
+/// Returns all values in `bucket`. Fails if there are more than `VALUES_MAX`.
 pub fn values(file: &File, bucket: &str) -> io::Result<Vec<Vec<u8>>> {
     let mut values = Vec::new();
     for_each(file, bucket, |_, value| (values.len() < VALUES_MAX).then(|| values.push(value.to_vec())))?;
     Ok(values)
 }
 
-/// Visits the keys and values of a bucket in order. `visit` returns `None` for a pair that is
-/// invalid.
+/// Calls `visit` with each key and value of a bucket, in key order. `visit` can return `None` to
+/// reject a pair as invalid.
 pub(super) fn for_each(file: &File, bucket: &str, mut visit: impl FnMut(&[u8], &[u8]) -> Option<()>) -> io::Result<()> {
     let mut database = Database { file, page_size: 0 };
     database.page_size = database.number(META_PAGE_SIZE, 4)?;

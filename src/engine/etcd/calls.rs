@@ -1,4 +1,5 @@
-//! Polls an etcd member. No call adds a log entry, except a login with a password.
+//! Polls an etcd member. Polling does not write to the Raft log, except when it logs in with a
+//! password.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -28,8 +29,8 @@ const MEMBERS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Metrics are polled rarely, because they cost the server ten times as much as other calls.
 const METRICS_INTERVAL: Duration = Duration::from_secs(5);
-/// The metrics interval if `/health` cannot be used. Only the metrics then reveal a one-way link
-/// failure.
+/// The interval between metrics polls if `/health` cannot be used. It is shorter because the
+/// metrics are then the only way to detect a one-way link failure.
 const METRICS_WITHOUT_PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Sessions that inject faults poll at these shorter intervals.
@@ -38,16 +39,19 @@ const FAST_METRICS_INTERVAL: Duration = Duration::from_millis(500);
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 const METRICS_TIMEOUT: Duration = Duration::from_secs(4);
-/// This timeout exceeds the seven seconds after which etcd's own health check gives up.
+/// The timeout for `/health`. It leaves time for etcd to report a failure itself, which it does
+/// after seven seconds.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The delay before a rejected password is retried. Password checks are expensive for the server.
 const LOGIN_RETRY_DELAY: Duration = Duration::from_mins(1);
 
-/// How long a poll waits with the shared token before it also tries a login at the member itself.
+/// A poll first uses the auth token that all members share. If it is still waiting after this time,
+/// it also tries to log in at the polled member.
 const SEPARATE_LOGIN_AFTER: Duration = Duration::from_millis(700);
 
-/// How many connections are made to find the same member again behind a load balancer.
+/// The maximum number of connection attempts to reach the same member again through a load
+/// balancer.
 const RECONNECTS: usize = 12;
 
 const UNKNOWN: u32 = 2;
@@ -62,7 +66,8 @@ const TIMEOUT_HINT: &str =
 /// The state shared by the connections to all members.
 pub(super) struct Cluster {
     pub(super) options: EngineOptions,
-    /// The login is shared, because a token is valid on all members.
+    /// The login state. One login serves the whole cluster, because its token is valid on all
+    /// members.
     login: Mutex<Login>,
     /// Fallback addresses for logging in, needed because learners refuse logins.
     login_addresses: Vec<String>,
@@ -72,7 +77,7 @@ pub(super) struct Cluster {
 
 enum Login {
     Needed,
-    /// Holds the token, or `None` if the cluster has authentication turned off.
+    /// The login is complete. The token is `None` if the cluster has authentication turned off.
     Done(Option<String>),
     Rejected(SourceError, Instant),
 }
@@ -107,7 +112,8 @@ struct Call {
     /// A second client for this member, with a separate login.
     separate: Arc<Member>,
     channel: Channel,
-    /// Another port that serves the same page, to try if `channel` does not connect.
+    /// A fallback channel to another port with the same content. It is tried if `channel` cannot
+    /// connect.
     alternative: Option<Channel>,
     symptoms: Symptoms,
     is_first: bool,
@@ -248,8 +254,8 @@ impl Member {
         let reply = self.cluster.authenticate(channel, &request).await?;
         let token = match reply.message()? {
             Ok(message) => Some(AuthenticateResponse::decode(message).map_err(SourceError::malformed)?.token),
-            // Authentication is turned off. The status code alone does not show this: since etcd
-            // 3.6, a learner also refuses logins with `FAILED_PRECONDITION`.
+            // Authentication is turned off. Check the message as well as the code, because since
+            // etcd 3.6 a learner also refuses logins with `FAILED_PRECONDITION`.
             Err(status) if status.code == FAILED_PRECONDITION && status.message.contains("not enabled") => None,
             Err(status) => {
                 let error = self.refusal(&status);
@@ -274,21 +280,22 @@ impl Member {
         let mut token = self.token(channel, None).await;
         let mut is_renewed = false;
         loop {
-            // Many clusters need no login, so a login error is reported only if the call is also
-            // refused.
+            // If the login failed, try the call without a token, because many clusters need none.
+            // The login error is reported only if the call is refused too.
             let present = token.as_ref().ok().and_then(Option::as_deref);
             let metadata: Vec<_> = present.iter().map(|token| ("token", *token)).collect();
             let reply = channel.unary(method, request, &metadata, time_limit).await?;
             let status = reply.message()?.err();
             let wants_login =
                 token.is_ok() && status.as_ref().is_some_and(|it| it.message.contains("user name is empty"));
-            // Besides expiring, a JWT token becomes invalid when an etcd user role changes.
+            // A token is outdated if it has expired. A JWT also becomes outdated when a user's role
+            // changes.
             let is_outdated = status
                 .as_ref()
                 .is_some_and(|it| it.code == UNAUTHENTICATED || it.message.contains("revision of auth store is old"));
             match (status.map(|status| status.code), present.map(str::to_owned)) {
-                // This member requires a token, but the login returned none. The login may have
-                // reached another cluster that has authentication turned off, so log in again.
+                // This member requires a token, but the earlier login found authentication turned
+                // off. That login may have reached a different cluster, so log in again.
                 (_, None) if wants_login && !is_renewed && self.credentials().is_some() => {
                     token = self.token(channel, Some("")).await;
                     is_renewed = true;
@@ -320,7 +327,8 @@ impl Member {
         valid.into_iter().min_by_key(|it| address::is_loopback(it)).map(str::to_owned)
     }
 
-    /// Returns the credentials, unless they would be sent to a discovered address without TLS.
+    /// Returns the credentials if it is safe to send them to this member: either TLS is in use, or
+    /// the user gave the address explicitly.
     fn credentials(&self) -> Option<&Credentials> {
         let options = &self.cluster.options;
         options.credentials.as_ref().filter(|_| options.tls.is_some() || self.cluster.given(&self.address).is_some())
@@ -357,9 +365,9 @@ impl Call {
         if std::mem::take(&mut self.is_first) && self.member.credentials().is_some() {
             let _ = timeout(SEPARATE_LOGIN_AFTER, self.member.responded_at.subscribe().wait_for(Option::is_some)).await;
         }
-        // An auth token contains a log index, and a member blocks the call until it has applied
-        // that index. A member of another cluster may never do so. Therefore also try a token from
-        // a separate login at this member.
+        // The shared auth token contains a log index, and a member blocks each call until it has
+        // applied that index. A member that belongs to another cluster may block forever. If the
+        // call is slow, also try it with a token from this member itself.
         let with_separate_login = async {
             self.separate.credentials()?;
             sleep(SEPARATE_LOGIN_AFTER).await;
@@ -394,11 +402,11 @@ impl Call {
         Ok(reading)
     }
 
-    /// Calls `Status`, and calls it again if the member's applied index has moved. Matching a
-    /// revision to a log index then needs two replies in quick succession.
+    /// Calls `Status` once or twice. While the member's applied index is advancing, matching a
+    /// revision to a log index takes two replies in quick succession.
     ///
-    /// If the first call was slow, the member may belong to another cluster. That reply is returned
-    /// without a second call.
+    /// The second call is skipped if the first took at least `SEPARATE_LOGIN_AFTER`. Such a delay
+    /// can mean that the member belongs to another cluster.
     async fn status(&mut self) -> Result<SourceReading, SourceError> {
         let before = self.applied;
         let began = Instant::now();
@@ -407,7 +415,8 @@ impl Call {
             return Ok(first);
         }
         let mut second = self.status_once().await?;
-        // A proxy may pass the calls to different members.
+        // The revision sample combines both replies. Discard it if a proxy routed the two calls to
+        // different members.
         second.revision.take_if(|_| second.member != first.member);
         second.is_new_connection |= first.is_new_connection;
         second.bytes += first.bytes;
@@ -431,15 +440,15 @@ impl Call {
             .iter()
             .find(|(cause, _)| matches!(cause, Cause::Defragmenting | Cause::FileDescriptors))
             .cloned();
-        // The metrics list a peer only after its first connection.
+        // The metrics omit peers that have never connected, so treat any missing peer as lost.
         for peer in cluster.members.borrow().iter() {
             reading.peers.entry(peer.id.clone()).or_insert(PeerContact::Lost);
         }
         Ok(reply.annotate(reading))
     }
 
-    /// Fails if `/health` would write to the log, as it does before 3.5 and with the v2 API turned
-    /// on.
+    /// Fails if calling `/health` would append to the Raft log. It does so before etcd 3.5, or if
+    /// the v2 API is enabled.
     async fn check_health_is_read_only(&mut self) -> Result<(), SourceError> {
         let mut versions = self.member.version.subscribe();
         let known = timeout(CALL_TIMEOUT, versions.wait_for(Option::is_some)).await;
@@ -467,7 +476,8 @@ impl Call {
         self.member.has_probe.store(read_only.is_ok(), Ordering::Relaxed);
         read_only?;
         let reply = self.channel.get("/health", HEALTH_TIMEOUT).await;
-        // Check again after a reconnect, because etcd may have restarted with other flags.
+        // After a reconnect, etcd may have restarted with different flags. The next poll must then
+        // check again that `/health` is read-only.
         self.is_health_read_only = reply.as_ref().is_ok_and(|reply| !reply.is_new_connection);
         match reply {
             Ok(reply) if reply.status == StatusCode::SERVICE_UNAVAILABLE => {
@@ -551,8 +561,8 @@ impl Call {
             member.id.send_replace(reading.member.clone());
             member.responded_at.send_replace(Some(Instant::now()));
         }
-        // Members on one host cannot share an HTTP or metrics port, so the reply may come from
-        // another member.
+        // If several members run on one host, only one of them can own a given HTTP or metrics
+        // port. Check that the reply came from the expected member.
         if member.id.borrow().as_ref().zip(reading.member.as_ref()).is_some_and(|(known, id)| known != id) {
             return Err(
                 SourceError::new(ConnectFailure::Other, "a different member responded on that port").persistent()
@@ -563,7 +573,7 @@ impl Call {
         }
         let is_old = member.version.borrow().as_ref().is_some_and(|version| version.starts_with("3.4."));
         if self.kind == Kind::Vars && is_old {
-            // Pre-vote is on by default only from 3.5 on.
+            // In etcd 3.4, pre-vote is off by default. Later versions turn it on.
             reading.pre_vote.get_or_insert(false);
         }
         Ok(reading)

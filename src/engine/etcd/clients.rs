@@ -25,7 +25,8 @@ use crate::session::member::{READ_ONLY, ReplyFuture, USE_CTL_MEMBER, reply_with,
 /// seconds, even though a new leader is elected sooner.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The values of `Compare.target`.
+/// The values of `Compare.target`, which selects whether a transaction compares a key's version or
+/// its value.
 const TARGET_VERSION: i32 = 0;
 const TARGET_VALUE: i32 = 3;
 
@@ -88,7 +89,8 @@ impl Api {
             KvQuery::Get { key } => KeyRange { key: self.key(key), ..range },
             KvQuery::List { prefix, limit } => {
                 let start = self.key(prefix);
-                // etcd rejects an empty key, and treats a limit of 0 as unlimited.
+                // etcd rejects an empty key, so start at `\0` or later. It treats a limit of 0 as
+                // unlimited, so use at least 1.
                 KeyRange {
                     range_end: prefix_end(&start),
                     key: start.max(Bytes::from_static(&[0])),

@@ -62,7 +62,8 @@ pub(super) fn etcdctl(options: &EngineOptions, address: &str, arguments: &str) -
     let mut variables = Vec::new();
     let mut words = vec!["etcdctl".to_owned()];
     if let Some(login) = &options.credentials {
-        // The password itself is never shown, and the variable keeps it out of the process list.
+        // Have the shell read the password file into an environment variable. The password then
+        // appears neither in the printed command nor in the process list.
         let from_file = |file: &Path| format!("{}=\"$(head -n 1 {})\"", VARIABLES.password, absolute_shell_path(file));
         variables.extend(login.password_file.as_deref().map(from_file));
         if std::env::var(VARIABLES.user) != Ok(format!("{}:{}", login.user, login.password)) || !variables.is_empty() {

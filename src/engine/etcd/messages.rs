@@ -18,7 +18,8 @@ pub(super) struct ResponseHeader {
     pub(super) raft_term: u64,
 }
 
-/// The field `raftTerm` (6) is omitted, because it is outdated on a candidate.
+/// The response to etcd's `Status` call. Its `raftTerm` field (tag 6) is omitted, because a
+/// candidate reports a stale value there.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct StatusResponse {
     #[prost(message, optional, tag = "1")]
@@ -46,13 +47,15 @@ impl StatusResponse {
     /// Returns the revision, with a lower and an upper bound on its log index.
     ///
     /// The lower bound is `applied_before`, the applied index from an earlier reply. This reply's
-    /// applied index may be too high, because etcd reads it after the revision.
+    /// applied index is not a safe lower bound: etcd reads it after the revision, so it may have
+    /// advanced in between.
     pub(super) fn revision_after(&self, applied_before: u64) -> Option<RevisionSample> {
         RevisionSample::new(applied_before, self.header?.revision.try_into().ok()?, self.raft_index)
     }
 }
 
-/// Decodes only the header of any unary reply. A few replies have no header.
+/// Any non-streaming gRPC response, of which only the header is decoded. A few responses have no
+/// header.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct AnyResponse {
     #[prost(message, optional, tag = "1")]

@@ -70,7 +70,8 @@ impl PeerPort {
     /// Otherwise, it contains the cluster ID.
     async fn contact(&self, url: &str) -> Result<Reply, SourceError> {
         let peer = authority(url);
-        // The loopback address of a remote member would connect to the local machine.
+        // A remote member may list a loopback peer URL. Dialing that URL would reach this machine
+        // instead of the member.
         let is_remote = address::is_loopback(peer) && !address::is_loopback(&self.member.address);
         if is_remote || address::check(peer, Purpose::Connect).is_err() {
             return Err(SourceError::new(ConnectFailure::Other, "its address cannot be used from here"));
@@ -82,8 +83,9 @@ impl PeerPort {
         channel.without_tls().get("/members", TIMEOUT).await
     }
 
-    /// Guesses the member's actual peer URL after the `listed` one has failed. To rule out a local
-    /// network problem, returns a guess only if another member's peer URL is reachable.
+    /// Guesses the member's actual peer URL when the `listed` URL is unreachable. Returns `None` if
+    /// another member's peer URL is unreachable too, because the problem may then be in the local
+    /// network.
     async fn find_actual_url(&self, listed: &str) -> Option<String> {
         let members = self.member.cluster.members.borrow().clone();
         let id = self.member.id()?;

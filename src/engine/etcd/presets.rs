@@ -16,8 +16,8 @@ use crate::transport::address::{self, Purpose};
 
 const ENDPOINT: &str = "etcd+tls://127.0.0.1:2379";
 
-/// The loopback port on which the etcd of kubeadm and k3s serves metrics. It responds even without
-/// a majority.
+/// The loopback port on which etcd serves metrics under kubeadm and k3s. This port responds even if
+/// the cluster has lost its majority.
 const METRICS_PORT: u16 = 2381;
 
 pub(super) const KUBEADM: Preset = Preset {
@@ -40,7 +40,8 @@ pub(super) const K3S: Preset = Preset {
     tls_files: ["server-ca.crt", "client.crt", "client.key"],
     http_port: Some(2382),
     metrics_port: Some(METRICS_PORT),
-    // k3s embeds etcd, so the election timeout cannot be read from a command line.
+    // The election timeout is normally read from etcd's command line. k3s embeds etcd as a library,
+    // so the value is hard-coded here.
     election_timeout: Some(Duration::from_secs(5)),
     fallback_addresses: || {
         let dir = Path::new("/var/lib/rancher/k3s/server/db/etcd");
@@ -63,8 +64,8 @@ fn from_database(database: &Path) -> Vec<String> {
         .collect()
 }
 
-/// Reads `--initial-cluster=NAME=URL,…` in a pod's manifest, or `initial-cluster: NAME=URL,…` in
-/// etcd's own file.
+/// Extracts the initial members' peer URLs from `settings`. A pod manifest lists them as
+/// `--initial-cluster=NAME=URL,…`, and an etcd configuration file as `initial-cluster: NAME=URL,…`.
 fn from_settings(settings: &str) -> Vec<String> {
     let list = settings.lines().find_map(|line| {
         line.trim_start_matches([' ', '\t', '-', '"', '\'']).strip_prefix("initial-cluster")?.strip_prefix(['=', ':'])

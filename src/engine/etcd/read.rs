@@ -25,7 +25,7 @@ const ELECTION_TIMEOUT_MS: std::ops::RangeInclusive<u64> = 5..=50_000;
 /// The maximum number of peers in a metrics page, including removed peers.
 const PEERS_MAX: usize = 4_096;
 
-/// A member closes a peer's stream after this much silence.
+/// An etcd member closes its Raft stream from a peer after receiving nothing for this long.
 const STREAM_TIMEOUT_US: u64 = 5_000_000;
 
 /// The maximum number of histogram buckets that are read.
@@ -95,8 +95,8 @@ fn flag<'a>(cmdline: &'a [String], name: &str) -> Option<&'a str> {
 /// Parses the reply to `GET /debug/vars`.
 pub fn vars(body: &[u8]) -> Result<SourceReading, SourceError> {
     let Vars { status, cmdline } = serde_json::from_slice(body).map_err(|error| {
-        // Report only the position. serde's message could quote part of the server's command line,
-        // which may contain secrets.
+        // Report only the line and column. serde's message could quote part of the server's command
+        // line, which may contain secrets.
         SourceError::malformed(format!("invalid JSON at line {}, column {}", error.line(), error.column()))
     })?;
     let status = status.ok_or_else(|| SourceError::malformed("it has no `raft.status`").persistent())?;
@@ -169,8 +169,8 @@ fn alarm(name: &str, member: Option<String>) -> ClusterAlarm {
     ClusterAlarm { kind, member, text: format!("alarm {name}{meaning}") }
 }
 
-/// Parses a `Maintenance/Status` reply. Alarms are read from this reply, because listing them would
-/// add a log entry.
+/// Parses a `Maintenance/Status` reply, including its alarms. etcd has a separate call for listing
+/// alarms, but that call appends to the Raft log.
 pub fn status(message: &[u8]) -> Result<SourceReading, SourceError> {
     let status = StatusResponse::decode(message).map_err(SourceError::malformed)?;
     let reading = reading_from_header(status.header)?;
@@ -190,7 +190,7 @@ pub fn status(message: &[u8]) -> Result<SourceReading, SourceError> {
             has_lease: role == Role::Leader,
             ..RaftPosition::with_role(role)
         }),
-        // Before 3.4 the field does not exist.
+        // Zero means unknown, because etcd versions before 3.4 do not send `raft_applied_index`.
         applied: Some(status.raft_applied_index).filter(|index| *index > 0),
         database: size(status.db_size).map(|bytes| (bytes, size(status.db_size_in_use))),
         quota_bytes: size(status.db_size_quota),
@@ -279,8 +279,8 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
             _ => {}
         }
     }
-    // Reject a truncated page. Metrics are sorted by name, and `has_leader` comes after the traffic
-    // counters. If it is missing, some of them may be missing too.
+    // Reject a truncated page. Metrics are sorted by name, so `has_leader` comes after the traffic
+    // counters. Its presence shows that no traffic counter was cut off.
     if has_leader.is_none() || !page.ends_with('\n') {
         return Err(SourceError::malformed("it is truncated, or has none of etcd's metrics"));
     }
@@ -303,7 +303,8 @@ pub fn health(body: &[u8]) -> Result<SourceReading, SourceError> {
         serde_json::from_slice(body).map_err(|_| SourceError::malformed("it is not a health report"))?;
     let (probe, alarms) = match reason.strip_prefix("ALARM ") {
         _ if health == "true" => (Some(Ok(())), Vec::new()),
-        // If an alarm is active, etcd skips the test read.
+        // etcd's health check normally performs a read, but skips it while an alarm is active. The
+        // probe result is then unknown.
         Some(name) => (None, vec![alarm(name, None)]),
         None => (Some(Err(reason)), Vec::new()),
     };

@@ -1,5 +1,5 @@
-//! Finds the problems that etcd's own alert rules watch for, in successive pages of one member's
-//! metrics.
+//! Detects problems by comparing successive scrapes ("pages") of one member's metrics. It looks for
+//! the same problems as etcd's own alert rules.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -8,7 +8,8 @@ use crate::engine::polled::prometheus;
 use crate::model::Cause;
 use crate::util::units::{duration, size};
 
-/// The number of consecutive samples over which a counter must rise. This ignores single bursts.
+/// A counter must rise across this many consecutive metrics pages to indicate a problem. A single
+/// burst is thus ignored.
 const PAGES: usize = 3;
 
 const MANY_REQUESTS: f64 = 30.0;
@@ -44,7 +45,7 @@ struct Page {
     send_failures: BTreeMap<String, f64>,
     commits: Total,
     round_trips: BTreeMap<String, Total>,
-    /// The peers to which a stream is open.
+    /// The peers to which this member has an open Raft connection.
     active: Vec<String>,
 }
 
@@ -84,8 +85,8 @@ impl Page {
 pub(super) struct Symptoms {
     /// The latest samples, oldest first.
     pages: VecDeque<Page>,
-    /// The latest round-trip time to each peer, in seconds. etcd measures only every 30 s, so the
-    /// first value is the mean since the member started.
+    /// The latest round-trip time to each peer, in seconds. etcd takes a measurement only every 30
+    /// s. Until a new one arrives, this holds the mean since the member started.
     round_trips: BTreeMap<String, f64>,
 }
 
@@ -125,7 +126,8 @@ impl Symptoms {
                 format!("it uses {} of {limit} file descriptors", page.open_descriptors),
             ));
         }
-        // A slow link shows at both ends. The member at fault is the one whose links are all slow.
+        // Both ends of a slow link measure a slow round trip. Blame this member only if even its
+        // fastest link is slow.
         let fastest = page.active.iter().filter_map(|peer| self.round_trips.get(peer).copied()).reduce(f64::min);
         if let Some(seconds) = fastest.filter(|seconds| *seconds > election_timeout.as_secs_f64() * ROUND_TRIP_FRACTION)
         {
@@ -136,7 +138,8 @@ impl Symptoms {
         if let Some(seconds) = commit.filter(|seconds| *seconds > SLOW_COMMIT_SECONDS) {
             found.push((Cause::SlowCommits, format!("a backend commit takes {}", time(seconds))));
         }
-        // Slow health checks also increase this counter, so require evidence of client load.
+        // Slow health checks also count toward `slow_requests`, so report the problem only if there
+        // is evidence of client load.
         let is_from_clients =
             |count: &f64| *count >= MANY_REQUESTS || page.client_bytes - oldest.client_bytes > LARGE_REPLIES_BYTES;
         if let Some(count) = self.steady_rise(|page| page.slow_requests).filter(is_from_clients) {

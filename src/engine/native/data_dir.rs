@@ -84,8 +84,8 @@ impl ClusterFile {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Ports {
-    /// Whether all initial nodes have been initialized, after which none may start with an empty
-    /// store.
+    /// Whether all of the cluster's original nodes have created their stores. From then on, none of
+    /// them may start with an empty store.
     pub(super) bootstrapped: bool,
     pub(super) peer: Vec<u16>,
     pub(super) control: Vec<u16>,
@@ -137,7 +137,8 @@ impl DataDir {
         }
     }
 
-    /// Returns the nodes that were added after the initial `nodes` and have a subdirectory.
+    /// Returns the nodes that joined after the cluster was created, based on their subdirectories.
+    /// `nodes` is the initial cluster size.
     pub(super) fn added(&self, nodes: u64) -> Vec<NodeId> {
         let entries = fs::read_dir(&self.path).into_iter().flatten().flatten();
         let id = |entry: fs::DirEntry| entry.file_name().to_str()?.strip_prefix("node-")?.parse().ok().map(NodeId);
@@ -200,7 +201,8 @@ impl DataDir {
         }
     }
 
-    /// Saves the ports, and marks the initial nodes as initialized if they have been bootstrapped.
+    /// Writes `ports.toml`. If `ports.bootstrapped` is set, also marks the cluster's original nodes
+    /// as initialized.
     pub(super) fn save_ports(&self, ports: &Ports) -> Result<(), ClusterError> {
         let path = self.path.join("ports.toml");
         write(&path, ports).map_err(io_error("writing", &path))?;
@@ -279,8 +281,9 @@ fn remove_stale_temp_dirs(temporary: &Path) -> Option<()> {
         let name = entry.file_name();
         let is_ours =
             entry.metadata().is_ok_and(|meta| meta.is_dir() && meta.uid() == rustix::process::geteuid().as_raw());
-        // This cannot remove a directory that another process is still setting up. That process
-        // takes the lock before it writes `cluster.toml`.
+        // A directory that another process is still setting up is safe from removal. That process
+        // takes the lock before it writes `cluster.toml`, so either the file is missing or the lock
+        // is held.
         if is_ours && name.to_string_lossy().starts_with(TEMP_DIR_PREFIX) && path.join("cluster.toml").is_file() {
             remove_if_unlocked(&path);
         }

@@ -44,7 +44,7 @@ use crate::transport::net::BoxFuture;
 use crate::transport::timer::Timer;
 use crate::util::sync::lock;
 
-/// The refusal for operations that require a simulated cluster, such as rewinding.
+/// Marks an operation, such as rewinding, as unsupported because it requires a simulated cluster.
 pub(crate) const NOT_SIMULATED: Supported =
     Supported::No("only a simulated cluster can do that: raft-tui sim --screen");
 
@@ -287,7 +287,8 @@ impl InProcessCluster {
             }),
             dropped: Arc::clone(&service.dropped),
             trace: self.spec.trace.as_ref().map(|sink| sink.for_node(id)),
-            // All nodes run this executable, so they all support the newest log version.
+            // There is no need to track the peers' log versions. All nodes run this executable, so
+            // they all support the newest one.
             versions: Box::new(BTreeMap::new),
         });
         task.starts += 1;
@@ -377,9 +378,10 @@ impl InProcessCluster {
         }
     }
 
-    /// Checks whether the disk is too slow for the cluster to be sped up to `pace`. If so, returns
-    /// the p99 sync latency. The disk is too slow if 20 syncs take longer than the shortened
-    /// election timeout.
+    /// Returns the p99 sync latency if the disk is too slow for `pace`, and otherwise `None`.
+    ///
+    /// Speeding up the cluster shortens the election timeout in real time. The disk is too slow if
+    /// 20 syncs no longer fit into that timeout.
     fn slow_sync_us(&self, pace: Pace) -> Option<u64> {
         if pace.cluster <= pace.real {
             return None;
@@ -525,7 +527,7 @@ impl Launcher for InProcessCluster {
             let close = tokio::task::spawn_blocking(move || journals.iter().for_each(EventBus::close_journal));
             // Do not let a hung disk block the shutdown.
             let _ = tokio::time::timeout_at(deadline, close).await;
-            // Release the data directory last, because dropping it deletes a temporary one.
+            // Drop `data_dir` last. If the directory is temporary, dropping it deletes the files.
             drop(self.data_dir.take());
             crate::session::launcher::SHUTDOWN_MESSAGE.to_owned()
         })
@@ -627,7 +629,8 @@ impl DiskControl for InProcessCluster {
         }
     }
 
-    /// Does nothing, because in-process halts are classified by their `HaltReason` alone.
+    /// Does nothing. When an in-process node halts, its `HaltReason` is enough to classify the
+    /// halt, so no advance notice is needed.
     fn expect_halt(&mut self, _: &[NodeId]) {}
 }
 

@@ -182,8 +182,8 @@ struct RemotePort {
     connection: Mutex<Connection>,
 }
 
-/// Returns a function that connects to control ports with the settings in `spec`, ignoring its
-/// address.
+/// Returns a function that connects to the control port at a given address. All settings except the
+/// address come from `spec`.
 pub(crate) fn dialer(spec: ConnectionSpec) -> Dial {
     Arc::new(move |address| {
         let connection = Connection::open(ConnectionSpec { address: address.to_owned(), ..spec.clone() });
@@ -268,7 +268,8 @@ impl<F: Future<Output = ControlReply> + Send + Unpin> ReplyFuture for DirectRepl
 
 impl ControlPort for Direct {
     fn snapshot(&self) -> NodeSnapshot {
-        // Read the timestamp first, so that it is not newer than the state.
+        // Read `current_at` before `node_state`, so that the state never appears fresher than it
+        // is.
         let current_at = self.console.current_at();
         let node_state = self.console.node_state();
         let welcome = self.welcome();

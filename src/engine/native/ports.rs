@@ -1,7 +1,7 @@
 //! Allocates a peer port and a control port on the loopback interface for each node process.
 //!
-//! No two nodes share a port. Nodes that were added later keep their ports, because their addresses
-//! are recorded in the Raft log.
+//! No two nodes share a port. A node that joined through a membership change always keeps its
+//! ports, because its addresses are recorded in the Raft log.
 
 use std::io;
 use std::net::TcpListener;

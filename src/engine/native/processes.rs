@@ -62,7 +62,8 @@ const REAP_INTERVAL: Duration = Duration::from_millis(2);
 /// The name of the cluster.
 const CLUSTER: &str = "demo";
 
-/// The maximum number of startup attempts if other processes take the chosen ports.
+/// Startup is retried if another process takes one of the chosen ports. This is the maximum number
+/// of attempts.
 const PORT_TRIES: usize = 5;
 
 /// How long to wait for the processes to become ready before starting the session anyway.

@@ -55,8 +55,8 @@ pub struct Spec {
 }
 
 impl Spec {
-    /// Returns the demo defaults: a key-value store that runs in slow motion in a temporary
-    /// directory.
+    /// Returns the demo defaults. The cluster runs a key-value store in slow motion, and keeps its
+    /// data in a temporary directory.
     #[must_use]
     pub fn new(nodes: u64) -> Self {
         Self {

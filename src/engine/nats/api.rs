@@ -1,8 +1,9 @@
-//! Transfers leadership on NATS, and implements key-value commands on the console's own stream.
+//! Transfers leadership on NATS, and implements key-value commands on a stream that the console
+//! owns.
 //!
 //! Each key is a NATS subject, and its value is the subject's last message. JetStream does not
-//! confirm reads with a majority. To rule out a stale value, a read writes the value back, which
-//! succeeds only if it is still the latest.
+//! confirm reads with a majority, so a plain read may be stale. Each read therefore writes its
+//! value back conditionally. That write succeeds only if the value is still the latest.
 
 use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
@@ -32,7 +33,8 @@ use crate::util::sync::lock;
 use crate::util::text::safe;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// An idle connection does not answer pings, so it is not reused after this time.
+/// A connection that has been idle for this long is not reused, because this client does not answer
+/// the server's pings while idle.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(12);
 /// The JetStream error code for a subject that has no messages.
@@ -88,8 +90,9 @@ impl Api {
         reply.ok_or_else(|| failed(false, "no server handles the request"))
     }
 
-    /// Publishes a value or a deletion marker. Returns `false` if `after` is no longer the
-    /// subject's last sequence number.
+    /// Publishes `value`, or a deletion marker if it is `None`. If `after` is given, it must equal
+    /// the subject's last sequence number. Otherwise, nothing is published and the result is
+    /// `false`.
     async fn publish(&self, subject: &str, value: Option<&Bytes>, after: Option<u64>) -> Result<bool, RequestError> {
         let headers = after.map(|seq| format!("Nats-Expected-Last-Subject-Sequence: {seq}\r\n")).unwrap_or_default();
         let body = value.map_or_else(|| b"-".to_vec(), |value| [b"+", &value[..]].concat());
@@ -160,8 +163,8 @@ impl Api {
         };
         let advised =
             |error: RequestError| failed(error.was_sent, format!("{}; this needs a user of {account}", error.message));
-        // Check the user's account, or the request could affect a stream of the same name in
-        // another account.
+        // Check that the user belongs to the group's NATS account. Otherwise, the request could
+        // affect a stream of the same name in the user's account.
         let user =
             self.request("$SYS.REQ.USER.INFO", "", b"").await.map_err(|error| advised(failed(false, error.message)))?;
         if user["data"]["account"] != account {

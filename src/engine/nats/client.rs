@@ -61,16 +61,16 @@ impl Connection {
         }
     }
 
-    /// Returns the JSON reply, or `None` if the subject has no subscriber. Each header ends with
-    /// CRLF.
+    /// Sends a request and returns its JSON reply, or `None` if `subject` has no subscriber. Each
+    /// line in `headers` must end with CRLF.
     pub(super) async fn request(&mut self, subject: &str, headers: &str, body: &[u8]) -> io::Result<Option<Value>> {
         if subject.contains(char::is_whitespace) {
             return Err(io::Error::other("the name is not a valid subject"));
         }
         self.requests += 1;
         let inbox = format!("{}.{}", self.inbox, self.requests);
-        // Never send an empty header block. In the system account, the server would ignore the
-        // request.
+        // Use `PUB` if there are no headers. The server ignores system account requests that have
+        // an empty header block.
         let head = if headers.is_empty() {
             format!("PUB {subject} {inbox} {}\r\n", body.len())
         } else {

@@ -71,7 +71,7 @@ pub(super) struct Survey {
     behind: Option<BTreeMap<Lagging, Instant>>,
 }
 
-/// The internal name of a group, the id of a server, and its commit index.
+/// Identifies a lagging replica, as (internal group name, server ID, commit index).
 type Lagging = (String, String, u64);
 
 const STUCK_AFTER: Duration = Duration::from_micros(STUCK_AFTER_US);
@@ -110,8 +110,8 @@ impl Survey {
         results
     }
 
-    /// Reads all servers. The first call reads up to three times, to see whether lagging replicas
-    /// advance.
+    /// Polls all servers. On the first call, there is no history to show whether a lagging replica
+    /// is stuck, so it polls up to two more times to see whether the replica advances.
     async fn read_until_decided(&mut self) -> Vec<Result<Report, SourceError>> {
         let is_first = self.behind.is_none();
         let mut results = self.read().await;
@@ -142,7 +142,8 @@ impl SurveyGroups for Survey {
         Box::pin(async move {
             let results = self.read_until_decided().await;
             let servers = || self.servers.iter().zip(&results);
-            // Two addresses may lead to the same server.
+            // Deduplicate the reports by server name, because two addresses may lead to the same
+            // server.
             let reports: BTreeMap<_, _> = results.iter().flatten().map(|report| (&report.name, report)).collect();
             let groups: BTreeSet<_> = reports.values().flat_map(|report| report.groups.keys()).collect();
             if groups.is_empty() {
@@ -158,9 +159,10 @@ impl SurveyGroups for Survey {
             let replicas = reports.values().flat_map(|report| report.groups.values());
             let mut unmatched: BTreeSet<_> = replicas.flat_map(RaftzGroup::peer_ids).collect();
             unmatched.retain(|id| self.servers.iter().all(|server| server.id.as_ref() != Some(id)));
-            // Some members match no endpoint, and some endpoints have not reported an ID. If there
-            // are enough such endpoints to account for all those members, use the first one's error
-            // to explain their absence.
+            // An endpoint that has never reported an ID may belong to any of the `unmatched`
+            // members. If there are at least as many such endpoints as unmatched members, assume
+            // that they do. The first such endpoint's error then explains why those members are
+            // absent.
             let silent: Vec<_> = servers().filter(|(server, _)| server.id.is_none()).collect();
             let silent = silent.first().copied().filter(|_| silent.len() >= unmatched.len());
             let absence = |member: &ListedMember| {

@@ -10,11 +10,13 @@ use crate::engine::polled::track::{SourceRole, SourceSpec};
 use crate::model::Cause;
 use crate::transport::net::BoxFuture;
 
-/// The health check visits every stream and consumer, so it is called rarely.
+/// The interval between health checks. It is long because the server inspects every stream and
+/// consumer for each check.
 const INTERVAL: Duration = Duration::from_secs(30);
 const UNHEALTHY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The delay before a failed health check is repeated, because it can fail briefly under load.
+/// The health check can fail briefly under load, so a failure is confirmed by a second check after
+/// this delay.
 const CONFIRM_AFTER: Duration = Duration::from_secs(2);
 
 pub(super) struct Health {
@@ -27,8 +29,8 @@ impl Health {
         Self { monitor: Monitor::new(options, address), is_healthy: false }
     }
 
-    /// Returns the error of the health check. Raft errors are ignored, because they occur in every
-    /// election and the Raft state is read separately.
+    /// Runs the server's health check and returns the reported failure, if any. Raft failures are
+    /// ignored: they occur in every election, and the Raft state is read separately anyway.
     async fn failure(&mut self) -> Result<Option<String>, SourceError> {
         Ok(self
             .monitor

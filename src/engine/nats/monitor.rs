@@ -1,4 +1,5 @@
-//! Calls to the monitoring port of one server. It needs no login, so no credentials are sent.
+//! A client for the monitoring port of one NATS server. That port needs no login, so no credentials
+//! are sent.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -17,7 +18,8 @@ use crate::engine::polled::reading::SourceError;
 use crate::model::{Cause, ConnectFailure};
 use crate::util::units::{exact_duration, percent, size};
 
-/// The limits for a call that lists all groups of an account. Each group takes about 1.3 kB.
+/// The time and size limits for listing all Raft groups of an account. Each group adds about 1.3 kB
+/// to the reply.
 const LIST_TIMEOUT: Duration = Duration::from_secs(15);
 const LIST_BYTES_MAX: usize = 64 << 20;
 
@@ -46,7 +48,7 @@ pub(super) struct Settings {
 /// A Raft group, and what it replicates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Group {
-    /// Empty for the metadata group, as is `stream`.
+    /// The NATS account. For the metadata group, both `account` and `stream` are empty.
     pub(super) account: String,
     pub(super) stream: String,
     pub(super) consumer: Option<String>,
@@ -101,7 +103,7 @@ fn escaped(text: &str) -> String {
 
 pub(super) struct Monitor {
     channel: Channel,
-    /// Whether the address has ever replied as a monitoring port.
+    /// Whether a valid reply has ever confirmed that the address is a NATS monitoring port.
     has_worked: bool,
 }
 
@@ -110,13 +112,13 @@ impl Monitor {
         Self { channel: json::channel(options, address).with_limit(LIST_BYTES_MAX), has_worked: false }
     }
 
-    /// Reads `/routez`. Every poll starts with this call, so its errors include a hint about the
-    /// port.
+    /// Reads `/routez`. This is the first call of every poll, so it is the one that fails if the
+    /// port is wrong. Its errors therefore suggest checking the port.
     pub(super) async fn routes(&mut self) -> Result<(Routez, Reply), SourceError> {
         let called = self.channel.get("/routez", TIMEOUT).await.and_then(|reply| Ok((reply.json()?, reply)));
         if called.as_ref().is_ok_and(|(routez, _): &(Routez, _)| routez.server_name.is_empty()) {
-            // Only unsupported releases omit the server name. `settings` then fails with a version
-            // error.
+            // Only unsupported NATS releases omit the server name. Call `settings` to get its error
+            // about the version.
             self.settings().await?;
         }
         self.has_worked |= called.is_ok();
@@ -171,7 +173,7 @@ impl Monitor {
         Ok(reply["error"].as_str().map(str::to_owned))
     }
 
-    /// Fails if `JetStream` is configured, but the server has turned it off.
+    /// Fails if the server has turned `JetStream` off even though its configuration enables it.
     pub(super) async fn check_enabled(&mut self) -> Result<(), SourceError> {
         let reply: Value = json::parse(&self.channel.get("/healthz?js-enabled-only=true", TIMEOUT).await?.body)?;
         match reply["error"].as_str().filter(|error| error.contains("not enabled")) {

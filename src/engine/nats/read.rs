@@ -1,4 +1,4 @@
-//! Translates the replies of the monitoring port.
+//! Converts the replies from a NATS server's monitoring port into readings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -62,7 +62,8 @@ pub(super) struct Route {
     pub(super) out_bytes: u64,
 }
 
-/// The servers to which one server has a route.
+/// The peers to which a server has a route, which is the NATS term for a direct connection within a
+/// cluster.
 #[derive(Debug)]
 pub(crate) struct Routes {
     peers: BTreeSet<String>,
@@ -136,7 +137,8 @@ impl RaftzGroup {
         // Followers do not exchange messages, so `last_seen` matters only between a leader and a
         // follower.
         let talks_to = |id: &&String| is_connected(id) && (self.state == "LEADER" || leader.as_ref() == Some(id));
-        // A follower's latest contact was with its leader.
+        // A leader uses the time since it heard from a majority. A follower uses the time since it
+        // heard from any peer, because that peer was its leader.
         let last_contact_us = if self.state == "LEADER" { majority_us } else { ages.get(1).copied() };
         let position = RaftPosition {
             term: Some(self.term),

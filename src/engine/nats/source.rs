@@ -18,7 +18,8 @@ use crate::model::{Cause, ConnectFailure};
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 
-/// How often the group name is resolved again. This requires an expensive list of all streams.
+/// The interval between lookups of the group's name. It is long because each lookup lists all
+/// streams, which is expensive.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
 const MISSING_LOOKUP_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -27,7 +28,7 @@ pub(super) struct Cluster {
     pub(super) options: EngineOptions,
     /// The time and the result of the last lookup.
     lookup: tokio::sync::Mutex<Option<(Instant, Result<(), String>)>>,
-    /// The group that is followed, once its name is resolved.
+    /// The Raft group that the session watches, or `None` until its name is resolved.
     pub(super) group: Mutex<Option<Group>>,
 }
 
@@ -42,8 +43,8 @@ impl Cluster {
     async fn resolve(&self, wanted: &str) -> Result<(), String> {
         let list = |address| async move {
             let mut monitor = Monitor::new(&self.options, address);
-            // Read the routes first, because that call has a much shorter timeout if the server is
-            // frozen.
+            // Call `routes` first to fail fast on a frozen server. Its timeout is much shorter than
+            // that of `groups`.
             monitor.routes().await?;
             monitor.groups().await
         };
@@ -94,8 +95,8 @@ impl Cluster {
     }
 }
 
-/// The total bytes received from and sent to each peer. They are summed here because the server
-/// resets its own counters whenever a route reconnects.
+/// The total bytes received from and sent to each peer. The server's own counters reset whenever it
+/// reconnects to a peer, so the console keeps running totals.
 #[derive(Default)]
 struct Traffic {
     routes: BTreeMap<u64, (u64, u64)>,
@@ -103,7 +104,8 @@ struct Traffic {
 }
 
 impl Traffic {
-    /// Returns the totals of the peers that are connected.
+    /// Adds the traffic since the previous `/routez` reply. Returns the updated totals for the
+    /// connected peers.
     fn add(&mut self, routez: &Routez) -> BTreeMap<String, (u64, u64)> {
         let before = std::mem::take(&mut self.routes);
         let mut connected = BTreeMap::new();
@@ -125,7 +127,8 @@ pub(super) struct Server {
     monitor: Monitor,
     /// The server's settings, and when they were read. They are read once per connection.
     settings: Option<(Settings, Instant)>,
-    /// The term and the commit index of the last poll, if the server ran the group then.
+    /// The term and commit index seen by the previous poll, or `None` if the server was not running
+    /// the group then.
     previous: Option<(u64, u64)>,
     traffic: Traffic,
 }
@@ -175,8 +178,9 @@ impl Server {
                 "several servers respond here: list each server's own address",
             ));
         }
-        // A server can reset a damaged replica without restarting. If the term or commit index went
-        // down, treat the reply like the first on a new connection.
+        // A server can reset a damaged replica without restarting, which lowers the term or commit
+        // index. Set `is_new_connection` in that case, so that the reset counts as a possible
+        // restart.
         let was_reset = self
             .previous
             .replace((state.term, state.committed))
@@ -192,10 +196,11 @@ impl Server {
             traffic: settings.has_only_routes.then(|| self.traffic.add(&routez)),
             ..CounterSample::default()
         });
-        // The metadata group of a supercluster spans clusters with different names.
+        // In a NATS supercluster, the metadata group spans clusters with different names. Use a
+        // fixed name there, so that all its servers count as one cluster.
         let cluster = if settings.has_only_routes { &settings.cluster } else { "nats" };
-        // A server without routes is more likely misconfigured than part of a second cluster, so
-        // ignore its cluster name.
+        // A server with no routes (connections to other servers) is probably misconfigured. Ignore
+        // its cluster name, so that it is not mistaken for a member of a second cluster.
         let is_named =
             !routez.routes.is_empty() || !settings.has_only_routes || self.cluster.options.addresses.len() == 1;
         let reading = if is_named { reading.with_cluster_name(format!("{cluster}:{wanted}")) } else { reading };

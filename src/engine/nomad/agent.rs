@@ -22,16 +22,17 @@ use crate::transport::address;
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 
-/// The timeout for reading autopilot's report. It is short because a follower forwards the call to
-/// the leader, and hangs if it is isolated.
+/// The timeout for reading autopilot's report. Followers forward this call to the leader, so it
+/// hangs on an isolated follower. The timeout is short for that reason.
 const AUTOPILOT_TIMEOUT: Duration = Duration::from_millis(800);
 const AUTOPILOT_DENIED_INTERVAL: Duration = Duration::from_secs(30);
 
-/// A server that has not responded for this long is looked up in autopilot's report.
+/// If a server has not responded for this long, its state is taken from autopilot's health report
+/// instead.
 const SILENT_AFTER: Duration = Duration::from_millis(1_500);
 
-/// The number of denials that are retried without backoff. A new token takes a moment to reach the
-/// followers.
+/// How many times a denied request is retried without backoff. Followers may briefly reject a new
+/// token until it has been replicated to them.
 const QUICK_RETRIES: u32 = 5;
 
 pub(super) struct Cluster {
@@ -56,8 +57,9 @@ impl SharedState {
         self.responded_at.get(id).is_none_or(|at| at.elapsed() > SILENT_AFTER)
     }
 
-    /// Returns whether another server that has not joined sees fewer than `gossip_size` members in
-    /// gossip. That server is then more likely to be holding up the cluster.
+    /// Returns whether some other unjoined server sees fewer gossip members than this server's
+    /// `gossip_size`. If so, the other server is the more likely reason that the cluster has not
+    /// formed.
     fn waits_for_another(&self, gossip_size: u64) -> bool {
         self.unjoined.iter().any(|(id, size)| *size < gossip_size && !self.is_silent(id))
     }
@@ -113,7 +115,8 @@ impl Agent {
             .await
             .unwrap_or_default();
         self.autopilot_denied_at = reply.content().is_err_and(|error| error.is_persistent).then(Instant::now);
-        // An unhealthy cluster replies with the status 429.
+        // Parse the body regardless of the status code, because an unhealthy cluster sends its
+        // report with status 429.
         let health: Value = json::parse(&reply.body).unwrap_or_default();
         let servers = health["Servers"].as_array().map_or(&[][..], Vec::as_slice);
         let named = |server: &Value| {
@@ -130,8 +133,8 @@ impl Agent {
         Some(contacts)
     }
 
-    /// Reads the endpoints that need no token, because a server without a leader may reject all
-    /// tokens. Returns `None` if the server has a leader.
+    /// A server without a leader may reject all tokens. This fallback reads its state from the
+    /// endpoints that need no token. Returns `None` if the server has a leader.
     async fn read_without_token(&mut self) -> Option<SourceReading> {
         let leader: String = self.channel.get("/v1/status/leader?stale", TIMEOUT).await.ok()?.json().ok()?;
         if !leader.is_empty() {

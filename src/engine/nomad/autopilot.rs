@@ -1,7 +1,8 @@
-//! Reads the leader's contact with each server from `/v1/operator/autopilot/health`.
+//! Reads when the leader last heard from each server, using `/v1/operator/autopilot/health`.
 //!
-//! Autopilot keeps the last values of a dead server, and calls it healthy until gossip fails.
-//! `LastContact` has nanosecond precision, so a server is alive only if that value keeps changing.
+//! When a server dies, Autopilot keeps reporting its last values, and lists it as healthy until
+//! gossip detects the failure. For a live server, `LastContact` keeps changing because it has
+//! nanosecond precision. A server therefore counts as alive only while that value changes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

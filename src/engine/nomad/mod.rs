@@ -29,12 +29,12 @@ pub(super) struct Product {
     pub(super) name: &'static str,
     pub(super) election_timeout_us: u64,
     pub(super) oldest_version: &'static str,
-    /// The setting that decides where the HTTP API listens.
+    /// The name of the server's configuration option for the listen address of its HTTP API.
     pub(super) api_setting: &'static str,
     /// A hint that is shown when a server without a leader rejects the token.
     pub(super) recovery_hint: &'static str,
     pub(super) remove_peer: &'static str,
-    /// The path of the recovery file, in the data directory.
+    /// The path of the `peers.json` recovery file, relative to the data directory.
     pub(super) peers_file: &'static str,
     pub(super) variables: ClientVariables,
 }

@@ -28,7 +28,8 @@ fn members(configuration: &str) -> Vec<ListedMember> {
     configuration.split('{').filter_map(member).collect()
 }
 
-/// Compares the address that a server gossips with its own entry in the Raft configuration.
+/// Returns a problem if the address that `server` announces in gossip differs from its address in
+/// the Raft configuration.
 fn wrong_address(server: &Value, members: &[ListedMember]) -> Option<(Cause, String)> {
     let tags = &server["Tags"];
     let listed: SocketAddr = members.iter().find(|member| tags["id"] == *member.id)?.peer_address.parse().ok()?;
@@ -63,7 +64,8 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
         None => return Err(SourceError::reported(Cause::NoRaft, "it is a client agent: name a server").persistent()),
     };
     let members = members(raft["latest_configuration"].as_str().unwrap_or_default());
-    // If the leader's address has changed, `leader_addr` may not be in the Raft configuration.
+    // `leader_addr` may match no entry in `members`, for example if the leader's address has
+    // changed.
     let leader_address = stats[product]["leader_addr"].as_str();
     let has_no_leader = leader_address == Some("");
     let is_leader = |member: &&ListedMember| {
@@ -78,8 +80,8 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
             format!("{location_tag} {}, bootstrap_expect {}", text(&tags[location_tag]), text(&tags["expect"]));
         (Cause::Disconnected, format!("it has never joined a Raft cluster ({settings}, members in gossip: {gossip})"))
     });
-    // Report a changed address only if there is no leader, because a leader corrects it
-    // automatically.
+    // A leader automatically corrects the address of a server that has moved. Report a wrong
+    // address only if there is no leader.
     let moved = wrong_address(member, &members).filter(|_| has_no_leader);
     let reading = SourceReading {
         problems: not_joined.into_iter().chain(moved).collect(),

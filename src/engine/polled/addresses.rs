@@ -47,8 +47,9 @@ impl MemberAddresses {
                 let listed = |id: &str| members.iter().flatten().find(|member| member.id == id);
                 let former = self.identified.insert(address.to_owned(), id.clone());
                 let has_switched = former.is_some_and(|former| former != *id && listed(&former).is_some());
-                // Kubernetes pods can swap addresses, which makes an address look shared. Stop
-                // treating it as shared once its host matches the responding member's Raft address.
+                // When Kubernetes pods swap addresses, a different member responds, so the address
+                // is wrongly marked as shared. Clear the mark once the address has the same host as
+                // the responding member's Raft address.
                 let is_own =
                     listed(id).is_some_and(|member| address::host(&member.peer_address) == address::host(address));
                 if *is_shared_address || has_switched {
@@ -93,8 +94,9 @@ impl MemberAddresses {
 
     /// Returns the address of each member.
     ///
-    /// Some members may have no known address, and some endpoints, such as dead tunnels, may never
-    /// have responded. If there are equally many of each, they are paired in order of member name.
+    /// Some members may have no known address. Some endpoints, such as dead tunnels, may never have
+    /// responded. If the two counts are equal, those endpoints are assigned to those members in
+    /// order of member name.
     pub(super) fn locate(&self, members: &[ListedMember]) -> Vec<Option<Location>> {
         let mut locations: Vec<_> = members.iter().map(|member| self.locate_one(member, members)).collect();
         let is_spare = |given: &&String| {

@@ -104,7 +104,7 @@ impl ServerCertVerifier for Inspector {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         let mut schemes =
             rustls::crypto::ring::default_provider().signature_verification_algorithms.supported_schemes();
-        // etcd's --peer-auto-tls generates P-521 keys.
+        // Also accept P-521 signatures, because etcd's `--peer-auto-tls` generates P-521 keys.
         schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
         schemes
     }

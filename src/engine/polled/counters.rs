@@ -6,17 +6,17 @@ use super::reading::{CounterSample, SyncHistogram};
 use crate::model::{Latency, LinkTraffic};
 use crate::raft::NodeId;
 
-/// A link carries Raft messages if it exceeds this rate. Keepalives use about 30 bytes per second,
-/// and an idle leader about 500.
+/// Traffic above this rate shows that a link carries Raft messages and not just keepalives.
+/// Keepalives take about 30 bytes per second, while even an idle leader sends about 500.
 const SENDING_BYTES_PER_SECOND: u64 = 120;
 
 /// The window for sync latency percentiles.
 const SYNC_WINDOW_US: u64 = 15_000_000;
 
-/// The minimum window for the recent median of the sync latency.
+/// The median of recent disk sync latencies covers at least this much time.
 const RECENT_US: u64 = 2_000_000;
 
-/// Fewer syncs than this have no meaningful median.
+/// The minimum number of disk syncs needed for a meaningful median latency.
 const MEDIAN_SYNCS: u64 = 3;
 
 #[derive(Clone, Copy, Debug)]
@@ -25,7 +25,8 @@ struct Link {
     sent: u64,
     /// The time of the first sample with the current value of `received`.
     unchanged_since_us: u64,
-    /// The time of the last sample before `received` increased, if it ever has.
+    /// The time of the sample just before the latest increase of `received`, or `None` if it has
+    /// never increased.
     rose_after_us: Option<u64>,
     /// The time since which the link has continuously sent more than keepalives.
     sending_since_us: u64,
@@ -39,7 +40,7 @@ pub(super) struct Counters {
     pub(super) last: CounterSample,
     links: BTreeMap<String, Link>,
     syncs: VecDeque<(u64, SyncHistogram)>,
-    /// The time of the first sample with the current number of syncs.
+    /// When the count of disk syncs was first seen at its current value.
     syncs_unchanged_since_us: u64,
 }
 
@@ -55,7 +56,8 @@ impl Counters {
         Self { first_us: at_us, last_us: at_us, last: sample, links, syncs, syncs_unchanged_since_us: at_us }
     }
 
-    /// Returns a link without traffic. Engines omit such links from their counters.
+    /// Returns a link with zero traffic. It stands in for a peer that is missing from the counters,
+    /// because engines omit unused links.
     const fn unused_link(since_us: u64) -> Link {
         Link { received: 0, sent: 0, unchanged_since_us: since_us, rose_after_us: None, sending_since_us: since_us }
     }
@@ -118,7 +120,8 @@ impl Counters {
         })
     }
 
-    /// Returns the time without a completed sync, starting no earlier than `since_us`.
+    /// Returns how long the member has gone without completing a disk sync. Time before `since_us`
+    /// is not counted.
     pub(super) fn without_sync_us(&self, since_us: u64) -> Option<u64> {
         self.last.syncs.as_ref()?;
         self.last_us.checked_sub(self.syncs_unchanged_since_us.max(since_us)).filter(|us| *us > 0)
@@ -137,7 +140,8 @@ impl Counters {
     }
 }
 
-/// The syncs between two samples; `None` if their buckets differ.
+/// Returns the histogram of the disk syncs between `old` and `new`. Returns `None` if the number of
+/// buckets differs or a count has decreased.
 fn difference(old: &SyncHistogram, new: &SyncHistogram) -> Option<SyncHistogram> {
     let pairs = old.buckets.iter().zip(&new.buckets);
     let buckets: Option<Vec<_>> = pairs.map(|((_, was), (bound, is))| Some((*bound, is.checked_sub(*was)?))).collect();
@@ -145,10 +149,11 @@ fn difference(old: &SyncHistogram, new: &SyncHistogram) -> Option<SyncHistogram>
     buckets.filter(|_| old.buckets.len() == new.buckets.len()).map(|buckets| SyncHistogram { buckets, sum_seconds })
 }
 
-/// Estimates a percentile in microseconds.
+/// Estimates a percentile in microseconds, by interpolating within its bucket.
 ///
-/// Buckets double in width, so interpolation is imprecise in the highest non-empty bucket. That
-/// bucket's mean is used instead, derived from the histogram's sum.
+/// Each bucket is twice as wide as the previous one, so interpolation is least precise in the
+/// highest non-empty bucket. If the percentile falls there, the result is that bucket's mean, which
+/// is derived from the histogram's sum.
 fn percentile(histogram: &SyncHistogram, fraction: f64) -> Option<u64> {
     let all = Some(count(histogram)).filter(|all| *all > 0)?;
     let rank = (all as f64 * fraction).ceil();

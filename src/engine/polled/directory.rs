@@ -18,15 +18,16 @@ const MEMBERS_MAX: usize = 4_096;
 /// The maximum display width of a name, which is the length limit of a DNS label.
 const NAME_CELLS: usize = 63;
 
-/// The number of low bits in a `NodeId` that hold a hash of the engine's ID. The higher bits hold a
-/// counter, so that IDs sort in order of discovery.
+/// The low bits of a `NodeId` hold a hash of the ID that the engine uses for the member. This is
+/// the number of those bits. The remaining bits hold a counter, so that `NodeId`s sort in order of
+/// discovery.
 const HASH_BITS: u32 = 48;
 
 #[derive(Debug, Default)]
 pub struct Directory {
     members: BTreeMap<String, (NodeId, MemberLabel)>,
-    /// The highest `NodeId` seen in any member list. A member with a lower ID that is not in the
-    /// current list has been removed.
+    /// The highest `NodeId` seen in any member list. IDs increase in order of discovery. If a
+    /// member with a lower ID is missing from the current list, it has therefore been removed.
     last_listed: Option<NodeId>,
     pub(super) addresses: MemberAddresses,
     /// The newest commit index that a leader has reported.
@@ -47,7 +48,8 @@ pub(in crate::engine) fn sanitize_name(name: &str) -> String {
 }
 
 impl Directory {
-    /// Creates a directory. Members that the console has started keep their node IDs, such as `n1`.
+    /// Creates a directory. Members that the console launched itself already have node IDs, such as
+    /// `n1`, and are registered under those.
     pub(crate) fn new(options: &EngineOptions) -> Self {
         let entry = |(native_id, id): &(String, NodeId)| {
             (
@@ -95,8 +97,8 @@ impl Directory {
         self.members.get(native_id).is_some_and(|(_, label)| label.name != label.native_id)
     }
 
-    /// Sets a member's name. `is_shared` means that another member has the same name. The first
-    /// four characters of the ID are then appended to tell them apart.
+    /// Sets a member's name. Pass `is_shared` if another member has the same name. The first four
+    /// characters of `native_id` are then appended to make the name unique.
     pub(crate) fn set_name(&mut self, native_id: &str, name: &str, is_shared: bool) {
         let verbatim = Some((native_id.to_owned(), name.to_owned()));
         let suffix: String = native_id.chars().take(4).collect();
@@ -118,7 +120,7 @@ impl Directory {
     /// Registers a member list. New members get their IDs in name order.
     pub(crate) fn register(&mut self, members: &[ListedMember]) {
         let mut sorted: Vec<_> = members.iter().collect();
-        // By length first, so that `node-10` follows `node-9`.
+        // Sort names by length before comparing them, so that `node-10` follows `node-9`.
         sorted.sort_by_key(|member| (member.name.is_empty(), member.name.len(), &member.name));
         for member in sorted {
             let is_shared = !member.name.is_empty() && members.iter().filter(|it| it.name == member.name).count() > 1;

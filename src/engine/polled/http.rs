@@ -64,7 +64,8 @@ pub(in crate::engine) struct Channel {
     has_worked: bool,
     limit: usize,
     interceptor: Option<Arc<dyn Interceptor>>,
-    /// Fail instead of reconnecting, because a new connection may reach another server.
+    /// If true, calls fail when the connection is lost. Reconnecting could reach a different
+    /// server.
     pub(in crate::engine) is_pinned: bool,
 }
 
@@ -116,8 +117,8 @@ impl Reply {
         }
     }
 
-    /// The message of a gRPC reply, or its error status. An error may come in the headers, without
-    /// trailers.
+    /// Returns the protobuf payload of a gRPC reply, or its error status. The status may be in
+    /// either the headers or the trailers.
     pub(in crate::engine) fn message(&self) -> Result<Result<&[u8], GrpcStatus>, SourceError> {
         let body = self.content()?;
         if let Err(status) = grpc_status(&self.headers)? {
@@ -207,8 +208,8 @@ impl Channel {
         self.call(self.grpc_request(method, message, metadata)?, time_limit).await
     }
 
-    /// Calls a streaming gRPC method with an empty request, and passes each message to `each`. The
-    /// timeout applies to each gap in the stream.
+    /// Calls a streaming gRPC method with an empty request, and passes each message to `each`.
+    /// `time_limit` applies to each wait for more data, not to the whole call.
     pub(in crate::engine) async fn stream(
         &mut self,
         method: &str,
@@ -379,8 +380,9 @@ impl Channel {
         }
         match open.if_closed {
             _ if open.has_answered => SourceError::new(ConnectFailure::Other, root_cause(error)),
-            // A closed connection may just mean that the server exited. If the client certificate
-            // has worked before, blame it only after a TLS alert.
+            // The server may have closed the connection because it rejected the client certificate,
+            // or simply because it exited. Report a rejection only if there was a TLS alert, or if
+            // the certificate has never been accepted.
             Some(reason)
                 if root_cause(error).contains("alert") || !self.tls.as_ref().is_some_and(ClientTls::was_accepted) =>
             {

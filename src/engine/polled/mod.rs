@@ -48,7 +48,8 @@ const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 /// timeouts.
 const FAST_POLL_TIMEOUTS: u32 = 6;
 
-/// The lower limit on an accelerated polling interval, regardless of the election timeout.
+/// Polling speeds up after a change in the cluster. The shortened interval never drops below this,
+/// however short the election timeout is.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(400);
 
 /// An API call that is made periodically to one member.
@@ -98,7 +99,8 @@ struct Polled {
     _tasks: JoinSet<()>,
 }
 
-/// Starts watching one cluster. `sources` returns the API calls to poll for a member's address.
+/// Returns a function that starts polling a member of one cluster. Given the member's address,
+/// `sources` returns the API calls to poll.
 pub fn dial(
     spec: TrackerConfig,
     directory: Directory,
@@ -175,8 +177,8 @@ impl Member {
                 let interval_us = (interval.as_micros() as u64).max(1);
                 self.cluster.instant((self.cluster.us(began) / interval_us + 1) * interval_us)
             }
-            // Poll every 0.8 election timeouts, so that four samples span a little more than two
-            // timeouts.
+            // After a recent change, poll at intervals of 0.8 times the election timeout. Four
+            // samples then span 2.4 election timeouts.
             SourceRole::Counters | SourceRole::Members if is_recent => {
                 began + interval.min(POLL_INTERVAL_MIN.max(election_timeout * 4 / 5))
             }
@@ -197,8 +199,8 @@ impl Member {
         let condition = inner.track.condition(self.cluster.us(now));
         let has_problem = condition.0;
         let has_changed = std::mem::replace(&mut inner.condition, condition) != inner.condition;
-        // Unlock before updating the alert, because `due` takes the two locks in the opposite
-        // order.
+        // Release `inner` before locking `alert`. `due` locks `inner` while its caller holds
+        // `alert`, so holding both here could deadlock.
         drop(inner);
         if has_changed {
             self.cluster.alert.send_modify(|alert| {

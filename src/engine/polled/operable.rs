@@ -9,7 +9,7 @@ use crate::session::member::{Dial, MemberCapabilities, MemberSnapshot, NodeHandl
 
 /// Translates requests into calls to an external engine's API.
 pub(in crate::engine) trait EngineApi: Send + Sync + 'static {
-    /// Sends a request once, or refuses it if the engine does not support it.
+    /// Sends a request without retrying. Refuses requests that the engine does not support.
     fn send(&self, request: ControlRequest) -> Box<dyn ReplyFuture>;
 }
 
@@ -19,7 +19,8 @@ struct Operable<Api> {
     access: Access,
 }
 
-/// Adds an engine's API to each member, unless the session is read-only.
+/// Wraps `dial`, so that the handles it returns can also send requests through `api`. Returns
+/// `dial` unchanged if the session is read-only.
 pub(in crate::engine) fn operable<Api>(
     dial: Dial,
     access: Option<Access>,
@@ -51,8 +52,8 @@ impl<Api: EngineApi> NodeHandle for Operable<Api> {
 
     fn send(&self, request: ControlRequest, _: Option<Precondition>) -> Box<dyn ReplyFuture> {
         match request {
-            // External engines have no equivalent of `arm`, which enables changes to a cluster. The
-            // session alone enforces it.
+            // `Arm` permits changes to a cluster. External engines have no such request, so
+            // acknowledge it locally. Only the session enforces the permission.
             ControlRequest::Arm { .. } | ControlRequest::Disarm => done(),
             request => self.api.send(request),
         }

@@ -1,5 +1,5 @@
-//! Finds stuck followers in a leader's periodic report. Heartbeats alone do not show that a
-//! follower stores entries.
+//! Detects stuck followers from the log indices that the leader periodically reports. Contact times
+//! are not enough, because a follower can answer heartbeats without storing new entries.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,7 +26,7 @@ pub(in crate::engine) struct ReportedProgress(BTreeMap<String, Follower>);
 
 impl ReportedProgress {
     /// Records the last index of each follower. Followers are compared only with each other,
-    /// because the leader's index may count other entries.
+    /// because the leader's index may include entries that followers do not count.
     pub(in crate::engine) fn update(&mut self, indices: BTreeMap<String, u64>) {
         let highest = indices.values().max().copied();
         let former = std::mem::take(&mut self.0);
@@ -45,8 +45,8 @@ impl ReportedProgress {
     pub(in crate::engine) fn apply(&self, reading: &mut SourceReading) {
         for (id, follower) in &self.0 {
             let Some(contact @ PeerContact::Within(_)) = reading.peers.get_mut(id) else { continue };
-            // Index 0 does not show that a follower is stuck. A new leader reports index 0 and a
-            // recent contact for every follower, even a dead one.
+            // Treat index 0 as unknown. A new leader initially reports every follower as recently
+            // seen and at index 0, even if the follower is dead.
             if follower.is_stuck && follower.index > 0 {
                 reading.peer_problems.push((
                     id.clone(),

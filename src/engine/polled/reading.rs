@@ -18,7 +18,8 @@ pub struct SourceReading {
     pub cluster_name: Option<String>,
     /// The engine's id of the Raft group, if a cluster has several.
     pub group: Option<String>,
-    /// The address may also lead to other members.
+    /// Whether several members may respond at the polled address, as they do behind a load
+    /// balancer.
     pub is_shared_address: bool,
     /// What the member reports about its contact with others.
     pub peers: BTreeMap<String, PeerContact>,
@@ -26,13 +27,14 @@ pub struct SourceReading {
     pub problems: Vec<(Cause, String)>,
     /// Problems of other members, as member ID, cause and evidence.
     pub peer_problems: Vec<(String, Cause, String)>,
-    /// The ID of the member that `problems` refers to, if it needs checking. A load balancer may
-    /// route each source to a different member, so `problems` is ignored unless the other sources
-    /// reach this one.
+    /// If set, `problems` is ignored unless the member tracked at this address has this ID. A load
+    /// balancer may have routed this call to a different member than the other calls.
     pub only_for: Option<String>,
-    /// The cause to report if the member's other sources time out.
+    /// A problem that would explain timeouts. It is reported as the cause if other calls to this
+    /// member time out.
     pub timeout_cause: Option<(Cause, String)>,
-    /// The process responds, but its Raft does not run until it is unsealed.
+    /// Whether the member is a sealed Vault server, which responds to requests but does not run
+    /// Raft.
     pub is_sealed: bool,
     /// A warning about risky settings or missing information.
     pub warning: Option<String>,
@@ -54,7 +56,8 @@ pub struct SourceReading {
     pub certificate_days: Option<i64>,
     /// A warning that the member's certificate is due for renewal.
     pub certificate_warning: Option<String>,
-    /// The reply came over a new connection, so the process may have restarted since the last one.
+    /// Whether the reply came over a new connection. If so, the process may have restarted since
+    /// the previous reply.
     pub is_new_connection: bool,
     /// The size of the reply.
     pub bytes: u64,
@@ -85,7 +88,8 @@ pub struct RaftPosition {
     pub leader_silent_us: Option<u64>,
     /// The microseconds since the last message from each peer, if the engine reports them.
     pub peer_contact_us: BTreeMap<String, u64>,
-    /// Whether the member is a leader that would step down promptly without a majority.
+    /// Whether the member is a leader that is guaranteed to step down promptly if it loses contact
+    /// with a majority.
     pub has_lease: bool,
 }
 
@@ -182,7 +186,8 @@ impl SourceError {
         Self { member: None, failure, message: message.into(), is_persistent: false }
     }
 
-    /// Returns the error for a member that responds, but reports why it has no Raft state.
+    /// Returns the error for a member that responds without its Raft state. `cause` is the reason
+    /// that the member gave.
     pub(crate) fn reported(cause: Cause, message: impl Into<String>) -> Self {
         Self::new(ConnectFailure::Reported(cause), message)
     }

@@ -1,4 +1,5 @@
-//! A view of one Raft group from a single reading of each member, without a session.
+//! Builds a one-off view of a Raft group from a single reading of each member. No session is
+//! needed.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +11,8 @@ use crate::raft::Role;
 
 const SOURCE: SourceSpec = SourceSpec { name: "snapshot", provides: "the position", role: SourceRole::Position };
 
-/// Builds the view. `absence` returns the error for a member without a reading, or `None` if no
-/// endpoint leads to that member.
+/// Builds a cluster view from `readings`. For each member without a reading, `absence` returns the
+/// error that explains why, or `None` if no endpoint leads to that member.
 pub(crate) fn view(
     spec: &TrackerConfig,
     directory: &mut Directory,

@@ -1,4 +1,4 @@
-//! The TLS 1.2 and 1.3 client for other engines. It verifies servers by host name.
+//! The TLS 1.2 and 1.3 client for external engines. It verifies servers by host name.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,9 +20,10 @@ use crate::transport::tls::{self, TlsError};
 /// The trusted CAs and an optional client certificate.
 #[derive(Clone, Debug)]
 pub struct ClientTls {
-    /// The name to verify instead of the host.
+    /// The name that the server's certificate must match. Defaults to the host that is dialed.
     pub server_name: Option<String>,
-    /// The files of the CA, and of the client certificate and its key if there are any.
+    /// The path of the CA file, followed by those of the client certificate and key if they are
+    /// configured.
     pub(in crate::engine) files: Vec<PathBuf>,
     config: Arc<ClientConfig>,
     /// Whether any server has replied to a request with these settings.
@@ -30,7 +31,8 @@ pub struct ClientTls {
     certificate: Option<Arc<CertifiedKey>>,
 }
 
-/// Offers the client certificate, and notes whether the server asked for one.
+/// A rustls resolver that supplies the client certificate, and records whether the server requested
+/// it.
 #[derive(Debug)]
 struct Offer {
     certificate: Option<Arc<CertifiedKey>>,
@@ -52,8 +54,8 @@ impl ResolvesClientCert for Offer {
 pub(in crate::engine) struct Secured {
     pub(in crate::engine) wire: Wire,
     pub(super) certificate: Option<ServerCertificate>,
-    /// The error message to use if the server closes the connection immediately. A TLS 1.3 server
-    /// rejects clients only after the handshake.
+    /// The error to report if the server closes the connection right after the handshake. That is
+    /// how a TLS 1.3 server rejects a client.
     pub(super) if_closed: Option<&'static str>,
 }
 
@@ -61,7 +63,8 @@ const NO_CERTIFICATE: &str = "it requires a client certificate: pass --tls-cert 
 const REJECTED_CERTIFICATE: &str = "it rejects the client certificate: check that --tls-cert is signed by its CA, allows client authentication and has not expired";
 
 impl ClientTls {
-    /// Reads the CAs, and a certificate with its key.
+    /// Loads the CA certificates from `ca`. If given, `identity` contains the paths of the client
+    /// certificate and its private key.
     pub fn load(ca: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let certified = |(cert, key): (&Path, &Path)| {
@@ -122,8 +125,8 @@ impl ClientTls {
     }
 }
 
-/// Makes a handshake only to read the certificate. The client certificate is offered, so that the
-/// server logs no rejection.
+/// Performs a TLS handshake only to read the server's certificate. The client certificate in `own`
+/// is offered, so that the server does not log a rejected connection.
 pub(super) async fn inspect(wire: Wire, host: &str, own: Option<&ClientTls>) -> Option<ServerCertificate> {
     let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).ok()?;
     let inspector = Arc::new(Inspector::default());

@@ -22,7 +22,8 @@ struct Relayed {
 }
 
 impl Relay {
-    /// Activates a link fault. Its lease never expires, because the relay ends with the session.
+    /// Activates a link fault. The fault needs no expiry, because the relay that enforces it shuts
+    /// down with the session.
     fn inject(&self, fault: &Fault) -> Box<dyn ReplyFuture> {
         if !fault.links.iter().all(|(_, rule)| matches!(rule, LinkRule::Cut { kind: None } | LinkRule::Delay { .. })) {
             return unsupported(ONLY_CUTS_AND_DELAYS);

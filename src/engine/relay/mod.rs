@@ -81,8 +81,8 @@ impl Relay {
 
     /// Relays one connection. Any failure closes both sides, after which the member reconnects.
     async fn connect(self: Arc<Self>, mut dialer: TcpStream, to: NodeId, address: SocketAddr) -> Option<()> {
-        // Connect first, so that a dead target skips the costly lookup of the dialing process.
-        // Peers dial a dead member many times a second.
+        // Connect to the target before the costly lookup of the dialing process. Peers dial a dead
+        // member many times a second, and those attempts then fail cheaply.
         let mut target = TcpStream::connect(address).await.ok()?;
         let ports = (dialer.peer_addr().ok()?.port(), dialer.local_addr().ok()?.port());
         let members: BTreeMap<_, _> =
@@ -103,7 +103,8 @@ impl Relay {
         let read = async {
             let mut buffer = vec![0; CHUNK_BYTES];
             loop {
-                // An empty chunk is the end of the stream, which is held and delayed like data.
+                // An empty chunk marks the end of the stream. Cuts and delays apply to it just as
+                // they do to data.
                 let length = source.read(&mut buffer).await.unwrap_or(0);
                 sender.send((self.due(from, to), buffer[..length].to_vec())).await.ok()?;
                 if length == 0 {

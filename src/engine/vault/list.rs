@@ -1,5 +1,5 @@
-//! Reads the member list, and finds out which member an address leads to. A standby does not report
-//! its own id.
+//! Reads Vault's member list, and uses it to identify the member at each address. This is necessary
+//! because a standby does not report its own ID.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -26,7 +26,7 @@ use crate::util::sync::lock;
 
 /// The member list is read rarely, because the calls appear in Vault's audit log.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// The pause after a denial or a rate limit.
+/// The delay before retrying a call that Vault denied or rate-limited.
 pub(super) const REFUSED_INTERVAL: Duration = Duration::from_mins(1);
 
 const HA_STATUS: &str = "/v1/sys/ha-status";
@@ -48,7 +48,7 @@ pub(super) struct Cluster {
     pub(super) first_attempt: OnceCell<()>,
     /// For each cluster ID, the member that last reported itself as active, and when.
     pub(super) active: Mutex<BTreeMap<Option<String>, (String, Instant)>>,
-    /// The member that was last active at each address.
+    /// For each address, the member that most recently responded there as Vault's active member.
     pub(super) identified: Mutex<BTreeMap<String, String>>,
 }
 
@@ -66,7 +66,8 @@ pub(super) struct List {
     /// The number of consecutive timeouts or internal errors from the active member.
     failures: u32,
     progress: ReportedProgress,
-    /// A member whose cluster address differs from the Raft configuration, and its actual address.
+    /// Set if a member is no longer at the cluster address that the Raft configuration lists.
+    /// Contains the member and its actual address.
     moved: Option<(ListedMember, String)>,
 }
 
@@ -75,12 +76,13 @@ async fn is_same_host(one: &str, other: &str) -> bool {
     if address::host(one) == address::host(other) {
         return true;
     }
-    // Limit the DNS lookups. A host name that exists only inside the cluster can take a long time
-    // to fail to resolve.
+    // Put a timeout on the DNS lookups. Looking up a name that exists only inside the cluster can
+    // hang for a long time.
     let Ok((Ok(own), Ok(theirs))) = timeout(LOOKUP_TIMEOUT, join(resolve(one), resolve(other))).await else {
         return false;
     };
-    // A name with several addresses may lead to any member.
+    // A host name with several IPv4 addresses could lead to any member, so it never counts as a
+    // match.
     own.iter().filter(|it| it.is_ipv4()).count() <= 1
         && own.iter().any(|own| theirs.iter().any(|it| it.ip() == own.ip()))
 }
@@ -168,7 +170,8 @@ impl List {
         let former = std::mem::replace(&mut self.members, listed.into_iter().map(|(member, _)| member).collect());
         self.progress.update(read::standby_indices(autopilot));
         // Look for a member whose address has changed. A member that recently reported to autopilot
-        // is unsealed, so it must appear in `ha_status` under some address.
+        // is unsealed, so it must be in `ha_status`. If exactly one such member and one `ha_status`
+        // entry are unmatched, they are the same server.
         let is_unmatched = |it: &&mut ListedMember| {
             it.address.is_none() && self.ages_us.get(&it.id).is_some_and(|us| *us < 2 * HEARTBEAT_US)
         };
@@ -205,8 +208,9 @@ impl Cluster {
         }
     }
 
-    /// Guesses the member behind a forwarded port. Unidentified endpoints are paired with the
-    /// remaining members in name order, which is how the guide tells users to list them.
+    /// Guesses which member is behind `address`, such as a forwarded port. The user guide says to
+    /// list endpoints in order of member name, so unidentified endpoints are paired with the
+    /// remaining members in that order.
     pub(super) fn member_by_order(&self, list: &List, address: &str) -> Option<String> {
         let mut ports: Vec<_> = self.options.addresses.iter().collect();
         let mut ids: Vec<_> = list.members.iter().map(|member| &member.id).collect();
@@ -255,12 +259,12 @@ impl Cluster {
         (was_refused && self.token.reload()) || list.tried_at.is_none_or(|at| at.elapsed() >= interval)
     }
 
-    /// Reads the member list, or keeps the previous members on failure. A standby forwards the
-    /// calls to the active member.
+    /// Refreshes the member list. On failure, the previous members are kept. `channel` may lead to
+    /// a standby, which forwards the calls to the active member.
     pub(super) async fn read_list(&self, channel: &mut Channel, state: &MemberStatus) {
         let replies = match self.get(channel, "/v1/sys/storage/raft/autopilot/state").await {
             Ok(autopilot) => self.get(channel, HA_STATUS).await.map(|ha_status| (autopilot, ha_status)),
-            // Try a second endpoint, to see whether the internal error affects all requests.
+            // Try a second API path, to see whether the internal error affects all requests.
             Err(error) if error.failure == ConnectFailure::Reported(Cause::RequestsFail) => {
                 match self.get(channel, HA_STATUS).await {
                     Ok(_) => Err(SourceError { failure: ConnectFailure::Other, ..error }),

@@ -20,10 +20,11 @@ use crate::raft::Role;
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 
-/// After a member reports itself as active, the standbys are assumed to follow it for this long.
+/// How long a member's report that it is active remains valid. During this time, it is assumed to
+/// be the standbys' leader.
 const CONFIRMED_FOR: Duration = Duration::from_secs(3);
 
-/// How many connections are made to find an unsealed member behind a load balancer.
+/// The maximum number of connection attempts to reach an unsealed member through a load balancer.
 const RECONNECTS: usize = 5;
 
 pub(super) struct Member {
@@ -63,8 +64,8 @@ impl Member {
         Ok((state, reply))
     }
 
-    /// Reads the member's state. A lone endpoint may be a load balancer, so if it reaches a sealed
-    /// member, reconnects to look for an unsealed one.
+    /// Reads the member's state. If the user gave only one endpoint, it may be a load balancer.
+    /// When a sealed member responds there, this reconnects to look for an unsealed one.
     async fn read_state(&mut self) -> Result<(MemberStatus, Reply), SourceError> {
         let (mut state, mut reply) = self.read_state_once().await?;
         let list = lock(&self.cluster.list).clone();
@@ -137,8 +138,8 @@ impl Member {
         let message =
             error.map_or_else(|| "only an active member can list the members".to_owned(), |error| error.message);
         let mut reading = state.reading(&self.address, named, self.confirmed_active(state));
-        // If the only endpoint is a standby, its last heartbeat is the only evidence that the
-        // active member is alive.
+        // If the only endpoint is a standby, the active member cannot be polled. Infer that it is
+        // alive from the standby's last heartbeat with it.
         if let Some(position) = reading.position.as_mut().filter(|_| !has_several)
             && let Some((active, age_us)) = position.leader.clone().zip(position.leader_silent_us)
         {
@@ -174,8 +175,8 @@ impl Member {
             (Some(id), ..) => state.reading(id, named, confirmed),
             (None, ..) if state.health.sealed => return Err(SourceError::reported(Cause::Sealed, "it is sealed")),
             (None, Some(id), _) if state.is_active() => state.reading(&id, None, None),
-            // This standby cannot be identified. The member list that it returned came from the
-            // active member, so report that member instead.
+            // The standby at this address cannot be identified. The member list that it relayed
+            // came from the active member, so build a reading for the active member instead.
             (None, _, Some(id)) => SourceReading {
                 position: Some(RaftPosition {
                     leader: Some(id.clone()),

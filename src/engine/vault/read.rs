@@ -73,9 +73,10 @@ impl MemberStatus {
         Ok(())
     }
 
-    /// Fails if the server reports no Raft index, which suggests that it does not use Raft. Call
-    /// this only if the member list is unavailable: a server with `ha_storage "raft"` uses Raft,
-    /// but reports no index either.
+    /// Fails if the server reports no Raft index, which suggests that it does not use Raft.
+    ///
+    /// The check is wrong for a server with `ha_storage "raft"`, which uses Raft but reports no
+    /// index. Use it only as a fallback when the member list is unavailable.
     pub(super) fn check_index(&self) -> Result<(), SourceError> {
         if self.leader["ha_enabled"] == true && self.leader["raft_committed_index"].is_null() {
             let message = "it does not use integrated storage (Raft). If it has `ha_storage \"raft\"`, pass a token \
@@ -93,7 +94,7 @@ impl MemberStatus {
         SourceError::new(ConnectFailure::Other, "a standby responds, but only an active member could identify it")
     }
 
-    /// A reading with only the member's id and its cluster.
+    /// Returns a reading that contains only the member's ID and the cluster's ID and name.
     pub(super) fn identity(&self, id: &str) -> SourceReading {
         let cluster = self.health.cluster_id.as_ref().map(|id| xxhash_rust::xxh3::xxh3_128(id.as_bytes()));
         let cluster_name = self.health.cluster_name.clone().filter(|name| !name.is_empty());
@@ -169,8 +170,8 @@ pub(super) fn standby_indices(autopilot: &Value) -> BTreeMap<String, u64> {
     standbys.filter_map(|(id, server)| Some((id.clone(), server["last_index"].as_u64()?))).collect()
 }
 
-/// Finds the servers in `ha_status` that are missing from `members`, comparing by cluster address.
-/// Returns the cluster address and API address of each.
+/// Returns the cluster address and API address of each server that is in `ha_status` but not in
+/// `members`. Servers are matched by cluster address.
 pub(super) fn unlisted(ha_status: &Value, members: &[ListedMember]) -> Vec<(String, Option<String>)> {
     let nodes = ha_status["data"]["nodes"].as_array().into_iter().flatten();
     let addresses =

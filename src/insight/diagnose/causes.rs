@@ -12,8 +12,8 @@ impl Evidence<'_> {
         if let Some(ConnectFailure::Reported(cause)) = node.failure() {
             return vec![cause];
         }
-        // A member whose peers are all gone reports `Disconnected` too. Ignore that alarm, because
-        // the problem is with the peers.
+        // A member also reports `Disconnected` when all its peers are gone. Ignore the alarm in
+        // that case, because the problem is with the peers.
         let is_survivor = || self.view.nodes.len() > 1 && self.reporting().all(|other| other.id == node.id);
         let alarms = self.view.alarms.iter().filter(|alarm| {
             alarm.about == node.id && !(alarm.kind == AlarmKind::Reported(Cause::Disconnected) && is_survivor())
@@ -23,7 +23,7 @@ impl Evidence<'_> {
             .collect()
     }
 
-    /// Returns every problem that a member reports and whose cause passes `test`.
+    /// Returns the problems that the members report, keeping only those whose cause passes `test`.
     pub(super) fn reported_problems(&self, test: impl Fn(Cause) -> bool) -> Vec<(NodeId, NodeProblem)> {
         let all = self.view.nodes.iter().flat_map(|node| self.causes(node).into_iter().map(|cause| (node.id, cause)));
         all.filter(|(_, cause)| test(*cause)).map(|(node, cause)| (node, NodeProblem::Reported(cause))).collect()

@@ -25,8 +25,8 @@ const FLAPPING: [(usize, u64); 2] = [(5, WARNING_WINDOW_US), (4, 20_000_000)];
 /// The number of restarts of one node within [`WARNING_WINDOW_US`] that triggers a warning.
 const REPEATED_RESTARTS: usize = 3;
 
-/// The number of leader changes that a process must have seen before they count as frequent. They
-/// must also be less than [`FREQUENT_INTERVAL_US`] apart on average.
+/// Leader changes count as frequent once a member's process has seen this many. They must also be
+/// less than [`FREQUENT_INTERVAL_US`] apart on average.
 const FREQUENT_CHANGES: u64 = 3;
 
 const FREQUENT_INTERVAL_US: u64 = 600_000_000;
@@ -64,14 +64,14 @@ impl Evidence<'_> {
             .collect()
     }
 
-    /// Returns the age of each leader change in the last `window_us`. The first known election does
-    /// not count as a change.
+    /// Returns how long ago each leader change in the last `window_us` happened. The first known
+    /// election does not count as a change.
     fn changes_within(&self, window_us: u64) -> Vec<u64> {
         self.elections().values().skip(1).map(|election| election.ago_us).filter(|us| *us < window_us).collect()
     }
 
-    /// Returns the highest number of leader changes counted by any process, and that process's
-    /// uptime.
+    /// Each member counts the leader changes since its process started. Returns the highest count,
+    /// and that member's uptime in microseconds.
     fn counted_changes(&self) -> Option<(u64, u64)> {
         let counts = self.view.nodes.iter().filter_map(|node| node.vitals.leaders_seen);
         counts.max().map(|(leaders, within_us)| (leaders.saturating_sub(1), within_us))

@@ -16,8 +16,8 @@ struct ReplicaCount {
 }
 
 impl Evidence<'_> {
-    /// Explains the commit status of the entry at `index`. Returns `None` if the answer depends on
-    /// the leader's report and there is none.
+    /// Explains the commit status of the entry at `index`. Returns `None` if this requires a report
+    /// from the leader and no such report is available.
     pub(super) fn explain_not_committed(&self, index: Index) -> Option<Reason> {
         if let Some(reason) = self.explain_replaced(index) {
             return Some(reason);
@@ -96,7 +96,8 @@ impl Evidence<'_> {
         let term_start = first_of_own_term(leader);
         if let Some((term, term_start)) = term.zip(term_start).filter(|(_, term_start)| *term_start > index) {
             let ReplicaCount { have, needed, missing: problems } = self.count_replicas(leader, term_start).0;
-            // Report slow disks as the cause, regardless of which entry is waiting.
+            // If only slow disks prevent a majority, blame them. That the entry is from an earlier
+            // term is then beside the point.
             if have < needed
                 && !problems.is_empty()
                 && problems.iter().all(|(_, problem)| matches!(problem, NodeProblem::Disk { .. }))
@@ -170,8 +171,8 @@ impl Evidence<'_> {
                     .unwrap_or(NodeProblem::Silent { duration_us: for_us }),
             );
         }
-        // A polled member without a leader may not appear silent, because it still sends vote
-        // requests.
+        // A polled member that has no leader still sends vote requests, so the silence check above
+        // can miss it.
         let leaderless =
             self.is_leaderless(member).then(|| self.disabling_cause(node).unwrap_or(NodeProblem::Leaderless));
         if let Some(problem) = of_network.filter(|_| member.vitals.polling.is_some()).or(leaderless) {
@@ -201,7 +202,8 @@ impl Evidence<'_> {
         }
         Some(faulty.unwrap_or_else(|| match follower {
             Some(one) if one.mode == Some(ProgressMode::Probe) => NodeProblem::Probing { entries },
-            // The leader has unsent entries only if the flow-control window is full.
+            // Messages are in flight, and further entries are still unsent. That happens only if
+            // the flow-control window is full.
             Some(one) if one.in_flight.is_some_and(|(messages, _)| messages > 0) && one.next_index <= Some(wanted) => {
                 NodeProblem::WindowFull { entries }
             }

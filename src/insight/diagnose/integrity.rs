@@ -22,8 +22,7 @@ impl Evidence<'_> {
             && self.silence_us(node).is_none_or(|us| us > self.max_election_timeout_us / 2)
     }
 
-    /// Whether a node whose data directory was rejected by its peers may have formed its own
-    /// cluster.
+    /// Whether `node` may have formed its own cluster after its peers rejected its data directory.
     fn has_formed_second_cluster(&self, node: &NodeView) -> bool {
         let is_alone =
             node.is_running() && node.status().is_some_and(|status| status.configuration.voters() == [node.id]);
@@ -38,8 +37,8 @@ impl Evidence<'_> {
                  writes, and then replace the member"
             )));
         }
-        // Replacing a member needs a leader. If a majority was wiped, recovery is suggested
-        // instead.
+        // Advise replacing the member only if there is a leader to do it. If a majority has lost
+        // its data, the advice is to recover the cluster instead.
         if let Some(node) =
             self.view.nodes.iter().find(|node| self.leader().is_some() && self.has_formed_second_cluster(node))
         {
@@ -79,8 +78,8 @@ impl Evidence<'_> {
     }
 }
 
-/// Whether a polled cluster has an endpoint that belongs to none of its members. Such an endpoint
-/// may be part of another cluster.
+/// Whether the console polls an endpoint that is not a member of the cluster. Such an endpoint may
+/// belong to another cluster.
 pub(crate) fn endpoints_disagree(view: &ClusterView) -> bool {
     view.is_polled() && view.alarms.iter().any(|alarm| alarm.kind == AlarmKind::OtherCluster { is_member: false })
 }

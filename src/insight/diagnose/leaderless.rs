@@ -13,7 +13,7 @@ use crate::raft::{LogPosition, NodeId, Role, Term};
 /// The number of failed elections that indicates a persistent problem.
 const MANY_ELECTIONS: u32 = 3;
 
-/// The number of recent terms searched for leaders that stepped down.
+/// How many terms to look back for leaders that stepped down.
 const RECENT_TERMS: u64 = 8;
 
 /// A leader counts toward `Reason::LeadersStepDown` only if it was elected less than this many
@@ -148,7 +148,7 @@ impl Evidence<'_> {
             && (ignore == Ignore::Logs || !is_newer())
     }
 
-    /// Whether a node could win an election.
+    /// Whether `candidate` could win an election, disregarding the obstacle named by `ignore`.
     fn wins(&self, candidate: NodeId, ignore: Ignore) -> bool {
         self.view.members.is_voter(candidate)
             && self.candidacy_problem(candidate, ignore).is_none()
@@ -205,7 +205,7 @@ impl Evidence<'_> {
             .collect()
     }
 
-    /// Returns the links between running voters that are completely cut.
+    /// Returns the completely cut links between running voters.
     fn cut_links(&self) -> Vec<(NodeId, NodeProblem)> {
         let pairs = self.running_pairs().filter(|(from, to)| self.view.is_cut(*from, *to));
         pairs.map(|(from, to)| (to, NodeProblem::Cut { from, to })).collect()
@@ -247,8 +247,8 @@ impl Evidence<'_> {
     fn explain_leaders_step_down(&self) -> Option<Reason> {
         let mut lost = self.lost_terms();
         let elections = self.elections();
-        // A leader elected long ago had a stable term, so it is not one of the consecutive
-        // failures.
+        // Count only leaders that stepped down soon after their election. One that was elected long
+        // ago had a stable term.
         lost.retain(|(term, ..)| {
             elections
                 .get(term)

@@ -16,11 +16,11 @@ const SILENT_US: u64 = 4_500_000;
 /// A live node's probe reaches its peers within this time, because probes are sent every second.
 const PROBED_WITHIN_US: u64 = 1_500_000;
 
-/// A live node's traffic appears in its peers' byte counters within this time. The counters may be
-/// read only every five seconds.
+/// A live node's traffic appears in its peers' byte counters within this time. It allows for up to
+/// five seconds between readings of the counters.
 const COUNTED_WITHIN_US: u64 = 11_000_000;
 
-/// A node that has sent this many probes is no longer treated as having just started.
+/// A node counts as newly started until it has sent this many probes.
 const PROBES_MIN: u8 = 5;
 
 /// The measured state of a link in one direction.
@@ -140,24 +140,27 @@ impl Evidence<'_> {
         }
         let outbound = sender.traffic_with(receiver.id);
         let is_sending = outbound.is_some_and(|outbound| outbound.sending_us > self.max_election_timeout_us);
-        // The checks below expect traffic from a node because of its role. That is valid only if
-        // the node had held the role for an election timeout when the counters were read.
+        // The checks below infer from a node's role that it should be sending. This is valid only
+        // if it already had that role one election timeout before the counters were read.
         let read_ago_us = receiver.vitals.polling.as_ref().and_then(|polling| polling.counters_age_us).unwrap_or(0);
         let has_held = |node: &NodeView| {
             node.vitals.in_role_us.is_some_and(|us| us.saturating_sub(read_ago_us) > self.max_election_timeout_us)
         };
         let has_held_role = has_held(sender);
-        // A candidate may wait a whole election timeout between requests, so allow a margin.
+        // A candidate may be silent for a whole election timeout between vote requests, so allow
+        // 10% more than that.
         let campaigns = matches!(sender.role, Some(Role::PreCandidate | Role::Candidate))
             && !receiver.is_learner
             && inbound.silent_us > self.max_election_timeout_us + self.max_election_timeout_us / 10
             && (has_held_role || (receiver.role == Some(Role::Leader) && has_held(receiver)));
-        // A leader that fails reads and reports no counters may be silent because its disk hangs.
+        // If reads through a leader fail and it reports no counters, its silence may be due to a
+        // hung disk instead of the link.
         let may_hang = outbound.is_none() && self.fails_reads(sender);
         let leads =
             sender.role == Some(Role::Leader) && has_held_role && !may_hang && self.slow_disk_us(receiver).is_none();
-        // Expect replies from a follower only if `receiver` is still the leader. A silent follower
-        // that still names a former leader points to a hung disk, not a blocked link.
+        // Expect replies from a follower only if `receiver` is still the leader. If a silent
+        // follower still follows a former leader, the likely cause is a hung disk, not a blocked
+        // link.
         let follows = sender.leader == Some(receiver.id) && receiver.role == Some(Role::Leader);
         let answers = follows && has_held_role && outbound.is_some_and(|measured| measured.silent_us == 0);
         is_sending || campaigns || leads || answers
@@ -173,8 +176,8 @@ impl Evidence<'_> {
         Some(NodeProblem::Link { from, to, rule: self.view.rules_on(from, to).next()? })
     }
 
-    /// Returns `Hold::Late` if messages to or from `node` are often late. A slow link is blamed on
-    /// whichever of its two nodes has more slow links.
+    /// Returns `NodeProblem::Late` if messages to or from `node` are often late. Each slow link is
+    /// blamed on only one of its ends: the node that has more slow links.
     pub(super) fn lateness(&self, node: NodeId) -> Option<NodeProblem> {
         let alarms = || self.view.alarms.iter().filter(|alarm| alarm.kind == AlarmKind::LateMessages);
         let count = |node: NodeId| alarms().filter(|alarm| alarm.node == node || alarm.about == node).count();
@@ -211,8 +214,8 @@ impl Evidence<'_> {
                 None => Reachability::Unknown,
             };
         }
-        // The receiver's own measurements are unavailable. It also sends its loss statistics back
-        // to the sender, so use the sender's copy.
+        // The receiver's own measurements are unavailable. However, the receiver sends its loss
+        // statistics back to the sender, so use the sender's copy.
         match self.link_measurements(sender, to) {
             Some((LinkMeasurements { last_received_us: Some(heard_at_us), lost_to: lost, .. }, now_us))
                 if lost.lost < lost.total && now_us.saturating_sub(*heard_at_us) < SILENT_US =>
@@ -236,9 +239,9 @@ impl Evidence<'_> {
         // A sender that has just started has sent too few probes to show that the link is broken.
         let has_sent = match self.link_measurements(sender, to) {
             Some((outbound, now_us)) => now_us.saturating_sub(outbound.due_since_us) >= SILENT_US,
-            // The sender has no measurements, so assume that it has restarted and sent no probe
-            // yet. For a remote sender, assume this only just after it starts. Later, it may simply
-            // be unable to connect.
+            // The sender has no measurements of this link, so assume that it has restarted and sent
+            // no probe yet. A remote sender may also lack them because it cannot connect. For a
+            // remote sender, assume a restart only if its uptime is short.
             None if self.is_reporting(sender) && (sender.connection.is_none() || sender.reported_us < SILENT_US) => {
                 false
             }

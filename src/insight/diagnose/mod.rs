@@ -28,8 +28,8 @@ use crate::model::{
 };
 use crate::raft::{Index, NodeId, Role};
 
-/// Whether `broken` is a broken or blocked link whose sender or receiver is already listed in
-/// `problems`.
+/// Whether `broken` describes a broken or blocked link, and `problems` already lists a node at
+/// either end of that link.
 fn has_listed_endpoint(problems: &[(NodeId, NodeProblem)], broken: &NodeProblem) -> bool {
     matches!(broken, NodeProblem::Broken { from, to } | NodeProblem::Blocked { from, to } if problems.iter().any(|(node, _)| node == from || node == to))
 }
@@ -93,7 +93,8 @@ pub fn explain(view: &ClusterView) -> Option<Explanation> {
         Verdict::Slow { .. } => (evidence.explain_writes_wait(), false),
         Verdict::Stalled { .. } => (evidence.explain_writes_wait(), true),
     };
-    // A stall is unlikely to resolve unaided, so fall back to any applicable remedy.
+    // A stall is unlikely to end by itself. If `reason` has no remedy, suggest any other remedy
+    // that applies.
     let remedy = evidence.remedy(&reason).or_else(|| if is_stalled { evidence.any_remedy() } else { None });
     Some(evidence.with_remedy(reason, remedy))
 }
@@ -198,7 +199,7 @@ impl Evidence<'_> {
             }
             None => Vec::new(),
         };
-        // Skip broken links of nodes that are already listed.
+        // Skip a broken link if `problems` already lists a node at either end.
         let mut broken = self.broken_links(None);
         broken.retain(|(_, problem)| !has_listed_endpoint(&problems, problem));
         problems.extend(broken);
@@ -389,7 +390,8 @@ impl Evidence<'_> {
         let (halted, others): (Vec<_>, Vec<_>) =
             problems.iter().partition(|(_, problem)| *problem == NodeProblem::Halted);
         let remedy = others.into_iter().chain(halted).find_map(|(node, problem)| self.remedy_of(*node, problem))?;
-        // Restarting one node may not be enough for a majority.
+        // Suggest restarting all nodes if so many have stopped that one restart cannot restore a
+        // majority.
         let stopped =
             problems.iter().filter(|(_, problem)| matches!(problem, NodeProblem::Down | NodeProblem::Halted)).count();
         let is_too_few = matches!(remedy, Operation::Restart(_)) && stopped > self.view.quorum();

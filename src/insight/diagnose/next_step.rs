@@ -142,9 +142,9 @@ impl Evidence<'_> {
                     Some(NextStep::new(format!("{causes}; if there are none, raise the election timeout")))
                 })
             }
-            // An endpoint that matches no member may belong to the missing member, so advise on it
-            // first. Skip this if a member is `Unreachable`, because that member's address is
-            // already known.
+            // An endpoint that matches no member may be the address of a member that seems to be
+            // missing. Advice about that endpoint therefore comes first. Skip it if a member is
+            // `Unreachable`, because that member's address is already known.
             Reason::Healthy { problems, .. } => self
                 .endpoint_step()
                 .filter(|_| !problems.iter().any(|(_, problem)| matches!(problem, NodeProblem::Unreachable { .. })))
@@ -162,7 +162,7 @@ impl Evidence<'_> {
 
     fn restore_majority(&self, problems: &[(NodeId, NodeProblem)]) -> NextStep {
         let responds = |problem: &NodeProblem| matches!(problem, NodeProblem::Sealed | NodeProblem::Reported(_));
-        // Members that are only waiting for a majority need no repair.
+        // A member that reports `NotReady` is only waiting for a majority, so it needs no repair.
         let repairable: Vec<_> = problems
             .iter()
             .filter(|(_, problem)| responds(problem) && *problem != NodeProblem::Reported(Cause::NotReady))
@@ -258,8 +258,8 @@ impl Evidence<'_> {
                 self.reporting().filter(|node| !node.is_learner && node.vitals.database.as_ref().is_some_and(test));
             voters.min_by_key(|node| node.is_leader())
         };
-        // A voter is unavailable while it is defragmented. If another member is down, that could
-        // stop writes, so suggest it only while all members report.
+        // A voter is unavailable while it is being defragmented. If another member is down too,
+        // writes could stop. So suggest defragmentation only while all members report.
         let fragmented = with(is_fragmented).filter(|_| self.view.nodes.iter().all(|node| self.is_reporting(node)));
         match fragmented {
             Some(node) => self.procedure(Repair::Defragment, node.id),

@@ -212,7 +212,7 @@ pub enum Reason {
         needed: usize,
         /// The descriptions of the active injected faults.
         faults: Vec<String>,
-        /// The sides of the network partition, if no fault is injected.
+        /// The nodes on each side of the partition. They are listed only if no fault is injected.
         groups: Vec<Vec<NodeId>>,
         /// The voters that are not running, each with its problem.
         problems: Vec<(NodeId, NodeProblem)>,
@@ -353,8 +353,8 @@ pub enum Reason {
         /// The leader of the newest term.
         leader: NodeId,
         term: Term,
-        /// Each stale leader, its term, and the maximum cluster time until it steps down, in
-        /// microseconds.
+        /// The stale leaders, as `(node, term, time left)`. The time is an upper bound until the
+        /// node steps down, in microseconds of cluster time.
         stale: Vec<(NodeId, Term, u64)>,
     },
     /// Reads wait for the first commit of a new leader (§8).
@@ -419,7 +419,7 @@ pub enum Reason {
         outage: OutagePhases,
         cause: Box<Self>,
     },
-    /// The journals show an outage that ended before this session began.
+    /// The nodes' event journals show an outage that ended before this session began.
     InterruptedEarlier {
         at_least_us: u64,
         ended_ago_us: u64,
@@ -492,7 +492,7 @@ impl NodeProblem {
         }
     }
 
-    /// Creates the problem for a snapshot transfer from its sent and total bytes.
+    /// Creates a `Snapshot` problem for a transfer that has sent `sent` of `all` bytes.
     pub(super) fn snapshot((sent, all): (u64, u64)) -> Self {
         Self::Snapshot { percent: percent(sent, all) }
     }

@@ -7,18 +7,20 @@ use crate::insight::evidence::{Evidence, Presence};
 use crate::insight::verdict::{COMMIT_STALL_TIMEOUTS, Verdict, verdict};
 use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, NodeView, PeerContact};
 
-/// The time within which the peers of a member report that they have lost it.
+/// How long a member's peers may take to report that they have lost contact with it.
 const PEER_REPORT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The time within which a member that is behind either advances or is reported as stuck.
+/// How long it may take for a lagging member to either advance or be reported as stuck.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(7);
 
-/// Returns how long to wait for a reliable member count. This never waits for an election to end.
+/// Returns how long to watch the cluster before the number of members that are up is reliable. This
+/// is zero unless writes are healthy, so the caller never waits for an election.
 pub(crate) fn time_to_count_members(view: &ClusterView) -> Duration {
     if verdict(view).is_healthy() { time_to_diagnose(view) } else { Duration::ZERO }
 }
 
-/// The longest time to watch before giving a diagnosis; zero if waiting would add nothing.
+/// Returns the longest time to watch the cluster before diagnosing it. Returns zero if waiting
+/// would reveal nothing more.
 pub(crate) fn time_to_diagnose(view: &ClusterView) -> Duration {
     let evidence = Evidence::of(view);
     let elections = |count: u64| Duration::from_micros(evidence.max_election_timeout_us.saturating_mul(count));
@@ -39,7 +41,8 @@ pub(crate) fn time_to_diagnose(view: &ClusterView) -> Duration {
             && evidence.presence(node) == Presence::Up
             && !evidence.is_leaderless(node)
     };
-    // Followers keep naming a dead leader until their timers run out.
+    // The leader may have died, although its followers still report it. They do so until their
+    // election timeouts expire.
     let leader = view.unreachable_leader().and_then(|(id, _)| view.node(id));
     let may_have_died =
         leader.is_some_and(|leader| !leader.indirect().is_out_of_reach || !evidence.has_peer_contact(leader));

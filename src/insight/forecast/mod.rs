@@ -17,13 +17,15 @@ use crate::model::{
 use crate::raft::event::ProgressMode;
 use crate::raft::{Index, LogPosition, NodeId, TICK_US};
 
-/// The message loss, in parts per million, at which a leader may lose its followers.
+/// The rate of message loss, in parts per million, from which a leader may fail to stay in contact
+/// with its followers.
 const LOSS_MAX: u32 = 100_000;
 
 /// A disk or network delay of at least this length is treated as infinite.
 const INFINITE_DELAY_US: u64 = 10_000_000;
 
-/// A follower that lacks more committed entries than this has to catch up first.
+/// A follower that lacks more committed entries than this must catch up before it can help to
+/// commit new ones.
 const LAG_MAX: u64 = 20;
 
 /// The upper bound of a predicted pause is rounded up to a multiple of this value.
@@ -151,7 +153,8 @@ fn drop_unsynced(view: &ClusterView, projected: &mut ClusterView) -> Vec<(NodeId
     projected.nodes.iter_mut().filter_map(cut).collect()
 }
 
-/// Returns the best case, in which degraded links and slow disks work and all log repairs are done.
+/// Returns an optimistic copy of `projected`. Degraded links and slow disks work normally, and all
+/// log repairs are done.
 fn best_case(projected: &ClusterView) -> ClusterView {
     let mut best = projected.clone();
     best.links.retain(|link| match link.rule {
@@ -176,8 +179,8 @@ fn worst_case(projected: &ClusterView, now: &Evidence<'_>, timers: &Timers) -> C
     let mut worst = projected.clone();
     for link in &mut worst.links {
         let is_degraded = match link.rule {
-            // In the worst case these all act as a cut. A corrupt message may close the connection,
-            // and a bandwidth limit may delay heartbeats.
+            // In the worst case, each of these rules cuts the link. A corrupt message may close the
+            // connection, and a bandwidth limit may delay heartbeats.
             LinkRule::Cut { .. } | LinkRule::Corrupt { .. } | LinkRule::Bandwidth { .. } => true,
             LinkRule::Loss { per_million } => per_million >= LOSS_MAX,
             LinkRule::Delay { delay_us, jitter_us } => 2 * (delay_us + jitter_us) > timers.shortest_us,
@@ -210,7 +213,8 @@ fn lagging(now: &Evidence<'_>) -> Vec<NodeId> {
         return Vec::new();
     };
     let per_second = leader.vitals.applied_per_second.unwrap_or(0.0);
-    // Up to one election timeout's worth of entries may normally be in flight.
+    // Some lag is normal. Allow as many entries as are written in one election timeout, and at
+    // least `LAG_MAX`.
     let usual = LAG_MAX.max((f64::from(per_second) * now.max_election_timeout_us as f64 / 1e6) as u64);
     let lags = |follower: &&FollowerProgress| {
         follower.mode != Some(ProgressMode::Replicate)
@@ -219,8 +223,8 @@ fn lagging(now: &Evidence<'_>) -> Vec<NodeId> {
     leader.followers.iter().flatten().filter(lags).map(|follower| follower.id).collect()
 }
 
-/// Treats nodes with a disk delay of at least `from_us` as paused, and removes all other disk
-/// delays.
+/// Marks a node as paused if its disk delay is at least `from_us`. Also removes all disk delays
+/// from `projected`.
 fn stop_disks(projected: &mut ClusterView, from_us: u64) {
     let slow = |fault: &crate::model::ActiveFault| fault.disk_delay_us.is_some_and(|us| us >= from_us);
     let stalled: Vec<NodeId> =
@@ -248,8 +252,8 @@ struct Scenario {
 }
 
 impl Scenario {
-    /// Evaluates `projected`, the cluster as an operation would leave it. `sent` holds the position
-    /// at which each node's log would end if the entries sent to it arrive.
+    /// Evaluates `projected`, which is the predicted cluster state after an operation. For each
+    /// node, `sent` holds the position at which its log will end if all entries sent to it arrive.
     fn of(leader: Option<&NodeView>, mut projected: ClusterView, sent: &[(NodeId, LogPosition)]) -> Self {
         let mut can_win = Vec::new();
         for position in 0..projected.nodes.len() {
@@ -289,7 +293,8 @@ struct Timers {
     heartbeat_us: u64,
     /// The upper estimate of the commit latency.
     commit_us: u64,
-    /// How long the cluster has had no leader although a node could win an election.
+    /// How long the cluster has had no leader. It is 0 if there is a leader, or if no node could
+    /// win an election.
     leaderless_us: u64,
 }
 
@@ -345,7 +350,8 @@ impl Timers {
         if projected.members.is_majority(|voter| !has_contact(voter)) {
             return ExpectedWrites::Wait { min_us: quiet_us, max_us: elect_us };
         }
-        // Followers that still receive heartbeats refuse to vote until the old leader steps down.
+        // An election needs votes from followers that still receive heartbeats. They refuse to vote
+        // until the old leader steps down, so the wait is longer.
         ExpectedWrites::Wait { min_us: self.shortest_us + quiet_us, max_us: 2 * self.shortest_us + elect_us }
     }
 

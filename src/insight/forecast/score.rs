@@ -171,8 +171,8 @@ impl PendingForecast {
         let shown_us = SETTLE_TIMEOUTS * evidence.max_election_timeout_us;
         let is_over = match self.forecast.writes {
             ExpectedWrites::Wait { max_us, .. } => {
-                // The view may be older than the commit event, so wait until both show the new
-                // leader.
+                // The event for the new leader's first commit may arrive before `view` shows that
+                // leader. Wait for both.
                 let is_led = self.committed.is_some() && commits && leader != self.forecast.leader;
                 is_led || passed_us > 2 * max_us + shown_us
             }

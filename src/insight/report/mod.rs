@@ -12,7 +12,8 @@ use serde::{Serialize, Serializer};
 
 use crate::util::codec::EXACT_MAX;
 
-/// The `version` of all JSON that commands write. New fields do not raise it.
+/// The value of the `version` field in all JSON output. Adding a field does not increase the
+/// version.
 pub(crate) const VERSION: u32 = 2;
 
 /// An integer that is serialized as a string if a double cannot represent it exactly.

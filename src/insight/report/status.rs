@@ -59,7 +59,8 @@ struct ClusterStatus {
     outgoing: Vec<String>,
     /// Members that do not vote.
     learners: Vec<String>,
-    /// The newest log entry version that all members support, or `null` without a leader.
+    /// The newest version of the log entry format that all members support, or `null` without a
+    /// leader.
     log_version: Option<u16>,
     /// The member that blocks a log version upgrade, because it is disconnected or runs an older
     /// release.
@@ -237,7 +238,7 @@ struct Database {
     bytes: Number,
     in_use_bytes: Option<Number>,
     quota_bytes: Option<Number>,
-    /// The time until the quota is reached at the present growth.
+    /// The time until the database reaches its quota at the recent growth rate.
     left_us: Option<Number>,
 }
 

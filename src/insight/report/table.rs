@@ -113,7 +113,8 @@ fn node_row(view: &ClusterView, node: &NodeView) -> [String; 9] {
     ]
 }
 
-/// Describes the clock of a local cluster, or the armed mode of an attached session.
+/// Describes the clock of a local cluster. For an attached cluster, describes the access that `arm`
+/// has unlocked, if any.
 fn session_note(view: &ClusterView) -> Option<String> {
     let hosting = view.session.hosting;
     match &view.session.mode {
@@ -180,8 +181,8 @@ fn fault(fault: &ActiveFault) -> String {
     format!("fault {}: {}, since {}{by}{left}", fault.number, safe(&fault.text), clock(fault.since_us))
 }
 
-/// Lists the nodes that accept injected faults. Returns `None` if the cluster forbids faults, or
-/// runs in this process and therefore always accepts them.
+/// Lists the nodes that accept injected faults. Returns `None` if the cluster forbids faults. Also
+/// returns `None` for an in-process cluster, whose nodes always accept them.
 fn fault_injection(view: &ClusterView) -> Option<String> {
     let session = &view.session;
     if session.hosting == Hosting::InProcess || !(session.chaos_allowed || session.chaos) {

@@ -92,7 +92,8 @@ fn joint_config_diagnosis_names_the_voter_set_that_lacks_a_majority() {
     for node in [0, 3, 4] {
         view.nodes[node].run_state = RunState::Crashed { at_us: 0 };
     }
-    // Two of the three new voters are running, but only two of the five old voters.
+    // The new voters have a majority running (two of three), but the old voters do not (two of
+    // five).
     let why = explain(&view).expect("writes should be stalled").reason;
     assert_eq!(why.brief(), "2 of 5 old voters running, 3 needed");
 }

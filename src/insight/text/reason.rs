@@ -110,8 +110,8 @@ fn fully_disconnected_nodes(group: &[&(NodeId, NodeProblem)]) -> Option<Vec<Node
     (nodes.len() > 2 && group.len() == nodes.len() * (nodes.len() - 1) && group.iter().all(is_inside)).then_some(nodes)
 }
 
-/// Describes a problem that is seen from outside a node, such as a failed connection. `us` is the
-/// longest time that any of the named nodes has had it.
+/// Describes a problem that is seen from outside a node, such as a failed connection. `names` lists
+/// the affected nodes, and `us` is the longest time for which any of them has had the problem.
 fn describe_symptom(problem: &NodeProblem, names: &str, is_singular: bool, us: u64) -> String {
     let verb = |one: &'static str, many: &'static str| if is_singular { one } else { many };
     let does = verb("does", "do");

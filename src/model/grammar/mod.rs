@@ -29,7 +29,7 @@ use crate::util::units::exact_duration;
 /// How long `wait` waits if no timeout is given, in microseconds of real time.
 pub(crate) const WAIT_TIMEOUT_US: u64 = 30_000_000;
 
-/// How long a console stays armed if no time is given, in microseconds of real time.
+/// How long `arm` unlocks changes if no duration is given, in microseconds of real time.
 pub(crate) const DEFAULT_ARM_US: u64 = 15 * 60 * 1_000_000;
 
 /// A syntax error in an operation.
@@ -231,7 +231,8 @@ impl Grammar {
         }
     }
 
-    /// Completes a `submit` or `read` example with the state machine's first example.
+    /// If `example` is just `submit` or `read`, appends a sample argument from the state machine.
+    /// Returns any other example unchanged.
     fn example(self, example: &'static str) -> Cow<'static, str> {
         let examples = match example {
             SUBMIT => self.commands.command_examples(),
@@ -243,8 +244,8 @@ impl Grammar {
 
     /// Suggests the full syntax for a command or query that was typed without `submit` or `read`.
     fn without_verb(self, word: &str) -> Option<String> {
-        // `word` may abbreviate a command, as `del` does. Require three letters, so that a mistyped
-        // operation does not match by accident.
+        // `word` may abbreviate a state machine command, as `del` does. An abbreviation needs at
+        // least three letters, so that a typo does not match by accident.
         let begins = |example: &&&str| {
             let first = example.split(' ').next().unwrap_or_default().to_ascii_lowercase();
             first == word || (word.len() >= 3 && first.starts_with(word))
@@ -624,7 +625,8 @@ impl<'a> Parser<'a> {
         Ok(Operation::Arm { access, duration_us, reason })
     }
 
-    /// Parses the links and the probability of a random network fault.
+    /// Parses the links and the probability of a fault that affects messages at random, such as
+    /// message loss.
     fn random_fault(&mut self, rule: impl FnOnce(u32) -> LinkRule) -> Result<Operation, GrammarError> {
         let links = self.links()?;
         Ok(Operation::Link { links, rule: rule(self.chance()?) })

@@ -83,7 +83,7 @@ pub(super) const HELP: &[(&str, &str)] = &[
     ("quit", "stop all nodes and exit; an attached cluster keeps running"),
 ];
 
-/// The verbs whose argument is a state machine command or query.
+/// `SUBMIT` takes a state machine command as its argument, and `READ` takes a query.
 pub(super) const SUBMIT: &str = "submit";
 pub(super) const READ: &str = "read";
 

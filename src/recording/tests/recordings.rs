@@ -21,8 +21,8 @@ use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 use crate::tui::state::State;
 
-/// Returns the view at time `tenth` * 100 ms. Each follower crashes at the second that equals its
-/// ID.
+/// Returns the view after `tenth` tenths of a second. The followers crash one by one: n1 after one
+/// second, n2 after two, and so on.
 fn at(tenth: u64) -> ClusterView {
     let mut view = views::healthy(5);
     view.now_us = tenth * 100_000;
@@ -39,8 +39,8 @@ fn crash(node: u64) -> ClusterEvent {
     ClusterEvent { number: node, at_us: node * 1_000_000, kind }
 }
 
-/// Records a view every 100 ms, `tenths` in total. Also records an event 50 ms before each of the
-/// seconds 1 to 5.
+/// Records `tenths` views, 100 ms apart. Also records up to five events, at 0.95 s, 1.95 s and so
+/// on.
 fn recorder(max_bytes: usize, tenths: u64) -> SessionRecorder {
     let mut recorder = SessionRecorder::new(max_bytes);
     for tenth in 0..tenths {
@@ -239,8 +239,8 @@ fn each_simulation_branch_keeps_its_events() {
     branch(&mut state, "other");
     assert!((1..all).contains(&state.events.lines.len()));
     assert!(state.events.lines.iter().all(|line| line.at_us <= middle_us));
-    // Switching branches removed lines, so a new line leaves a gap in the serial numbers. Lookup by
-    // serial number must still work.
+    // The branch switch removed event lines, so the serial number of the next line follows a gap.
+    // Lookup by serial number must still work.
     let line = state.events.lines[0].clone();
     state.events.push(EventLine { routine: None, ..line });
     assert!(state.events.lines.iter().all(|line| state.events.line(line.serial) == Some(line)));

@@ -71,8 +71,8 @@ impl AlarmLog {
             messages.push((alarm.node, format!("alarm {} raised: {}", self.last_number, alarm.text)));
             self.known.push((Alarm { number: self.last_number, since_us: now_us, ..alarm }, real_us));
         }
-        // A `Diverged` alarm gets no grace period once it is no longer reported, because new
-        // evidence may point to a different member.
+        // Clear a `Diverged` alarm as soon as it is no longer reported, because new evidence may
+        // point to a different member.
         let grace_us =
             |alarm: &Alarm| if matches!(alarm.kind, AlarmKind::Diverged { .. }) { 0 } else { CLEAR_AFTER_US };
         for (cleared, _) in self.known.extract_if(.., |(alarm, seen)| real_us.saturating_sub(*seen) > grace_us(alarm)) {

@@ -18,15 +18,16 @@ use crate::raft::{Epoch, NodeId};
 use crate::util::text::Untrusted;
 use crate::util::units;
 
-/// How long each `Arm` request unlocks a cluster that the console started. The request is renewed
-/// after half this time.
+/// How long each `Arm` request permits changes, if the console started the cluster. The request is
+/// renewed after half this time.
 const LOCAL_ARM_DURATION: Duration = Duration::from_mins(50);
 
 /// Tracks the access that the user has unlocked with `arm`.
 #[derive(Default)]
 pub(super) struct Arming {
     current: Option<Armed>,
-    /// The epoch and time at which each node was last sent an `Arm` request.
+    /// The last `Arm` request sent to each node: the node's epoch (start count) then, and the time
+    /// of sending.
     sent: BTreeMap<NodeId, (Epoch, Instant)>,
 }
 
@@ -101,7 +102,8 @@ impl Hub {
         Progress::Pending
     }
 
-    /// Sends `Arm` to the nodes that have restarted, are new, or need a renewal.
+    /// Sends an `Arm` request, which unlocks changes, to each node that is new, has restarted, or
+    /// is due for a renewal.
     pub(super) fn renew_arming(&mut self) {
         let now = self.clock.now();
         if self.arming.current.as_ref().is_some_and(|armed| armed.until <= now) {

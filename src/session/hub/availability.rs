@@ -59,8 +59,8 @@ pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
     }
 }
 
-/// Returns a possible reason why no leader is found: a node refuses this client, or a node's peers
-/// refuse its data directory.
+/// Returns a refusal that may explain why no leader was found. Either a node has refused this
+/// client, or a node's data directory was rejected by its peers.
 pub(super) fn refusal(view: &ClusterView) -> Option<String> {
     let denied = view.nodes.iter().find_map(|node| match (&node.run_state, node.connection.as_ref()?.failure?) {
         (RunState::Unreachable { reason, .. }, ConnectFailure::Denied) => {

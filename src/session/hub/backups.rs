@@ -56,7 +56,8 @@ pub enum BackupError {
     /// No node provided a backup.
     #[error("{0}")]
     Refused(Refused),
-    /// The file exists, must not be overwritten, and is not a backup of the current state.
+    /// The file already exists and may not be overwritten. It does not hold a backup of the current
+    /// state.
     #[error("the file already exists")]
     Exists,
     /// The file cannot be written.

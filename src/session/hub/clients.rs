@@ -74,8 +74,8 @@ enum Deadline {
 }
 
 impl Deadline {
-    /// Returns the time of the next check: one interval from now, or a real-time deadline if that
-    /// is sooner.
+    /// Returns when to check this deadline next. That is after `interval`, or at the deadline
+    /// itself if it is in real time and comes sooner.
     fn next_check(self, now: Instant, interval: Duration) -> Instant {
         match self {
             Self::Real(at) if at > now => at.min(now + interval),
@@ -142,7 +142,7 @@ impl Clients {
         }
     }
 
-    /// From now on, leaves it to the nodes to encode the user's commands and to decode the replies.
+    /// Makes the nodes, instead of this console, encode the user's commands and decode the replies.
     pub(super) fn enable_translation(&self) {
         self.shared.translates.store(true, Ordering::Relaxed);
     }
@@ -424,8 +424,9 @@ impl Clients {
 
     /// Sends a request to one node, without retrying.
     ///
-    /// If `may_redirect` is set, stops waiting when a node other than `node` and `before` becomes
-    /// leader. It does so only if the request is still unsent or is safe to repeat.
+    /// If `may_redirect` is set, stops waiting for the reply when a new leader appears. A leader is
+    /// new if it is neither `node` nor `before`. The wait ends early only if the request is still
+    /// unsent or is safe to repeat.
     async fn send_once(
         &self,
         node: NodeId,
@@ -442,7 +443,8 @@ impl Clients {
         let silent = |reason: String| Err(RequestError { was_sent: true, message: reason });
         let mut pending = handle.send(request.clone(), None);
         loop {
-            // One timer covers all the checks below, because most replies arrive before it fires.
+            // Most replies arrive before any of the checks below is due, so the checks share one
+            // timer.
             tokio::select! {
                 biased;
                 answered = &mut pending => return answered,
@@ -466,8 +468,8 @@ impl Clients {
         }
     }
 
-    /// Returns a reason if the node `via` is known to be unavailable. Without `via`, returns a
-    /// reason if no leader can be elected.
+    /// Returns why a request cannot be served, if that is already known. With `via`, checks whether
+    /// that node is gone. Otherwise, checks whether a leader can be elected.
     fn unavailable_reason(&self, via: Option<NodeId>) -> Option<String> {
         let view = self.shared.view.borrow();
         match via {
@@ -619,8 +621,8 @@ impl RequestState {
                 ClientOutcome::Unknown { reason: "the node sent an unexpected response".into() }
             }
             Err(error) if error.was_sent && !self.is_read => ClientOutcome::Unknown { reason: error.message.into() },
-            // The request definitely had no effect, so even a write can be retried like a failed
-            // read.
+            // The request was a read or was never sent, so it had no effect. `ReadFailed` marks it
+            // as safe to retry, even if it is a write.
             Err(error) => ClientOutcome::ReadFailed { reason: error.message.into() },
         }
     }

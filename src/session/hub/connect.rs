@@ -22,8 +22,8 @@ const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(300);
 const UNLISTED_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Hub {
-    /// Connects to the fallback addresses, unless a primary address promptly reports the
-    /// membership.
+    /// Waits briefly for any existing connection to report the membership. If none does, connects
+    /// to the `fallback` addresses.
     pub(crate) async fn fall_back_to(&mut self, fallback: &[String]) {
         while !fallback.is_empty() && self.clock.now() < self.started + STRAGGLER_TIMEOUT {
             self.clock.sleep_until(self.clock.now() + Duration::from_millis(20)).await;
@@ -69,8 +69,8 @@ impl Hub {
         }
     }
 
-    /// Waits briefly for most endpoints to agree, so that the fastest one does not decide which
-    /// cluster is shown.
+    /// Waits briefly until most endpoints report the same cluster. Otherwise the fastest endpoint
+    /// would decide which cluster is shown.
     async fn choose_cluster(&mut self) {
         let given = self.launcher.addresses();
         let began = self.clock.now();
@@ -79,9 +79,9 @@ impl Hub {
             let (agreeing, listed) =
                 all.iter().map(|node| other_clusters::support(node, all)).max().unwrap_or_default();
             let limit = if listed < all.len() { UNLISTED_TIMEOUT } else { STRAGGLER_TIMEOUT };
-            // With more endpoints than members, some polled servers may not be members. They must
-            // respond before an alarm can be raised for them. Wait for them here, because later
-            // steps wait only for members.
+            // With more endpoints than members, some polled servers may not be members. An alarm
+            // about such a server can be raised only after it responds. Wait for it here, because
+            // from now on the session waits only for members.
             let awaits_outsider = listed < all.len() && all.iter().any(|node| node.polled().is_some());
             if (agreeing > all.len() / 2 && !awaits_outsider) || self.clock.now() >= began + limit {
                 break;

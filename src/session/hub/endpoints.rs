@@ -4,8 +4,8 @@ use super::nodes::Node;
 use crate::model::exchange::ConnectionState;
 use crate::model::{Alarm, AlarmKind, Cause, ConnectFailure, EngineInfo, NodeView, Repair, RunState};
 
-/// Fills in the `IndirectEvidence` of an unreachable member. It records the peers' contact with the
-/// member, and whether the console expects to reach the member at all.
+/// Fills in the `IndirectEvidence` of an unreachable member. The evidence says whether peers are in
+/// contact with the member, and whether the console expects to reach it at all.
 pub(super) fn add_indirect_evidence(member: &mut NodeView, open: &[Node], listed: &[String]) {
     let (RunState::Unreachable { reason, .. }, Some(reach), Some(_)) =
         (&mut member.run_state, &mut member.connection, &member.label)
@@ -33,8 +33,8 @@ pub(super) fn alarms(open: &[Node], listed: &[String], leader: Option<&Node>, en
         let endpoints = open.iter().filter(|node| listed.contains(&node.address));
         return endpoints.filter_map(|endpoint| outside(endpoint, leader, open, engine)).collect();
     }
-    // With a member list, problems are reported per member. The alarms below name an address
-    // instead, and are needed only without that list.
+    // If the members are known, problems are reported per member. The alarms below name an address
+    // instead, so they are needed only while the members are unknown.
     if open.iter().any(|node| node.configuration().is_some() && node.id().is_some()) {
         return Vec::new();
     }
@@ -63,7 +63,8 @@ fn outside(endpoint: &Node, leader: &Node, open: &[Node], engine: &EngineInfo) -
     let all_respond =
         leader.members().all(|member| open.iter().any(|node| node.is_live() && node.id() == Some(member.id)));
     let (cause, text) = match &endpoint.snapshot.connection {
-        // It is normal for a server not to run Raft, or to have no replica of this group.
+        // Raise no alarm for a server that does not run Raft, or has no replica of this group. Both
+        // are normal.
         ConnectionState::Lost {
             failure: Some(ConnectFailure::Reported(Cause::ReplicaStopped | Cause::NoRaft)),
             ..

@@ -57,7 +57,7 @@ impl EventStream {
 
     /// Counts lost events, and leaves a gap in the event numbers for them.
     pub(super) fn record_missed(&mut self, count: u64) {
-        // The count comes from a node, so limit it to keep the event numbers from overflowing.
+        // A node could report any `count`. Limit it, so that the event numbers cannot overflow.
         let count = count.min(u64::from(u32::MAX));
         self.missed = self.missed.saturating_add(count);
         self.last_number = self.last_number.saturating_add(count);

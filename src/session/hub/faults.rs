@@ -21,14 +21,14 @@ use crate::raft::{Epoch, NodeId};
 use crate::session::member::MemberState;
 use crate::transport::faults::Rules;
 
-/// The lease duration of a fault without a time limit. The session keeps renewing the lease.
+/// How long a node keeps a fault that has no time limit. The session keeps renewing this lease.
 pub(super) const RENEWED_LEASE: Duration = Duration::from_mins(1);
 
 /// The delay before a fault is resent to a node that did not accept it.
 const RETRY_DELAY: Duration = Duration::from_secs(3);
 
-/// How long a node may take to list a fault that it has accepted. After that, a fault that is
-/// missing from its reports is assumed to be healed.
+/// How long an accepted fault may take to appear in the node's reports. If the fault is missing
+/// after that, it is assumed to be healed.
 const REPORT_GRACE: Duration = Duration::from_secs(2);
 
 /// The maximum number of link rules that are listed in a fault's description.
@@ -107,7 +107,8 @@ impl InjectedFault {
         self.placed.insert(node, Lease { epoch, at: now, until: now + self.lease(now), is_accepted });
     }
 
-    /// Returns whether the fault must be installed or renewed on this incarnation of a node.
+    /// Returns whether the fault must be installed or renewed on `node`. A new `epoch` means that
+    /// the node has restarted and needs the fault again.
     fn is_due(&self, node: NodeId, epoch: Epoch, now: Instant) -> bool {
         let Some(placed) = self.placed.get(&node).filter(|placed| placed.epoch == epoch) else { return true };
         if !placed.is_accepted {
@@ -223,8 +224,8 @@ impl InjectedFaults {
         due
     }
 
-    /// Schedules the faults of resumed nodes for reinstallation, because leases can expire during a
-    /// pause.
+    /// Schedules the faults on resumed nodes to be installed again. A paused node cannot renew its
+    /// faults, so they may have expired.
     pub(super) fn schedule_reinstall(&mut self, was_paused: impl Fn(NodeId) -> bool) {
         for fault in &mut self.all {
             fault.placed.retain(|node, _| !was_paused(*node));
@@ -285,8 +286,8 @@ impl InjectedFaults {
         })
     }
 
-    /// Forgets older faults that are identical to fault `number`, and returns the leases to remove
-    /// from the nodes.
+    /// Forgets older faults that are identical to fault `number`. Returns the `(node, fault
+    /// number)` pairs that must still be removed from the nodes.
     pub(super) fn remove_duplicates(&mut self, number: u64) -> Vec<(NodeId, u64)> {
         let Some(newest) = self.get(number).cloned() else { return Vec::new() };
         let same = |fault: &mut InjectedFault| {
@@ -375,7 +376,8 @@ pub(super) fn affected_nodes(rules: &[(Links, LinkRule)]) -> BTreeSet<NodeId> {
 /// The faults that the nodes report, deduplicated for display.
 #[derive(Debug, Default)]
 pub(super) struct ReportedFaults {
-    /// Maps each fault's `(session, number)` to its display number and the time it was first seen.
+    /// Maps a fault's ID to the number shown to the user and the time the fault was first seen. The
+    /// ID consists of a session and that session's own number for the fault.
     seen: BTreeMap<(u128, u64), (u64, u64)>,
     last_number: u64,
     active: Vec<ActiveFault>,

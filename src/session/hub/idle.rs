@@ -1,7 +1,8 @@
 //! Reduces the update rate of an idle cluster from twenty views per second to one.
 //!
-//! Any event, lost connection or operation restores the full rate immediately. All nodes are polled
-//! just before each idle view, so its reports are as fresh as those in any other view.
+//! Any event, lost connection or operation restores the full rate immediately. While the cluster is
+//! idle, the hub polls all nodes just before it publishes a view. The reports in that view are
+//! therefore as fresh as at the full rate.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +23,7 @@ const IDLE_VIEW_INTERVAL_US: u64 = 1_000_000;
 const IDLE_REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// How long to wait for the nodes' states after polling them.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
-/// The interval between checks for the requested node states.
+/// How often to check whether the polled nodes have replied.
 const POLL_INTERVAL: Duration = Duration::from_millis(3);
 /// The interval between views of a quiet cluster that runs slower than real time. Views are still
 /// needed to animate its timers and heartbeats.
@@ -39,7 +40,8 @@ impl Hub {
         if is_quiet { QUIET_DEMO_INTERVAL } else { VIEW_INTERVAL }
     }
 
-    /// If the cluster is idle, returns a future for each node that resolves on new activity.
+    /// If the cluster is idle, returns one future per node. Each future resolves when its node
+    /// shows new activity.
     fn wakeups_if_idle(&mut self) -> Option<Vec<BoxFuture<'static, ()>>> {
         let is_busy = self.pending.prevents_idle() || self.continuations.has_in_flight();
         if is_busy || !self.config.follow_events || self.clock.now() < self.busy_at + IDLE_AFTER {
@@ -77,7 +79,7 @@ impl Hub {
         request
     }
 
-    /// Asks all nodes for their states, and waits for them.
+    /// Asks all nodes for their states, and waits for the replies.
     async fn refresh(&mut self) {
         self.nodes.poll(self.clock.now());
         let nodes = self.nodes.all();

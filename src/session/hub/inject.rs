@@ -35,15 +35,16 @@ const CUT: LinkRule = LinkRule::Cut { kind: None };
 /// A fault that is about to be injected.
 struct NewFault {
     spec: FaultSpec,
-    /// The nodes as the user specified them.
+    /// The affected nodes as the user named them, such as `leader` or `all`.
     target: Target,
     /// Whether the fault replaces all existing link cuts.
     replaces_cuts: bool,
     done: String,
 }
 
-/// Returns whether a node refused a fault because it has not received `Arm` yet. This happens to a
-/// local node that has just started. It will soon be sent `Arm` and then the fault.
+/// Returns whether a node refused a fault because no `Arm` request has unlocked it yet. This
+/// happens to a local node that has just started. The hub will soon send it `Arm`, and then the
+/// fault.
 const fn is_not_armed((_, answer): &(NodeId, ReplyResult)) -> bool {
     matches!(answer, Ok(ControlReply::Refused { code: RefusalCode::NotArmed, .. }))
 }
@@ -81,8 +82,8 @@ impl Hub {
 
     /// Returns the link rules that the nodes report.
     ///
-    /// In a cluster that the console started, only this session adds rules. Rules that the session
-    /// has healed are therefore filtered out of stale reports.
+    /// A stale report may still list a rule that has been healed. If the console started the
+    /// cluster, this session knows every active rule, so it filters the healed ones out.
     pub(super) fn links(&self, states: &[Arc<MemberState>]) -> Vec<LinkState> {
         let healed_at = self.faults.healed_at().filter(|_| self.capabilities.owns_cluster);
         let mut links = Vec::new();
@@ -354,8 +355,8 @@ impl Hub {
         self.send_all(self.heal_crashed(requests), REQUEST_TIMEOUT)
     }
 
-    /// Sends the heal requests for crashed local nodes, and returns the other requests. A crashed
-    /// in-process node must be healed too, because its links and disk keep their faults.
+    /// Sends those `requests` that are addressed to crashed local nodes, and returns the rest. A
+    /// crashed in-process node must be healed too, because its links and disk keep their faults.
     fn heal_crashed(&self, mut requests: Vec<AddressedRequest>) -> Vec<AddressedRequest> {
         let is_own = !self.launcher.nodes().is_empty();
         for (node, request, _) in requests.extract_if(.., |(node, ..)| is_own && !self.launcher.is_alive(*node)) {
@@ -392,8 +393,8 @@ impl Hub {
         Ok(self.apply(id, requests, changed, format!("{links} is healed")))
     }
 
-    /// Sends the requests in `first`, then heals and reinstalls the modified faults. Answers the
-    /// operation with `done` when all nodes have confirmed.
+    /// Sends the requests in `first`. Then heals the faults in `changed`, and installs their new
+    /// versions. When all nodes have confirmed, answers the operation with the message `done`.
     fn apply(
         &mut self,
         id: OperationId,
@@ -413,7 +414,8 @@ impl Hub {
         }
         let healed = self.send_all(heal, REQUEST_TIMEOUT);
         self.spawn_then(healed, move |hub, healed: Replies| {
-            // Reinstall faults only after healing, so that the heal requests cannot remove them.
+            // Install the changed faults only after the heal requests are done, which could
+            // otherwise remove them again.
             let sent = hub.send_all(install, REQUEST_TIMEOUT);
             hub.spawn_then(sent, move |hub, replies: Replies| {
                 let refused = [refusals(&healed), refusals(&replies)].concat();

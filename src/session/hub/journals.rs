@@ -91,8 +91,8 @@ impl Hub {
     /// Returns the journal events that occurred after the session started but before the node was
     /// connected, such as the node's startup and the first election.
     fn missed_events(&self, part: &JournalPart) -> Vec<(u64, ClusterEventKind)> {
-        // Only a local cluster can run at a pace other than `Pace::REAL`. The session misses none
-        // of its events.
+        // A pace other than `Pace::REAL` implies a local cluster, and the session misses no events
+        // of such a cluster.
         if !self.config.follow_events || self.real_us() >= STARTUP_WINDOW_US || self.launcher.info().pace != Pace::REAL
         {
             return Vec::new();
@@ -115,9 +115,9 @@ impl Hub {
                 for (at_us, kind) in self.missed_events(&part) {
                     self.emit_at(at_us, kind);
                 }
-                // Estimate the local time at which the node read its clock. That was between the
-                // request and now. If the node's reading falls in that range, assume that the two
-                // clocks agree.
+                // Estimate the local time at which the node read its own clock. It did so between
+                // `requested_unix_us` and now. If the node's reading falls in that range, assume
+                // that the two clocks agree.
                 let read_unix_us = part.now_unix_us.max(requested_unix_us).min(self.clock.unix_us());
                 self.publisher.history_mut().add_journal(node, *part, read_unix_us, self.journals.began_unix_us);
             }

@@ -37,8 +37,8 @@ impl fmt::Display for LoadCount {
 
 /// A running load generator, which stops when dropped.
 pub(super) struct Load {
-    /// The operation that started the load. If the load has a duration, the operation is answered
-    /// when the load ends.
+    /// The operation that started the generator. If the generator has a time limit, the operation
+    /// is answered when it stops.
     id: OperationId,
     per_second: u32,
     until_us: Option<u64>,

@@ -20,8 +20,8 @@ use crate::raft::{ChangeRefusal, Configuration, Index, MemberChange, NodeId};
 use crate::session::clock::SessionClock;
 use crate::transport::address::is_same;
 
-/// The timeout for one step of a membership change. A new node may need to download the whole
-/// state.
+/// The timeout for one step of a membership change. It is long because a new node may need to
+/// download the whole state.
 const STEP_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// How long a membership change is retried while no leader is working on it. This allows time for
@@ -31,8 +31,8 @@ const NO_PROGRESS_TIMEOUT: Duration = Duration::from_secs(20);
 /// The delay between attempts at a membership change.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// The delay between attempts while the leader is working on the change. It is long because each
-/// attempt adds a line to the audit log.
+/// The delay between requests for a membership change that the leader is already working on. The
+/// delay is long because each request adds a line to the audit log.
 const IN_PROGRESS_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 impl Hub {
@@ -116,7 +116,8 @@ impl Hub {
             .map_err(|reason| Refused::new(RefusalCode::Unsupported, reason))?;
         let Some(MemberChange::Add { address, .. }) = first.first_mut() else { return Ok(()) };
         match started {
-            // The launcher's address overrides any address that the user typed.
+            // The launcher started the node, so use the address that it chose instead of any that
+            // the user typed.
             Some(known) => *address = known,
             None if address.is_empty() => {
                 let reason = format!(
@@ -169,8 +170,8 @@ async fn execute_plan(
     Ok(())
 }
 
-/// Waits until a leader reports the wanted membership as committed, in case an earlier attempt is
-/// still in progress.
+/// Waits until a leader reports that the `wanted` membership is committed. An earlier attempt at
+/// the change may still be in progress.
 async fn confirm(
     wanted: &Configuration,
     mut views: watch::Receiver<Arc<ClusterView>>,
@@ -228,8 +229,8 @@ impl Step {
             };
             let is_in_progress = reason == FailureReason::ChangeInProgress;
             let reason = reason.to_string();
-            // If this step promotes a node, the change in progress may be our own, started by an
-            // earlier attempt that was interrupted.
+            // The leader may report that a change is already in progress. If we are promoting a
+            // node, that change may be our own, from an earlier attempt that was interrupted.
             maybe_applied |=
                 is_in_progress && self.changes.iter().any(|change| matches!(change, MemberChange::Promote(_)));
             if is_in_progress && !maybe_applied {
@@ -287,8 +288,8 @@ impl Step {
     }
 }
 
-/// Returns the error for a failed step. The outcome is unknown if any attempt may have reached a
-/// log.
+/// Returns the error for a failed step of a membership change. If `maybe_applied` is set, an
+/// attempt may have reached a node's log, so the outcome is unknown.
 fn failure(reason: String, maybe_applied: bool) -> Refused {
     if maybe_applied {
         Refused::unknown(format!("{reason}; the change may still take effect: see `status`, or run the command again"))

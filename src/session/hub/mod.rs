@@ -87,8 +87,7 @@ pub enum FaultDuration {
     Default,
     /// Faults last for the given duration.
     Fixed(Duration),
-    /// Faults are healed when the CLI command exits. They last no longer than they would with
-    /// `Default`.
+    /// Faults last as long as with `Default`, or until the CLI command exits if that is sooner.
     UntilExit,
 }
 
@@ -226,8 +225,9 @@ impl Hub {
                 next_tick = (next_tick + self.view_interval()).max(self.clock.now());
             }
             tokio::select! {
-                // Polling the branches in a fixed order keeps simulated runs deterministic. This
-                // `select!` runs after every tick, so overdue ticks cannot starve the requests.
+                // Polling the branches in a fixed order keeps simulated runs deterministic.
+                // Requests are checked here between any two ticks, so they are served even when
+                // ticks are overdue.
                 biased;
                 Some(continuation) = self.continuations.recv() => continuation(&mut self),
                 request = receiver.recv() => match request {

@@ -28,8 +28,8 @@ pub(super) struct Node {
     pub(super) handle: Arc<dyn NodeHandle>,
     /// The node's state as of the last poll.
     pub(super) snapshot: MemberSnapshot,
-    /// The node's epoch, and how many microseconds the session's clock is ahead of the node's clock
-    /// in that epoch.
+    /// The node's epoch (start count), and how far the session's clock is ahead of the node's, in
+    /// microseconds. The offset is valid only for that epoch.
     ahead_us: Option<(Option<Epoch>, i64)>,
 }
 
@@ -59,8 +59,8 @@ impl Node {
     }
 
     pub(super) fn id(&self) -> Option<NodeId> {
-        // A shared address may lead to several members. If its connection fails, return no ID, so
-        // that the member that last responded there is not blamed.
+        // A shared address may lead to several members. Return no ID once its connection has
+        // failed. Otherwise the failure would be blamed on whichever member last responded there.
         self.snapshot.identity.as_ref().map(|identity| identity.node).filter(|_| self.is_live() || !self.is_shared())
     }
 
@@ -177,7 +177,7 @@ impl Nodes {
         self.members.keys().copied().filter_map(handle).collect()
     }
 
-    /// Returns a precondition that holds while the node keeps its current epoch, term and role.
+    /// Returns a precondition built from the node's current epoch (start count), term and role.
     pub(super) fn precondition(&self, node: NodeId) -> Option<Precondition> {
         let report = self.live(node)?.snapshot.report()?;
         Some(Precondition { epoch: report.epoch, term: report.term?, role: report.role? })
@@ -193,7 +193,7 @@ impl Nodes {
     }
 
     /// Returns the newest reported configuration. Before the first report, all nodes count as
-    /// voters. If the reports contain no configuration, it is unknown.
+    /// voters. If the reports contain no configuration, returns `Configuration::unknown()`.
     pub(super) fn configuration(&self, all: &[NodeView]) -> Configuration {
         let lacks_configuration =
             |node: &Node| node.snapshot.report().is_some_and(|report| report.configuration.is_none());
@@ -231,7 +231,8 @@ impl Nodes {
         }
         // Old handshakes and lagging nodes may still list members that have been removed.
         let configuration = self.configuration.clone().unwrap_or_else(Configuration::unknown);
-        // An external engine's server that has never joined the cluster is not a member.
+        // In an external engine, a server may respond without ever having joined. Count it as a
+        // member only if the configuration lists it.
         let is_polled = self.open.iter().any(|node| node.polled().is_some());
         let is_outside = |id| {
             configuration.has_removed(id)
@@ -279,8 +280,9 @@ impl Nodes {
         self.choose_reporter();
     }
 
-    /// Chooses the one node that reports applied commands. The leader is preferred because it
-    /// applies them first, followed by the previous choice and then any node.
+    /// Chooses the one node that reports applied commands. Prefers the leader, because it applies
+    /// them first. Without a leader, keeps the previous choice if it is still connected, or else
+    /// picks any connected node.
     fn choose_reporter(&mut self) {
         let SubscriptionLevel::Events { interval_ms } = self.detail else { return };
         let any = || self.open.iter().filter(|node| node.is_live()).find_map(Node::id);
@@ -347,8 +349,8 @@ impl Nodes {
     /// Returns alarms for the addresses that do not lead to a member of this cluster.
     pub(super) fn alarms(&self, engine: &EngineInfo) -> Vec<Alarm> {
         let attribute = |(address, (alarm, _)): (&String, &(Alarm, Instant))| {
-            // Match by ID only if the member has a label. Such members belong to external engines,
-            // whose IDs are unique across clusters. Native IDs are not.
+            // Only external engines have member IDs that are unique across clusters. So match by ID
+            // only if the member has a label, which marks it as external.
             let is_same_member = |member: &&Member| {
                 member.control_address.as_ref() == Some(address)
                     || (member.id == alarm.node && self.labels.contains_key(&member.id))
@@ -375,8 +377,9 @@ impl Nodes {
                 continue;
             }
             // A node's clock starts at zero when the node starts, so estimate its offset from the
-            // session's clock. Network delay inflates each sample, so a smaller sample replaces the
-            // estimate at once. Larger samples are blended in slowly to follow drift.
+            // session's clock. Network delay can only make a sample too large. A sample below the
+            // estimate is therefore more accurate, and replaces it at once. Larger samples are
+            // blended in slowly to follow drift.
             if let Some(state) = &node.snapshot.state {
                 let sample = now_us.cast_signed().saturating_sub(state.now_us.cast_signed());
                 let epoch = state.report.as_ref().map(|report| report.epoch);
@@ -414,8 +417,8 @@ impl Nodes {
         (events, missed)
     }
 
-    /// Returns whether any node has reported or changed its connection state since the previous
-    /// call.
+    /// Returns whether, since the previous call, any node has sent a report or any connection has
+    /// changed state.
     pub(super) fn take_changed(&mut self) -> bool {
         std::mem::take(&mut self.has_changed)
     }
@@ -569,7 +572,7 @@ impl Nodes {
     /// Returns the session's network throughput, or `None` if all nodes are in this process.
     pub(super) fn bytes_per_second(&mut self, now: Instant) -> Option<u64> {
         let bytes = self.bytes()?;
-        // The total can decrease, because closed connections no longer count.
+        // `bytes` covers only open connections, so it can decrease when one closes.
         self.traffic.add(bytes.saturating_sub(self.traffic_before));
         self.traffic_before = bytes;
         let real_us = self.since_us(now);

@@ -48,7 +48,8 @@ impl Hub {
             tracing::info!(operation = %Grammar::new(self.commands()).print(&operation), "asked");
         }
         let allowed = self.check_allowed(&operation);
-        // Scoring a forecast requires node events, which external engines do not report.
+        // Make no forecast for an external engine. Checking a forecast against the outcome requires
+        // node events, which such engines do not report.
         if allowed.is_ok() && !is_client && !self.publisher.latest().is_polled() {
             let expected = self.publisher.begin_forecast(id, &operation);
             if let Some(past) = expected {
@@ -130,7 +131,8 @@ impl Hub {
             Operation::Arm { access, duration_us, reason } => return self.arm(id, access, duration_us, reason),
             Operation::Disarm => return Ok(self.disarm(id)),
             Operation::Simulation(SimulationOperation::Step) => self.begin_step(id),
-            // In a simulation, these operations are handled before they reach the hub.
+            // A simulation handles its own operations before they reach the hub. So this cluster is
+            // not simulated.
             Operation::Simulation(_) => {
                 return Err(Refused::new(RefusalCode::Unsupported, "this operation requires a simulated cluster"));
             }
@@ -146,9 +148,9 @@ impl Hub {
         Members::new(ids, self.nodes.leader(), self.publisher.latest().members.clone())
     }
 
-    /// Returns a precondition for each of `nodes`, so that the request fails if the node's state
-    /// has changed. Returns none for `Target::All`, or for a cluster that only this console
-    /// changes.
+    /// Returns a precondition for each of `nodes`. It makes a request fail if the node's state has
+    /// changed. The map is empty for `Target::All`, and if no one but this console can change the
+    /// cluster.
     pub(super) fn preconditions(&self, target: Target, nodes: &[NodeId]) -> BTreeMap<NodeId, Precondition> {
         let nodes = if target == Target::All || self.capabilities.owns_cluster { &[] } else { nodes };
         nodes.iter().filter_map(|node| Some((*node, self.nodes.precondition(*node)?))).collect()
@@ -241,7 +243,7 @@ impl Hub {
         if pause {
             return Ok(Progress::Done(format!("{names} is paused")));
         }
-        // The nodes' fault leases may have expired during the pause.
+        // Nodes drop faults that are not renewed in time, which may have happened during the pause.
         self.faults.schedule_reinstall(|node| nodes.contains(&node));
         Ok(Progress::Done(format!("{names} resumes")))
     }

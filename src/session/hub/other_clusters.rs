@@ -12,7 +12,7 @@ fn cluster_of(node: &Node) -> Option<&Cluster> {
     node.snapshot.identity.as_ref()?.cluster.as_ref()
 }
 
-/// Returns the number of connected nodes in the same cluster as `node`, and the number of members
+/// Returns two counts by which to rank the cluster of `node`: its connected nodes, and the members
 /// that `node` lists.
 pub(super) fn support(node: &Node, all: &[Node]) -> (usize, usize) {
     let id = |node| cluster_of(node).map(|(id, _)| id);
@@ -48,11 +48,11 @@ fn has_split_off(node: &Node, all: &[Node]) -> bool {
     })
 }
 
-/// Returns whether a member's configuration shares no voter with the most commonly reported one.
-/// This detects other clusters in engines that have no cluster ID.
+/// Returns whether `node` lists none of the voters that the nodes in `all` most commonly list. In
+/// engines that have no cluster ID, this shows that it belongs to another cluster.
 fn is_outsider(node: &Node, all: &[Node]) -> bool {
     fn voters(node: &Node) -> Option<&[NodeId]> {
-        // Without a leader, the reported member list may be a guess.
+        // A node that knows no leader may report a member list that is only a guess.
         let has_leader = node.snapshot.report()?.leader.is_some() && node.snapshot.report()?.term.is_some();
         (node.is_live() && node.polled().is_some() && has_leader).then_some(node.configuration()?.voters())
     }
@@ -62,8 +62,8 @@ fn is_outsider(node: &Node, all: &[Node]) -> bool {
     usual.is_some_and(|usual| ours.iter().all(|voter| !usual.contains(voter)))
 }
 
-/// Returns an alarm if the cluster has far fewer members than the user gave addresses. This happens
-/// when one member was restored as a new cluster and the others are down.
+/// Returns an alarm if the cluster has far fewer voters than there are addresses in `given`. This
+/// happens when one member was restored as a new cluster and the others are down.
 ///
 /// The check applies only to external engines that report a single database. In other engines,
 /// small groups and recovered single-node clusters are normal.

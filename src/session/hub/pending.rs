@@ -17,8 +17,8 @@ use crate::util::units::duration;
 /// How long a status request waits for a report from a running node.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// The maximum length of a step, in microseconds of cluster time. It exceeds a typical election
-/// timeout.
+/// The most cluster time that a `step` operation lets pass, in microseconds. It exceeds a typical
+/// election timeout.
 const STEP_US_MAX: u64 = 400_000;
 
 /// The operations that are waiting for reports from the nodes.
@@ -51,7 +51,7 @@ struct Transition {
     goal: Goal,
 }
 
-/// The state that completes a crash, restart or leadership transfer.
+/// The condition that a pending crash, restart or leadership transfer waits for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Goal {
     /// The launcher is killing the nodes, which must exit by this deadline.
@@ -60,8 +60,8 @@ pub(super) enum Goal {
     Disconnected(Instant),
     /// The launcher is starting the nodes, which must be running by this deadline.
     Up(Instant),
-    /// The leader has confirmed the transfer. The new leader's report is awaited until this
-    /// deadline.
+    /// The old leader has confirmed the transfer. The hub waits until this deadline for the new
+    /// leader to report.
     Transferred(Instant),
     /// The leader has not confirmed the transfer, but a new leader may still appear by this
     /// deadline.
@@ -235,7 +235,8 @@ impl Hub {
         self.stop_clock(false);
     }
 
-    /// Returns whether a step is in progress and any of the events would be shown to the user.
+    /// Returns whether `events` complete a pending `step` operation. Any event that is shown to the
+    /// user does.
     pub(super) fn ends_step(&self, events: &[ClusterEvent]) -> bool {
         !self.pending.steps.is_empty() && events.iter().any(|event| narrate::describe_event(event).is_some())
     }

@@ -47,7 +47,8 @@ impl Continuations {
         self.receiver.is_empty()
     }
 
-    /// Returns whether any background request is still running. Each holds a clone of the sender.
+    /// Returns whether any background request is still running. Each such request holds a clone of
+    /// `sender`, so this counts the clones.
     pub(super) fn has_in_flight(&self) -> bool {
         self.sender.strong_count() > 1
     }

@@ -154,7 +154,8 @@ impl Hub {
                 self.emit(ClusterEventKind::Note { node, note });
             }
             let text = format!("{evidence}: this is a safety violation; stop the cluster and keep its disks and logs");
-            // A violation is never cleared, so its alarm bypasses the alarm log.
+            // Add the alarm directly to the view. A violation is never cleared, so the alarm log
+            // need not track it.
             view.alarms.push(Alarm {
                 since_us: *at_us,
                 ..Alarm::of_kind(node, AlarmKind::Violation { evidence: evidence.clone() }, text)

@@ -62,8 +62,8 @@ pub(super) enum Assignment {
     NotOpen,
 }
 
-/// A command's sequence number. The nodes cache the command's reply while this value lives. Once it
-/// is dropped, a later command tells them to discard the reply.
+/// A command's sequence number. The nodes cache the command's reply for as long as this `Sequence`
+/// exists. After it is dropped, a later command tells the nodes to discard the reply.
 pub(super) struct Sequence {
     session: Arc<ClientSession>,
     stamp: Stamp,
@@ -113,7 +113,7 @@ impl ClientSessions {
 }
 
 impl Sequence {
-    /// Returns the request to send on every attempt of the command.
+    /// Builds the request for `command`. Every retry must send this same request.
     pub(super) fn request(&self, command: Bytes) -> ControlRequest {
         ControlRequest::InSession(SessionRequest::Submit { stamp: self.stamp, command })
     }

@@ -8,7 +8,7 @@ use crate::util::units::clock;
 /// The width of a timestamp, including the trailing space.
 const TIME_WIDTH: u16 = 10;
 
-/// Two branches of a simulation, from the moment at which they differ.
+/// The events of two simulation branches, starting where the branches first differ.
 #[derive(Clone, Debug, Default)]
 pub struct BranchComparison {
     pub names: [String; 2],

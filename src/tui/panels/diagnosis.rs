@@ -12,7 +12,7 @@ use crate::tui::widgets::text::{Span, sanitize};
 /// The state of the Why page.
 #[derive(Clone, Debug, Default)]
 pub struct DiagnosisPanel {
-    /// The subject of the page from which the user opened the Why page.
+    /// If the user opened the Why page from another page, the subject of that other page.
     topic: Option<Topic>,
 }
 
@@ -27,8 +27,8 @@ pub(crate) fn open(state: &mut State) {
     state.mode = InputMode::Detail { of: Detail::Why, scroll: 0 };
 }
 
-/// Returns the two topics of the Why page. The first is always writes. The second is the node,
-/// entry or page that the user was viewing.
+/// Returns the two topics of the Why page. The first is always `Topic::Writes`. The second is the
+/// node, entry or page that the user was viewing.
 pub(crate) fn topics(state: &State) -> [Topic; 2] {
     let node = Topic::Node(Target::Node(state.panels.nodes.selected()));
     let entry = log::marked_entry(state).filter(|_| state.layout.focus() == Pane::Log).map(Topic::Entry);

@@ -1,7 +1,8 @@
-//! Dialogs for arming, for confirming dangerous operations, and for quitting with active faults.
+//! Dialogs for unlocking changes (`arm`), for confirming dangerous operations, and for quitting
+//! with active faults.
 //!
 //! The most damaging choice is never the default. The input field and the cancel hint stay visible
-//! at every size that shows panes.
+//! in any terminal that is large enough to show panes.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Constraint::{Fill, Length};
@@ -44,7 +45,7 @@ const LABEL_WIDTH: usize = 9;
 /// An open dialog.
 #[derive(Clone, Debug)]
 pub enum Dialog {
-    /// Asks for the access level, reason and duration for arming the session.
+    /// Asks for the access level, reason and duration with which to unlock changes to the cluster.
     Arm(ArmForm),
     /// Offers a fixed set of choices.
     Pick(ChoiceDialog),
@@ -56,11 +57,11 @@ pub enum Dialog {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Field {
-    /// The access level: operate or drill.
+    /// The access level: `Access::Operator` or `Access::Chaos`.
     Access,
     /// The reason, kept in the audit log.
     Reason,
-    /// The time after which the session is disarmed.
+    /// The time after which the session becomes read-only again.
     Time,
 }
 
@@ -69,7 +70,7 @@ impl Field {
     pub(crate) const ALL: [Self; 3] = [Self::Access, Self::Reason, Self::Time];
 }
 
-/// The form for arming the session.
+/// The form for `arm`, which unlocks changes to the cluster for a limited time.
 #[derive(Clone, Debug)]
 pub struct ArmForm {
     /// The requested access level.
@@ -97,7 +98,7 @@ impl Default for ArmForm {
 /// The question that a choice dialog asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Question {
-    /// Whether to disarm the session.
+    /// Whether to make the session read-only again.
     Disarm,
     /// Whether to quit although faults are active.
     Quit,
@@ -179,7 +180,8 @@ pub struct Confirm {
     pub opened_ms: u64,
 }
 
-/// Opens the dialog for arming, or for disarming if the session is already armed.
+/// Opens the dialog that unlocks changes to the cluster (`arm`). If they are already unlocked,
+/// offers to lock them again.
 pub(crate) fn open_arm(state: &mut State) {
     match state.view.session.mode {
         SessionMode::Owner => {
@@ -198,8 +200,8 @@ fn open_choice(state: &mut State, question: Question) {
     state.toast = None;
 }
 
-/// Returns whether `operation` may need confirmation. That applies only to attached clusters that
-/// would accept the operation.
+/// Returns whether `operation` may need confirmation. It may only if the cluster is attached and
+/// the session is currently allowed to run the operation.
 fn may_need_confirmation(view: &ClusterView, operation: &Operation) -> bool {
     view.session.hosting == Hosting::Attached && view.session.mode.allows(policy::required_for(operation).armed_for())
 }
@@ -246,7 +248,7 @@ pub(crate) fn confirm(state: &mut State, operation: &Operation) -> bool {
     true
 }
 
-/// Opens the dialog in which the user types `impact.wants`.
+/// Opens the dialog in which the user confirms `operation` by typing `impact.confirmation`.
 pub(crate) fn open_confirm(state: &mut State, operation: Operation, impact: Impact) {
     let typed = Input::default();
     let drill = None;
@@ -281,8 +283,8 @@ pub(crate) fn ignores_input(state: &State) -> bool {
         InputMode::Dialog(Dialog::Pick(pick)) => pick.opened_ms,
         InputMode::Dialog(Dialog::Preview(preview)) => preview.opened_ms,
         InputMode::Dialog(Dialog::Confirm(confirm)) => confirm.opened_ms,
-        // The arm dialog needs no guard. A stray key cannot submit it, because the user must type a
-        // reason and press Enter.
+        // The `Arm` dialog need not ignore early keys. A stray key cannot submit it, because the
+        // user must type a reason and press Enter.
         InputMode::Dialog(Dialog::Arm(_))
         | InputMode::Browse
         | InputMode::Prompt(_)
@@ -345,7 +347,8 @@ fn move_focus(arm: &mut ArmForm, action: DialogAction) {
     arm.error = None;
 }
 
-/// Toggles between operate and drill access, if the other level is available.
+/// Switches the form between `Access::Operator` and `Access::Chaos`, if the session may use the
+/// other level.
 fn toggle_access(arm: &mut ArmForm, view: &ClusterView) {
     let other = if arm.access == Access::Chaos { Access::Operator } else { Access::Chaos };
     if view.session.arm_error(other).is_none() {
@@ -370,7 +373,8 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
     let InputMode::Dialog(Dialog::Arm(arm)) = &mut state.mode else { return Vec::new() };
     let reason = arm.reason.value().trim().to_owned();
     if reason.is_empty() {
-        // Enter in the first field moves on to the reason without showing an error.
+        // Move to the empty reason field. Show no error if the user pressed Enter in the access
+        // field, which comes before it.
         let was_prompted = arm.field != Field::Access;
         arm.field = Field::Reason;
         arm.error = was_prompted.then(|| String::from("enter a reason: every node keeps it in its audit log"));
@@ -487,7 +491,8 @@ pub(crate) fn edit(state: &mut State, key: Key) {
             arm.error = None;
             match (arm.field, key.code) {
                 (Field::Access, KeyCode::Left | KeyCode::Right) => toggle_access(arm, &state.view),
-                // Text typed in the access field is meant for the reason field.
+                // The access field takes no text. If the user starts typing there, move to the
+                // reason field.
                 (Field::Access, KeyCode::Char(_)) => arm.field = Field::Reason,
                 _ => {}
             }
@@ -537,7 +542,8 @@ pub(crate) fn one_line(dialog: &Dialog) -> String {
     }
 }
 
-/// Draws a dialog's frame and text, and returns the `kept` rows reserved for input below the text.
+/// Draws a dialog's frame and text. Reserves `kept` rows for input below the text, and returns
+/// their area.
 fn draw_body(
     state: &State,
     theme: &Theme,

@@ -45,7 +45,7 @@ pub struct DrillsPanel {
     pub selected: usize,
     /// Whether the plan of the selected drill is shown instead of the list.
     pub shows_plan: bool,
-    /// Whether each step waits for Enter.
+    /// Whether the drill waits for Enter at each of its steps.
     pub pauses: bool,
     /// The scroll offset, in lines.
     pub scroll: u16,
@@ -102,7 +102,7 @@ pub enum DrillUpdate {
 pub struct DrillRequest {
     /// The drill's name in the catalog.
     pub name: &'static str,
-    /// Whether each step waits for Enter.
+    /// Whether the drill waits for Enter at each of its steps.
     pub pauses: bool,
     /// Whether the user has accepted that an attached cluster may lose its leader or majority.
     pub confirmed: bool,
@@ -111,7 +111,7 @@ pub struct DrillRequest {
 /// A drill's fault, resolved against the current state of the cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct FaultPreview {
-    /// The fault's command line, with roles replaced by node names.
+    /// The fault's command line. Targets such as `leader` are replaced by node names.
     pub text: String,
     /// The parsed operation, or `None` if the fault is an overload or is invalid.
     pub operation: Option<Operation>,
@@ -265,8 +265,8 @@ pub(crate) fn stop_all(state: &mut State) -> Vec<Effect> {
     if state.replay.is_some() {
         return vec![Effect::StopAll];
     }
-    // Effects are performed in reverse order: the drill is aborted first, and the faults are healed
-    // last.
+    // The event loop performs effects last to first. So the drill is aborted first, and the faults
+    // are healed last.
     let mut effects = Vec::new();
     if !state.view.faults.is_empty() && policy::required_for(&Operation::Heal).is_met(&state.view.session) {
         effects.extend(send(state, Operation::Heal));
@@ -330,7 +330,7 @@ pub(crate) fn draw(state: &State, drills: &DrillsPanel, theme: &Theme, area: Rec
     }
     let inner = inset(draw_popup(state, theme, &sanitize(&title), &[span(note, muted)], popup_area, buf));
     if state.drill.is_none() && !drills.shows_plan {
-        // Only the selected drill is wrapped, so all extra lines belong to the selection.
+        // Only the selected drill takes more than one line, so all extra lines belong to it.
         let end = drills.selected + 1 + lines.len().saturating_sub(drills.all.len().max(1));
         ListView::new(state, theme, lines).highlight(drills.selected..end).scroll_to(end - 1).render(inner, buf);
     } else {

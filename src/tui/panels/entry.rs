@@ -29,8 +29,8 @@ fn describe_cell(cell: Cell) -> (&'static str, Option<u64>, Slot) {
     }
 }
 
-/// Lists the nodes that have persisted the entry, according to the leader. Also shows by when each
-/// node had done so.
+/// Lists the nodes that have persisted the entry, according to the leader. Each is shown with the
+/// time at which the leader first reported this, if known.
 fn acknowledged(state: &State, context: &DrawContext<'_>, index: Index) -> Option<String> {
     let leader = context.leader?;
     let own = leader.status().filter(|status| status.durable >= index).map(|_| leader.id);
@@ -40,7 +40,7 @@ fn acknowledged(state: &State, context: &DrawContext<'_>, index: Index) -> Optio
     if all.is_empty() {
         return Some("none yet".to_owned());
     }
-    // Group the nodes by the leader report in which their acknowledgment first appeared.
+    // Group the nodes by the time at which the leader first reported their acknowledgment.
     let mut known: BTreeMap<Option<u64>, Vec<NodeId>> = BTreeMap::new();
     for node in all {
         known.entry(state.entry_history.on_disk_us(node, index)).or_default().push(node);

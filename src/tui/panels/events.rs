@@ -85,7 +85,8 @@ pub(crate) fn move_selection(state: &mut State, by: i64) {
     let lines = state.events.lines.iter().rev().filter(|line| shows_event(state, line));
     let shown: Vec<u64> = lines.map(|line| line.serial).collect();
     let Some(last) = shown.len().checked_sub(1) else { return };
-    // The list is sorted newest first. A line that is now hidden maps to the next older line.
+    // `shown` is sorted newest first. If the line `serial` is now hidden, use the position of the
+    // next older line.
     let place = |serial: u64| shown.iter().position(|other| *other <= serial).unwrap_or(last);
     let (top, now) = state.events.cursor.map_or((0, 0), |at| (place(at.top), place(at.selected)));
     let moved = if state.events.cursor.is_none() && by == 1 { 0 } else { by };
@@ -110,8 +111,8 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let inner = draw_frame(state, theme, area, buf, &frame);
     let height = usize::from(inner.height);
 
-    // Pins and pending requests each take at most half of the free rows, so that events stay
-    // visible.
+    // Pinned events and pending requests each take at most half of the free rows, so that other
+    // events stay visible.
     let pins = state.panels.events.pins.iter().rev().take(height / 2);
     let mut lines: Vec<_> = pins.map(|event| pinned_line(state, theme, event)).collect();
     for pending in state.requests.pending().iter().rev().take((height - lines.len()).div_ceil(2)) {
@@ -200,8 +201,9 @@ fn frame_note(state: &State, theme: &Theme) -> [Span; 2] {
 
 /// Formats an event's time, normally as cluster time.
 ///
-/// Cluster time starts at zero for each console, so attached clusters and journal events use UTC
-/// instead: the time of day for today, and otherwise the date.
+/// Cluster time starts at zero when the console starts, so it does not suit attached clusters or
+/// journal events. They use UTC instead. An event from today shows its time of day, and an older
+/// one shows its date.
 pub(crate) fn format_time(state: &State, line: &EventLine) -> String {
     let Some(unix_us) =
         line.unix_us.filter(|us| *us > 0 && (line.is_from_journal || state.view.session.hosting == Hosting::Attached))
@@ -263,8 +265,8 @@ pub(crate) fn toggle_all(state: &mut State) {
     state.events.cursor = None;
 }
 
-/// Pins or unpins the selected event. Without a selection, removes all pins, or pins the newest
-/// event if there are none.
+/// Pins or unpins the selected event. If no event is selected, removes all pins. If there are no
+/// pins either, pins the newest event.
 pub(crate) fn toggle_pin(state: &mut State) {
     let newest = newest_event(state);
     let selected = state.events.cursor.map(|at| at.selected);

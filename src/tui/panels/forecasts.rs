@@ -1,6 +1,6 @@
 //! The Forecasts page, which lists forecasts and their outcomes, newest first.
 //!
-//! The score also counts forecasts that are no longer listed.
+//! The page also shows an accuracy score, which includes older forecasts that are no longer listed.
 
 use super::page::labeled;
 use crate::insight;

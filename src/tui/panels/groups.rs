@@ -43,7 +43,8 @@ pub(crate) fn open(state: &mut State) {
     }
 }
 
-/// Replaces the list of groups. The selection follows its group, unless the top row is selected.
+/// Replaces the list of groups. The selected group stays selected even if it moves. A selection in
+/// the top row stays in the top row.
 pub(crate) fn replace(state: &mut State, groups: SurveyResult) {
     let name = selected(state);
     state.session.set_groups(groups);

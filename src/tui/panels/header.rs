@@ -1,7 +1,8 @@
 //! The header: who leads, how many nodes are up, whether writes work, and the clock.
 //!
-//! It is one line for the console's own cluster. An attached console also names the cluster and its
-//! permissions, and has a second line for writes and problems.
+//! The header has one line if the console started the cluster. For an attached cluster, it also
+//! shows the cluster's name and the session's permissions, and has a second line for writes and
+//! problems.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;

@@ -16,7 +16,8 @@ use crate::util::units::{age, counted, duration, rate, seconds};
 /// The number of bars in the chart of the last minute.
 const BARS: usize = 20;
 
-/// Returns whether the console's own nodes are still opening their stores.
+/// Returns whether a cluster that the console launched is still starting. It has no leader yet, and
+/// at least half of its nodes are starting or connecting.
 pub(crate) fn is_starting(view: &ClusterView) -> bool {
     let starts = view.nodes.iter().filter(|node| matches!(node.run_state, RunState::Starting | RunState::Connecting));
     view.session.hosting != Hosting::Attached
@@ -39,7 +40,8 @@ pub(crate) fn verdict_label(view: &ClusterView) -> (&'static str, Slot) {
     }
 }
 
-/// Returns whether writes work, how many nodes may fail, and whether a safety rule is broken.
+/// Returns status items that show whether writes work, how many nodes may fail, and whether a
+/// safety rule is broken.
 pub(crate) fn summary(state: &State, view: &ClusterView, theme: &Theme) -> Vec<StatusItem> {
     let (verdict, (words, slot)) = (insight::verdict(view), verdict_label(view));
     let since = insight::waiting_us(view).filter(|_| slot != Slot::Text).map(|us| format!(" {}", age(us)));
@@ -83,8 +85,8 @@ fn fault_tolerance(view: &ClusterView, theme: &Theme) -> StatusItem {
     StatusItem { priority: 7, long, short }
 }
 
-/// Returns status items for the cause of stalled writes or degraded nodes, then for halts, alarms,
-/// faults and load.
+/// Returns status items for the cluster's problems. The first explains stalled writes or degraded
+/// nodes. The others list halted nodes, alarms, faults and the load.
 pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<StatusItem> {
     let mut all: Vec<_> = cause(state, view, theme).into_iter().collect();
     let bad = |priority, short: String, more: String| {
@@ -128,8 +130,8 @@ fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<StatusItem>
     let key = format!("; {}: why", state.keymap.key_of(BrowseAction::Why));
     let verdict = insight::verdict(view);
     if verdict.is_healthy() {
-        // An active fault has its own status item, which is shorter than a list of the links that
-        // it cuts. So cut links alone do not justify this item.
+        // If the only problems are links cut by an injected fault, return no item. The fault has
+        // its own status item, which is shorter than a list of links.
         let is_informative =
             |(_, hold): &(_, NodeProblem)| view.faults.is_empty() || !matches!(hold, NodeProblem::Cut { .. });
         let short = vec![span(sanitize(&reason.reason.problems_text()), theme.style(Slot::Warn))];

@@ -167,11 +167,11 @@ pub(crate) fn find(state: &State, filter: &str) -> Vec<HelpEntry> {
     let mut found: Vec<HelpEntry> = all.filter(fits).collect();
     found.sort_by_key(|found| match found {
         HelpEntry::Key(row) if let Some(place) = main_key_rank(row) => place,
-        // Glossary terms that match by name rank directly after the main keys.
+        // A glossary entry whose term contains the filter ranks directly after `MAIN_ACTIONS`.
         HelpEntry::Word(word, _) if word.contains(filter.trim()) => MAIN_ACTIONS.len(),
         _ => MAIN_ACTIONS.len() + 1,
     });
-    // If the filter is exactly a key, rank that key's action above all text matches.
+    // If the filter is the name of a key, rank the action bound to that key above all text matches.
     found.sort_by_key(|found| !(wanted.len() == 1 && found.has_key(&state.keymap, filter.trim())));
     found
 }

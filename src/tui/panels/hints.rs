@@ -20,7 +20,7 @@ use crate::tui::widgets::writer::LineWriter;
 /// The minimum terminal width for the long forms of hints.
 const LONG_HINTS_WIDTH: u16 = 100;
 
-/// The hints of the main screen that come before all others, in this order.
+/// The actions whose key hints come first on the main screen, in display order.
 const PRIORITY_ACTIONS: [BrowseAction; 12] = {
     use BrowseAction::{Arm, Clock, Command, Crash, Diagram, Heal, Load, Menu, Partition, Restart, Submit, Why};
     [Arm, Crash, Restart, Partition, Heal, Submit, Clock, Why, Diagram, Command, Menu, Load]
@@ -82,7 +82,8 @@ pub(crate) fn draw_keys(state: &State, theme: &Theme, area: Rect, buf: &mut Buff
         }
         let mut keys = state.keymap.key_label(row);
         if row.action == Action::Browse(BrowseAction::Diagram) {
-            // Show only the prefix key, which opens the menu of views.
+            // The binding is a sequence of keys. Show only the first, which opens the menu of
+            // views.
             keys = keys.split(' ').next().unwrap_or_default().to_owned().into();
         }
         [span(keys, theme.style(key)), span(format!(" {text}"), theme.style(word))]

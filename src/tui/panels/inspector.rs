@@ -1,7 +1,7 @@
 //! The details of a node, for the side panels and for the node's detail page.
 //!
-//! The page shows everything that the node reports. Values that an older node does not report are
-//! omitted.
+//! The page shows everything that the node reports. A node that runs an older release reports fewer
+//! values, and the missing ones are omitted.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -447,7 +447,7 @@ fn environment_fields(environment: &NodeEnvironment) -> Vec<(&'static str, Strin
     fields
 }
 
-/// Returns the remaining details of a node's report, with the report's age.
+/// Returns the lines with the age of a node's report, and with the details that the summary omits.
 pub(crate) fn report_lines(
     context: &DrawContext<'_>,
     node: &NodeView,

@@ -59,8 +59,9 @@ impl<'a> LinkCell<'a> {
     fn new(context: &'a DrawContext<'a>, from: NodeId, to: NodeId) -> Self {
         let mut link = insight::link(context.view, from, to);
         if let Reachability::Open { lost } = &mut link.reachability {
-            // Probes are sent once per second, so `lost` covers the last `lost.total` seconds. If a
-            // fault was healed in that time, it may have caused the losses, so hide them.
+            // Probes are sent once per second, so `lost` covers the last `lost.total` seconds. A
+            // fault that was healed in that time may have caused the losses. They are then
+            // outdated, so hide them.
             let since_us = context.view.now_us.saturating_sub(u64::from(lost.total) * 1_000_000);
             let was_healed = context.view.history.faults.iter().any(|fault| fault.ended_us > Some(since_us));
             if was_healed

@@ -29,7 +29,8 @@ use crate::util::units::{clock, or_dash};
 
 const GAP: LogColumn = LogColumn { index: None, width: 2 };
 
-/// A bar covers at least this many entries, so that a small lag looks small.
+/// When logs are drawn as bars, the full width stands for at least this many entries. This keeps a
+/// small lag looking small.
 const SPAN_MIN: u64 = 100;
 
 /// The scroll position and cursor of the log pane.
@@ -94,8 +95,8 @@ pub(crate) fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, mut
     indexes.map_while(column).collect()
 }
 
-/// Returns the columns that fit in `available`. While the pane follows the end of the log, an older
-/// conflict stays pinned at the left.
+/// Returns the columns that fit in `available`. While the pane scrolls along with the end of the
+/// log, conflicting entries that would be out of view stay pinned at the left.
 pub(crate) fn visible_columns(state: &State, available: u16) -> Vec<LogColumn> {
     let end = layout::log_end(state);
     if let LogScroll::From(first) = state.panels.log.scroll {
@@ -140,7 +141,7 @@ pub(crate) fn selected_entry(state: &State) -> Option<Index> {
     marked_entry(state).or_else(|| Some(Index(layout::log_end(state))).filter(|end| *end > Index::ZERO))
 }
 
-/// Returns the first visible index when `last` is the last visible index.
+/// Returns the log index at which the pane must start in order to end at index `last`.
 fn first_before(state: &State, last: u64) -> u64 {
     let available = state.areas().log_cells_width(state);
     fit_columns(state, (1..=last).rev(), available).last().and_then(|column| column.index).unwrap_or(last)
@@ -270,8 +271,8 @@ pub(crate) fn legend(state: &State, theme: &Theme, available: u16) -> Vec<Span> 
     let parts = [
         (state.panels.log.scroll != LogScroll::Follow).then_some(follow.as_str()),
         Some("[ ] committed"),
-        // Say "will be replaced" only once the leader has committed its own entry at that index.
-        // Until then, either entry may survive.
+        // Say "will be replaced" only once the leader has committed its own entry at the
+        // conflicting index. Until then, either entry may survive.
         find_anomalies(&state.view)
             .iter()
             .find(|one| one.is_conflict)
@@ -304,8 +305,8 @@ impl LogMatrix<'_> {
         area.x + self.label + self.columns.iter().take(index).map(|column| column.width).sum::<u16>()
     }
 
-    /// Draws the indexes above the entries. If they overlap, the selected entry and then the newest
-    /// entries take priority.
+    /// Draws each entry's index above it. Where the numbers would overlap, the selected entry has
+    /// priority, and then the newest entries.
     fn draw_indexes(&self, area: Rect, buf: &mut Buffer) {
         let DrawContext { state, theme, .. } = self.context;
         if self.columns.is_empty() {

@@ -35,7 +35,7 @@ use crate::tui::widgets::{TableColumn, TableRow, TableView};
 const STATUS_WIDTH: u16 = 11;
 /// The number of rows below the table, for the voter sets, removed ids, forecast and command.
 const SUMMARY_HEIGHT: u16 = 8;
-/// The maximum number of removed ids listed. The highest ids are shown.
+/// The maximum number of removed nodes that the editor lists. It shows those with the highest ids.
 const MAX_REMOVED: u64 = 8;
 
 /// A node's membership status.
@@ -73,8 +73,8 @@ pub(crate) struct MemberRow {
     pub planned: MemberStatus,
 }
 
-/// A draft of a membership change. It stores only the edits, so it stays valid when the membership
-/// changes.
+/// A draft of a membership change. It stores only the user's edits, so it stays valid if the
+/// cluster's members change in the meantime.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MembersDraft {
     /// The requested status of each edited or new node.
@@ -86,7 +86,7 @@ pub struct MembersDraft {
 }
 
 impl MembersDraft {
-    /// Returns the members, and the new nodes of the draft, by id.
+    /// Returns one row for each member, and for each node that the draft adds, ordered by id.
     pub(crate) fn rows(&self, view: &ClusterView) -> Vec<MemberRow> {
         let members = &view.members;
         let mut nodes = members.members();

@@ -37,7 +37,7 @@ const NODE_ACTIONS: [(char, BrowseAction); 6] = [
     ('T', BrowseAction::Transfer),
 ];
 
-/// The faults that only the node menu offers, as key, operation, default argument and description.
+/// The faults that only the node menu offers, as `(key, operation, default argument, description)`.
 const NODE_FAULTS: [(char, &str, &str, &str); 10] = [
     ('o', "cut", ">", "cut a link in one direction"),
     ('d', "delay", " 80ms", "delay its messages"),
@@ -73,7 +73,7 @@ pub struct MenuItem {
 /// An open menu. It gets all keys until it is closed.
 #[derive(Clone, Debug)]
 pub struct Menu {
-    /// The prefix key or the node's name.
+    /// The title, which is the key that opened the menu or the name of the node that it acts on.
     pub title: String,
     pub items: Vec<MenuItem>,
     /// The text typed after `/`. While this is set, letters edit the filter instead of choosing

@@ -25,14 +25,14 @@ use crate::tui::widgets::text::{Span, sanitize, spacer, span, spans_width, trunc
 use crate::tui::widgets::{TableColumn, TableRow, TableView, selection_marker};
 use crate::util::units::{age, counted, duration, percent, rate, short_count, size};
 
-/// The priority of the partition and joint-configuration columns, which are shown even if
-/// `--columns` omits them.
+/// The priority of columns that are shown even if `--columns` omits them. These are the columns for
+/// a partition and for a joint configuration.
 const ALWAYS: u8 = u8::MAX;
 
 /// The columns that the default layout always shows.
 const MAIN_COLUMNS: [&str; 6] = ["term", "log", "commit", "apply", "sent", "received"];
 
-/// Columns that stay empty for polled members.
+/// Columns that only native nodes fill. They stay empty for members that the console polls.
 const STREAMED_ONLY: [&str; 10] =
     ["first", "durable", "sent", "received", "timer", "in-out", "digest", "snapshot", "epoch", "in-memory"];
 
@@ -190,8 +190,8 @@ pub(crate) fn visible_nodes(state: &State, rows: usize) -> Vec<&NodeView> {
         && let Some(last) = shown.len().checked_sub(1)
     {
         let end = if at < first { 0 } else { last };
-        // A leader that is scrolled out of view replaces the first or last visible row. If that row
-        // is the selected node, use the other end.
+        // If the leader is scrolled out of view, show it in place of the first or last visible row.
+        // If that row holds the selected node, replace the row at the other end.
         let end = if shown[end].id == state.panels.nodes.selected { last - end } else { end };
         shown[end] = all[at];
     }
@@ -214,7 +214,8 @@ pub(crate) fn select_by_digit(state: &mut State, key: Key) {
     let KeyCode::Char(c) = key.code else { return };
     let Some(digit) = c.to_digit(10) else { return };
     let number = if digit == 0 { 10 } else { digit };
-    // For members with names, the digit is a position in the node list instead of a node ID.
+    // If the members have names, the digit selects by position in the node list. Otherwise it is a
+    // node ID.
     let named = state.view.nodes.get(number as usize - 1).filter(|node| node.label.is_some());
     let id = named.map_or_else(|| NodeId(u64::from(number)), |node| node.id);
     if state.view.node(id).is_some() {
@@ -360,8 +361,8 @@ fn fit_columns(context: &DrawContext<'_>, available: u16, is_joined: bool) -> Ve
     if chosen.is_empty() && is_joined {
         all.retain(|column| MAIN_COLUMNS.contains(&column.name));
     } else if chosen.is_empty() && context.state.layout.is_automatic() && context.view.pace.is_slow() {
-        // In slow motion without the diagram, the table stands in for the node cards. Keep the
-        // columns that they would show, such as the timer.
+        // In slow motion without the diagram, the table stands in for the diagram's node cards.
+        // Keep the columns that a card would show, such as the timer.
         all.retain(|column| MAIN_COLUMNS.contains(&column.name) || column.priority == ALWAYS || column.name == "timer");
     }
     if !chosen.is_empty() {
@@ -547,7 +548,8 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let role_width = if short { 11 } else { 15 };
     let label = 2 + layout::name_width(state) + 1 + role_width;
     let columns = fit_columns(&context, inner.width.saturating_sub(label + 1), areas.is_joined);
-    // The selection continues over the gap between the table and the log.
+    // Widen the area, so that the selected row's highlight also covers the gap between the table
+    // and the log.
     let inner = Rect { width: inner.width + 2 * u16::from(areas.is_joined), ..inner };
     let heading = |text: &'static str| vec![span(text, theme.style(Slot::Heading))];
     let mut header = TableRow { cells: vec![Vec::new(), heading("#"), heading("role")], rest: Vec::new() };

@@ -88,7 +88,7 @@ fn line_text(line: &[Span]) -> String {
     line.iter().map(|span| &*span.content).collect::<String>().trim_end().to_owned()
 }
 
-/// Keeps the rows that match the search, and the heading of a table.
+/// Removes the rows that do not match the search. A table's heading is always kept.
 fn filter_lines(state: &State, of: Detail, theme: &Theme, mut lines: Vec<Vec<Span>>) -> Vec<Vec<Span>> {
     let words = state.search_text();
     if words.is_empty() || lines.is_empty() {

@@ -218,8 +218,8 @@ impl EditorLayout {
     pub(crate) fn new(draft: &PartitionDraft, body: Rect, names: u16) -> Self {
         let count = u16::try_from(draft.assignments.len()).unwrap_or(u16::MAX);
         let below = u16::try_from(draft.sides().len()).unwrap_or(0) + 4;
-        // Position the editor as if the partition had two groups. More groups extend it downward,
-        // so that its rows do not move under the mouse.
+        // Position the editor as if the partition had two groups. Further groups extend the editor
+        // downward, so that its rows do not move under the mouse.
         let usual = layout::centered(body, 84, count.saturating_add(9));
         let area = Rect { height: count.saturating_add(below + 3), ..usual }.clamp(body);
         let rows = usize::from(area.height.saturating_sub(below + 2).max(1)).min(draft.assignments.len());

@@ -32,18 +32,18 @@ const TALL: u16 = 36;
 const MIN_DIAGRAM_HEIGHT: u16 = 14;
 /// The minimum height of the narration.
 const NARRATION_HEIGHT: u16 = 4;
-/// The width of the longest headline in the largest letters.
+/// The screen width needed to show the longest headline in the largest letters.
 const WIDE: u16 = 150;
 
 /// The state of a presentation.
 #[derive(Clone, Debug)]
 pub struct Presentation {
     pub show: Show,
-    /// Whether the scenes are displayed. They pause while the full dashboard is shown.
+    /// Whether the presentation is on screen. It pauses while the full dashboard is shown instead.
     pub is_active: bool,
-    /// The speaker has selected a node.
+    /// Whether the selected node is marked. This is set once the speaker selects a node.
     pub shows_selection: bool,
-    /// The speaker's notes that were last written.
+    /// The text that was last written to the file of speaker's notes.
     pub notes: String,
 }
 
@@ -164,7 +164,8 @@ pub(crate) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &
     log::draw(state, theme, &areas, buf);
 }
 
-/// Returns how many of the `left` rows the logs get. The diagram has the others.
+/// Returns the height of the log pane. `left` is the number of rows that it shares with the
+/// diagram.
 fn log_rows(state: &State, show: &Show, left: u16) -> u16 {
     let frame = 1 + u16::from(state.areas().boxed);
     let rows = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX).saturating_add(1 + frame);

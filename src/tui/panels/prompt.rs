@@ -123,9 +123,9 @@ pub(crate) fn open(state: &mut State, kind: PromptKind) {
     open_with(state, kind, String::new());
 }
 
-/// Opens the prompt for a write. If the selected node is a leader without a majority, the prompt is
-/// prefilled with `via` and that node. Without `via`, the client would send the write to the
-/// majority's leader.
+/// Opens the prompt for a write. If the selected node is a leader that is cut off from the
+/// majority, prefills the prompt with `via NODE`. Otherwise the write would bypass that node and go
+/// to the majority's leader.
 pub(crate) fn open_submit(state: &mut State) {
     let view = &state.view;
     let is_cut_off =
@@ -451,7 +451,8 @@ pub(crate) fn candidates(grammar: Grammar, view: &ClusterView, line: &str) -> Ve
     found
 }
 
-/// Expands a usage line into word lists, with and without each optional part.
+/// Returns every form of a usage line as a list of words. Each `[optional]` part is included in
+/// some forms and omitted in the others.
 fn expand_usage(usage: &str) -> Vec<Vec<&str>> {
     let mut forms = vec![Vec::new()];
     for (at, piece) in usage.split(['[', ']']).enumerate() {
@@ -469,7 +470,8 @@ fn is_value(part: &str) -> bool {
     part.contains(|c: char| c.is_ascii_uppercase() || c == '…')
 }
 
-/// Returns the completions for one word of a usage line. Numbers and free text have none.
+/// Returns the completions for `part`, which is one word of a usage line. `begun` is what the user
+/// has typed of it. Numbers and free text have no completions.
 fn words_for(grammar: Grammar, view: &ClusterView, part: &str, begun: &str) -> Vec<String> {
     let nodes = view.nodes.iter().map(|node| node.id.to_string());
     match (part, begun.split_once('>')) {

@@ -77,8 +77,8 @@ pub(crate) fn edit_filter(help: &mut FilteredList, key: Key) {
     }
 }
 
-/// Draws the search text. While the user types, it has a cursor. Otherwise, the key hints follow
-/// it.
+/// Draws the search text. It is drawn with a cursor while the user types, and followed by the key
+/// hints afterwards.
 pub(crate) fn draw(state: &State, search: &Search, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let mut writer = LineWriter::new(buf, area, 0, state);
     writer.skip(1).write("/", theme.style(Slot::Key));

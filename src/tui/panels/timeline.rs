@@ -66,7 +66,7 @@ impl TimelinePanel {
     }
 }
 
-/// The open timeline.
+/// The zoom level and cursor of the timeline, while it is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeline {
     /// The zoom level, as an index into [`SPANS`].
@@ -76,7 +76,8 @@ pub struct Timeline {
 }
 
 impl Timeline {
-    /// Opens with the shortest span that shows the whole session, up to five minutes.
+    /// Creates a timeline that is zoomed out just enough to show the whole session, but at most
+    /// five minutes. If there are events from before the session, it shows five minutes.
     pub(crate) fn opened(now_us: u64, has_earlier_events: bool) -> Self {
         let is_too_short = |(us, _): &&(u64, &str)| *us < 300_000_000 && (has_earlier_events || *us < now_us);
         Self { span: SPANS.iter().take_while(is_too_short).count(), at_us: None }
@@ -87,8 +88,8 @@ impl Timeline {
         SPANS.get(self.span).map_or(60_000_000, |(us, _)| us.cast_signed())
     }
 
-    /// Returns the start and end of the visible period. The period ends now, unless that would put
-    /// the cursor in its first quarter.
+    /// Returns the start and end of the visible period. The period normally ends now. It moves back
+    /// as needed to keep the cursor at least a quarter of the width from the left edge.
     pub(crate) fn window(&self, now_us: u64) -> (i64, i64) {
         let span_us = self.span_us();
         let now_us = now_us.cast_signed();
@@ -167,12 +168,12 @@ pub(crate) fn open(state: &mut State) {
     state.mode = InputMode::Timeline(Timeline::opened(state.view.now_us, has_earlier_events));
 }
 
-/// A run of columns with the same value in a lane.
+/// Adjacent columns that have the same value in one lane (row) of the timeline.
 #[derive(Clone, PartialEq)]
 struct Segment {
-    /// The label drawn at the start of the run, if it fits.
+    /// The label drawn at the start of the segment, if it fits.
     word: String,
-    /// The symbol that fills the rest of the run.
+    /// The symbol that fills the rest of the segment.
     symbol: &'static str,
     slot: Slot,
 }
@@ -201,7 +202,7 @@ struct PlacedNote {
     parts: [(String, Slot); 2],
 }
 
-/// The time scale and styles shared by all lanes.
+/// The time scale and styles shared by all lanes (rows) of the timeline.
 struct Lanes<'a> {
     state: &'a State,
     theme: &'a Theme,
@@ -270,7 +271,8 @@ impl Lanes<'_> {
         u16::try_from(i128::from(into_us) * i128::from(self.columns) / i128::from(span_us)).ok()
     }
 
-    /// Returns the first and last visible column of a period.
+    /// Returns the first and last column that show the time from `from_us` to `to_us`, or `None` if
+    /// that time is out of view.
     fn range(&self, from_us: i64, to_us: i64) -> Option<(u16, u16)> {
         if to_us < self.from_us || from_us >= self.to_us {
             return None;
@@ -287,7 +289,8 @@ impl Lanes<'_> {
         let mut moments = past.samples.iter().chain(&past.current_sample).peekable();
         while let Some(moment) = moments.next() {
             let next_us = moments.peek().map_or(self.state.view.now_us + 1, |next| next.at_us);
-            // A sample covers at most three seconds, so unobserved periods stay blank.
+            // Extend each sample up to the next, but by at most three seconds, so that unobserved
+            // periods stay blank.
             let end_us = next_us.min(moment.at_us + 3_000_000).cast_signed() - 1;
             let Some((first, last)) = self.range(moment.at_us.cast_signed(), end_us) else { continue };
             for cell in cells.iter_mut().take(usize::from(last) + 1).skip(usize::from(first)) {
@@ -368,7 +371,7 @@ impl Lanes<'_> {
                 continue;
             };
             let used = usize::from(width(&word));
-            // A space separates each run from the next.
+            // A space separates each segment from the next.
             let gap = if at == last { symbol } else { " " };
             let text = if used < count { word + &symbol.repeat(count - used - 1) + gap } else { symbol.repeat(count) };
             writer.write(&text, self.theme.style(slot));
@@ -389,8 +392,8 @@ impl Lanes<'_> {
         }
     }
 
-    /// Positions notes in a lane. Overlapping notes are stacked in up to `rows` rows, and the rest
-    /// are omitted.
+    /// Positions notes in a lane of the timeline. Overlapping notes are stacked in up to `rows`
+    /// rows. Notes that still do not fit are omitted.
     fn placed(&self, notes: &[Note], rows: u16) -> Vec<PlacedNote> {
         let mut ends = vec![0; usize::from(rows)];
         let mut placed = Vec::new();

@@ -1,7 +1,7 @@
 //! The guided tour for people who are new to Raft.
 //!
-//! The user presses the keys, and a step ends when the cluster shows the result. The tour itself
-//! only selects nodes and pauses the clock.
+//! Each step tells the user which keys to press, and ends when the cluster shows the result. The
+//! tour itself only selects nodes and pauses the clock.
 
 use ratatui::buffer::Buffer;
 
@@ -38,11 +38,12 @@ pub enum TourStep {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tour {
     pub step: TourStep,
-    /// The leader that the step is about.
+    /// The leader to which the text of `step` refers.
     pub leader: Option<NodeId>,
-    /// The value that the minority's leader accepted but could not commit.
+    /// The value that the leader on the minority side of the partition accepted but could not
+    /// commit.
     pub lost: Option<String>,
-    /// The number of applied commands when the step began.
+    /// The number of commands that had been applied when `step` began.
     applied: u64,
 }
 
@@ -120,7 +121,7 @@ pub(crate) fn step(state: &mut State) -> Vec<Effect> {
     let Some(tour) = &state.tour else { return Vec::new() };
     if let Some(next) = tour.next(&state.view) {
         // Stop the clock only in an in-process cluster. Nodes in other processes cannot be
-        // partitioned or healed while they are stopped.
+        // partitioned or healed while the clock is stopped.
         let pauses = matches!(next.step, TourStep::Partition | TourStep::Heal)
             && state.view.session.hosting == Hosting::InProcess;
         enter(state, Some(next));
@@ -179,8 +180,8 @@ fn card_column(state: &State, areas: &Areas, id: NodeId) -> Option<u16> {
     places.all().get(seat).map(|card| card.x + card.width / 3)
 }
 
-/// Returns the explanation, the instruction, and the node to point at. Without a node, the arrow
-/// points at the logs.
+/// Returns the current tour step's explanation, its instruction, and the node at which the tour's
+/// arrow points. Without a node, the arrow points at the logs.
 fn texts(state: &State, tour: &Tour) -> (String, String, Option<NodeId>) {
     let view = &state.view;
     let Some(leader) = view.leader() else {

@@ -29,8 +29,8 @@ fn operate() -> ClusterView {
     view
 }
 
-/// Returns a dashboard armed for a drill, after pressing `script` and waiting until dialogs accept
-/// keys.
+/// Returns a dashboard in which fault injection is unlocked. Presses the keys in `script`, and then
+/// waits until a newly opened dialog would accept keys.
 fn armed(script: &str) -> Screen {
     let mut screen = Screen::new(80, 24, views::drill());
     screen.keys(script);
@@ -183,7 +183,7 @@ fn read_only_session_refuses_changes_with_reason() {
     assert!(matches!(screen.state.mode, InputMode::Prompt(_)), "reads need no arming");
 }
 
-/// A user whose arming has expired must still be able to heal faults.
+/// A user must still be able to heal faults after the access granted by `arm` has expired.
 #[test]
 fn healing_needs_no_arming() {
     let mut screen = Screen::new(80, 24, views::attached());

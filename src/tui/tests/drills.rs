@@ -114,7 +114,7 @@ fn drill_can_be_previewed_run_and_aborted() {
 
 #[test]
 fn unsupported_drill_does_not_start() {
-    // Nodes in this process cannot be paused one by one.
+    // The drill pauses a single node, which an in-process cluster does not support.
     let mut screen = Screen::new(120, 40, views::healthy(5));
     screen.keys("Djj<enter>");
     assert!(screen.shows(&["cannot run here"]), "{}", screen.text());

@@ -33,7 +33,7 @@ fn cluster(count: u64, pace: Pace, scale: u64) -> (ClusterView, Vec<[String; 7]>
     (view, rows)
 }
 
-/// Returns the screen as the dashboard starts it on a terminal of this size.
+/// Returns the dashboard's initial screen on a terminal of this size.
 fn first_screen(width: u16, height: u16, view: &ClusterView) -> Screen {
     let mut screen = Screen::new(width, height, view.clone());
     screen.state.layout.set_automatic(true);
@@ -64,7 +64,8 @@ fn assert_table(screen: &Screen, rows: &[[String; 7]]) {
 #[test]
 #[ignore = "slow"]
 fn main_columns_are_visible_from_80x24_with_3_to_9_nodes() {
-    // Test both sides of each width breakpoint, and every height up to the last breakpoint.
+    // Test both sides of each width at which the layout changes. Test every height up to the last
+    // one at which it changes.
     let widths = [80, 99, 100, 120, 132, 149, 150, 200];
     let heights = (24..=38).chain([40, 43, 48, 60]);
     let sizes = heights.flat_map(|height| widths.map(|width| (width, height)));

@@ -26,7 +26,8 @@ fn parse_keys(pieces: &[&[u8]], apart_ms: u64) -> Vec<String> {
     events.iter().filter_map(name).collect()
 }
 
-/// Returns every two-way split of `bytes`, the unsplit bytes, and a split into single bytes.
+/// Returns several ways for `bytes` to arrive: in two pieces split at each position, all at once,
+/// and byte by byte.
 fn splits(bytes: &[u8]) -> Vec<Vec<&[u8]>> {
     let mut cuts: Vec<_> = (1..bytes.len()).map(|at| vec![&bytes[..at], &bytes[at..]]).collect();
     cuts.extend([vec![bytes], bytes.chunks(1).collect()]);

@@ -133,8 +133,8 @@ fn undo_reverts_newest_active_fault() {
     view.nodes.iter_mut().find(|node| node.id == leader).expect("the leader should be a member").run_state =
         RunState::Crashed { at_us: 0 };
     screen.view(view.clone());
-    // Undo skips the pause, which has ended. It then heals the delay, and finally restarts the
-    // crashed former leader.
+    // n2 is not paused in this view, so there is no pause to undo. The first undo heals the delay,
+    // and the second restarts the crashed former leader.
     screen.keys("u");
     assert_eq!(screen.take_requests(), [crate::model::grammar::parse("heal n1").expect("the operation should parse")]);
     screen.keys("u");

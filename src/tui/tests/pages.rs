@@ -223,8 +223,8 @@ fn detail_pages_match_snapshots() {
     }
 }
 
-/// The page shows when an entry was appended and persisted. Each time is that of the first leader
-/// report that shows the step.
+/// The page shows when an entry was appended and when it was persisted. Each time is taken from the
+/// first report in which the leader shows that progress.
 #[test]
 fn entry_page_shows_when_each_node_persisted_it() {
     let mut view = views::healthy(3);

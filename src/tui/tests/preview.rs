@@ -12,8 +12,8 @@ fn n(number: u64) -> Target {
     Target::Node(NodeId(number))
 }
 
-/// Returns a dashboard armed for a drill, after pressing `script` and waiting until dialogs accept
-/// keys.
+/// Returns a dashboard in which fault injection is unlocked. Presses the keys in `script`, and then
+/// waits until a newly opened dialog would accept keys.
 fn armed(script: &str) -> Screen {
     let mut screen = Screen::new(80, 24, views::drill());
     screen.keys(script);

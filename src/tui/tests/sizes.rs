@@ -1,4 +1,4 @@
-//! Tests that drawing never panics or leaves the screen, at any size and in any mode.
+//! Tests that the dashboard never panics or draws outside the screen, at any size and in any mode.
 
 use ratatui::layout::Rect;
 
@@ -36,7 +36,8 @@ const MODES: [&str; 22] = [
 /// Key scripts that open each dialog of an attached console.
 const ATTACHED: [&str; 6] = ["", "A", "Adbecause", "3c", ":crash all<enter>", "q"];
 
-/// Returns the dashboard after `script`, with one more key pressed once dialogs accept input.
+/// Returns the dashboard after pressing the keys in `script`, waiting until dialogs accept input,
+/// and pressing `x`.
 fn opened(view: &ClusterView, script: &str) -> Screen {
     let mut screen = Screen::new(80, 24, view.clone()).with_sample_events();
     screen.keys(script);
@@ -83,8 +84,8 @@ fn drawing_does_not_panic_at_any_size() {
     let mut turn = 0;
     for width in (1..=300).filter(|width| (*width <= 100 && width % 2 == 1) || width % 13 == 0) {
         for height in (1..=100).filter(|height| *height <= 36 || height % 9 == 0) {
-            // Each size draws one of the screens. Step through them by a prime, so that a screen
-            // does not always get the same heights.
+            // Draw only one of `screens` at each size. Advance the index by a prime, so that no
+            // screen is always drawn at the same heights.
             turn = (turn + 31) % count;
             let screen = &mut screens[turn];
             screen.state.display.resize(width, height);

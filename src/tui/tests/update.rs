@@ -205,7 +205,8 @@ fn idle_attached_cluster_redraws_once_per_second() {
             }
             frames += u32::from(screen.state.display.is_dirty());
         }
-        // Without reports, the first second has no frame, because a report is still expected.
+        // Without reports, nothing is redrawn in the first second, because the dashboard is still
+        // waiting for one.
         assert_eq!(frames, if reports { 10 } else { 9 }, "with reports: {reports}");
     }
 }

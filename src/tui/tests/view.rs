@@ -257,7 +257,8 @@ fn header_names_both_competing_leaders() {
     assert!(screen.shows(&["none may fail"]), "the side that leads has three of five");
 }
 
-/// Returns a dashboard that has received `text` through every source of strings.
+/// Returns a dashboard that has received the untrusted `text` in every kind of input that carries a
+/// string.
 fn hostile(view: ClusterView, text: &str, width: u16, height: u16, script: &str) -> Screen {
     let mut screen = Screen::new(width, height, view).with_sample_events();
     let cluster_event = |kind| Observation::Event(Arc::new(ClusterEvent { number: 99, at_us: 42_000_000, kind }));

@@ -238,8 +238,8 @@ impl Reader<'_> {
             }
         }
         style.has_ansi = ansi.is_some();
-        // Drop the 256-color fallback of an overridden color, because it was chosen for the old
-        // value.
+        // If a child theme overrides the color, drop the 256-color fallback. It was chosen to match
+        // the original color.
         c256.take_if(|_| is_overridden);
         style.fg = fg.or(ansi).map(|color| Paint { color, c256, ansi });
         style.bg = bg.or(ansi_bg).map(|color| Paint { color, c256: None, ansi: ansi_bg });

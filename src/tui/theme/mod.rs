@@ -1,9 +1,11 @@
-//! Themes, which map semantic slots to styles for the terminal's color depth.
+//! Themes, which map slots to styles for the terminal's color depth. A slot is a named purpose,
+//! such as `ui.fg` for ordinary text.
 //!
-//! An undefined slot falls back to its longest dotted prefix, then to the parent theme, then to
-//! `ui.fg`. Themes specify their 16-color and monochrome styles explicitly, because nearest-color
-//! matching would merge distinct colors. All slots are resolved on load, so a lookup is an array
-//! access.
+//! An undefined slot falls back to the longest defined prefix of its dotted name, then to the
+//! parent theme, then to `ui.fg`. All slots are resolved on load, so a lookup is an array access.
+//!
+//! Themes specify their 16-color and monochrome styles explicitly, because nearest-color matching
+//! would merge distinct colors.
 
 pub mod color;
 pub mod file;
@@ -132,7 +134,7 @@ slots! {
 }
 
 impl Slot {
-    /// Returns the slot of a group of the partition editor.
+    /// Returns the style slot for the partition editor's group with this index.
     pub(crate) const fn group(group: usize) -> Self {
         match group {
             0 => Self::GroupA,
@@ -369,8 +371,9 @@ fn is_path(name: &str) -> bool {
     name == "-" || name.contains('/') || Path::new(name).extension().is_some_and(|end| end.eq_ignore_ascii_case("toml"))
 }
 
-/// Resolves a theme name found in the settings file `file`. A relative path is relative to that
-/// file. Also returns a warning if the path exists only in the working directory.
+/// Resolves the theme `name` that the settings file `file` specifies. If `name` is a relative path,
+/// it is taken relative to `file`. Also returns a warning if the path exists only in the working
+/// directory.
 pub(crate) fn resolve_name(file: &Path, name: &str) -> (String, Option<String>) {
     if !is_path(name) {
         return (name.to_owned(), None);

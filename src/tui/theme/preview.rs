@@ -6,11 +6,11 @@ use ratatui::style::Style;
 
 use super::{Slot, Theme};
 
-/// The number of names per row, and the width of each.
+/// Each row of the preview shows `PER_ROW` slot names, each `COLUMNS` wide.
 const PER_ROW: u16 = 4;
 const COLUMNS: u16 = 19;
 
-/// Renders the sample sheet, which is 78 columns wide.
+/// Renders each slot's name in that slot's style. The result is 78 columns wide.
 pub(crate) fn preview(theme: &Theme) -> Buffer {
     let slots = Slot::ALL.iter().map(|slot| (slot.name().to_owned(), theme.style(*slot)));
     let terms = (1..).zip(theme.terms()).map(|(number, style)| (format!("term_cycle.{number}"), *style));

@@ -108,7 +108,8 @@ fn open_page(state: &mut State, of: Detail) {
     state.mode = InputMode::Detail { of, scroll: 0 };
 }
 
-/// Leaves the zoom or the history if either is active, and quits otherwise.
+/// Goes back one level: unzooms the pane, or else returns from a replay to the live cluster. Quits
+/// if neither applies.
 fn quit(state: &mut State) -> Vec<Effect> {
     if state.layout.is_zoomed() {
         state.layout.set_zoomed(false);
@@ -156,7 +157,8 @@ fn undo(state: &mut State) -> Vec<Effect> {
     let Some(step) = state.requests.pop_undo(&state.view) else {
         return warn(state, "nothing to undo: you have no active faults");
     };
-    // Effects are performed in reverse order, so reverse the operations to keep their order.
+    // The event loop performs effects last to first. Reverse the operations, so that they run in
+    // their original order.
     step.operations.into_iter().rev().flat_map(|operation| request(state, operation)).collect()
 }
 
@@ -217,8 +219,8 @@ fn isolate(state: &mut State) -> Vec<Effect> {
     request(state, operation)
 }
 
-/// Changes the pace by one step from the last requested pace, so that two quick presses make two
-/// steps.
+/// Requests the next faster or slower pace. If a pace request is still pending, starts from that
+/// pace, so that two quick key presses both count.
 fn change_pace(state: &mut State, faster: bool) -> Vec<Effect> {
     let pending = state.requests.pending().iter().rev().find_map(|pending| pace_of(&pending.operation));
     if let Some(pace) = command::next_pace(pending.unwrap_or(state.view.pace), faster) {

@@ -28,7 +28,8 @@ const IDLE_REDRAW_INTERVAL_US: u64 = 5_000_000;
 /// Applies a new cluster view.
 pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     let old = &state.view;
-    // Redraw for timers and counters only in slow motion, where the user can follow them.
+    // If only timers and counters have changed, redraw only in slow motion. At full speed the user
+    // cannot follow them.
     state.display.invalidate_if(!changes::is_unchanged(old, &view) || (view.pace.is_slow() && old.nodes != view.nodes));
     let passes = |every_us: u64| old.now_us / every_us != view.now_us / every_us;
     if passes(1_000_000) {
@@ -108,8 +109,8 @@ fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect>
     let mut effects = vec![Effect::Record(Record::Answer { at_us, line, is_ok: answer.is_ok(), is_milestone })];
     state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), text, tone, is_milestone));
     if is_from_scene || (milestones::changes_clock(&pending.operation) && answer.is_ok()) {
-        // Clear the toast. A warning stays unless a scene sent the operation, because it may be
-        // about a key that the user pressed since.
+        // Clear the toast. Keep a warning, because it may be about a key that the user pressed
+        // while the operation ran. An operation from a presentation scene clears warnings too.
         state.toast.take_if(|toast| is_from_scene || toast.tone != Tone::Warn);
     } else if !answer.is_ok() {
         toast(state, tone, format!("{}: {message}", pending.line));

@@ -39,7 +39,8 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
                 state.panels.nodes.set_selects_leader(false);
             }
             search::end_with_page(state);
-            // Effects are performed in reverse order, so the key's effects run before the tour's.
+            // The event loop performs effects last to first. Put the key's effects last, so that
+            // they run before the tour's.
             tour::step(state).into_iter().chain(effects).collect()
         }
         UiEvent::Mouse(mouse) => {
@@ -183,8 +184,8 @@ pub(crate) fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect
         Action::Global(GlobalAction::Interrupt) => {
             match &state.mode {
                 InputMode::Browse => return dialog::quit(state),
-                // A second Ctrl-C quits immediately. This console's faults expire once it has
-                // disconnected.
+                // A second Ctrl-C quits immediately. The faults that this console injected expire
+                // after it disconnects.
                 InputMode::Dialog(Dialog::Pick(pick)) if pick.question == Question::Quit => return vec![Effect::Quit],
                 InputMode::Prompt(_)
                 | InputMode::Partition(_)
@@ -238,8 +239,8 @@ fn on_paste(state: &mut State, text: &str) {
 }
 
 fn on_tick(state: &mut State, now_ms: u64) {
-    // Redraw once per second to update ages and countdowns. This is unnecessary while views arrive,
-    // because the cluster's clock then triggers the redraw.
+    // Redraw once per second to update ages and countdowns. While views keep arriving this is
+    // unnecessary, because `on_view` redraws as cluster time advances.
     let has_clock = (state.view.pace == Pace::REAL || state.view.pace.is_slow())
         && !state.view.stopped
         && now_ms < state.clock.view_at_ms() + MAX_VIEW_INTERVAL_MS;

@@ -39,7 +39,8 @@ pub(crate) enum PixelSize {
 }
 
 impl PixelSize {
-    /// Returns the smallest size that the character set supports.
+    /// Returns the smallest pixel size available, which depends on whether output is limited to
+    /// ASCII.
     pub(crate) const fn of(ascii: bool) -> Self {
         if ascii { Self::Ascii } else { Self::Half }
     }

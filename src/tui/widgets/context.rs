@@ -84,8 +84,8 @@ impl<'a> DrawContext<'a> {
         let glyph = self.glyphs.node(node);
         let stale = self.leader.is_some_and(|leader| leader.term > node.term);
         let (word, slot) = match (&node.run_state, node.role) {
-            // Omit the downtime, because it is in real time and the cluster's clock may run at
-            // another pace.
+            // Do not show how long a local node has been down. That duration is in real time, and
+            // the cluster's clock may run at another pace.
             (RunState::Crashed { .. }, _) if self.view.session.hosting != Hosting::Attached => ("DOWN", Slot::Down),
             (RunState::Crashed { at_us }, _) => {
                 let since = seconds(self.state.real_us().saturating_sub(*at_us));

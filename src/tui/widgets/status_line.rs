@@ -19,7 +19,8 @@ pub(crate) fn status_item(priority: u8, long: Vec<Span>) -> StatusItem {
     StatusItem { priority, short: long.clone(), long }
 }
 
-/// Items with this priority regain their long form if dropping other items has freed enough space.
+/// The priority of items that may grow back. After such an item is shortened, it regains its long
+/// form if dropping other items frees enough space.
 pub(crate) const EXPANDABLE: u8 = 9;
 
 /// Fits the items into `available` by first shortening and then dropping them.
@@ -39,8 +40,8 @@ fn fit_items(items: Vec<StatusItem>, available: u16, gap: u16) -> Vec<Vec<Span>>
             items.remove(min);
             full.remove(min);
         } else {
-            // The second item explains the cause of a problem. Keep it, even if its text must be
-            // truncated.
+            // At most two items remain. If there is a second, it explains the cause of a problem.
+            // Keep it, even if its text must be truncated.
             break;
         }
     }

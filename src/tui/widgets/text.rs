@@ -114,7 +114,8 @@ pub(crate) fn tone_style(theme: &Theme, tone: Tone) -> Style {
     })
 }
 
-/// Converts `text` to the symbol set and truncates it to `columns`, preferably between words.
+/// Truncates `text` to `columns`, preferably between words. If `glyphs` is the ASCII set, Unicode
+/// punctuation is replaced first.
 pub(crate) fn fit<'a>(text: &'a str, columns: u16, glyphs: &Glyphs) -> Cow<'a, str> {
     let text = glyphs.transliterate(text);
     if width(&text) <= columns {
@@ -149,8 +150,8 @@ pub(crate) fn spacer(columns: u16) -> Span {
 
 /// Escapes control and invisible characters for display.
 ///
-/// Safe text is returned unchanged, because it may quote values that are already escaped, and
-/// escaping those again would double their backslashes.
+/// Text without such characters is returned unchanged. It may quote values that are already
+/// escaped, and escaping those again would double their backslashes.
 pub(crate) fn sanitize(message: &str) -> String {
     if text::is_safe(message) { message.to_owned() } else { text::sanitize_str(message) }
 }

@@ -13,7 +13,8 @@ use super::run;
 use crate::support::nodes::{Nodes, free_ports};
 use crate::support::wait::until;
 
-/// Adds a line for every way to write `command` and its arguments, hidden aliases included.
+/// Adds one entry to `lines` for each accepted spelling of `command` and its arguments, including
+/// hidden aliases.
 fn describe(path: &str, command: &clap::Command, lines: &mut BTreeSet<String>) {
     lines.insert(path.to_owned());
     for argument in command.get_arguments() {
@@ -115,7 +116,8 @@ fn commands_exit_with_same_codes_as_in_released_versions() {
         .expect("the file should be writable");
     let listener = TcpListener::bind("127.0.0.1:0").expect("the address should be free");
     let taken = listener.local_addr().expect("the socket should be bound").to_string();
-    // A bound socket that does not listen refuses connections, and no other test can take its port.
+    // Reserve an address that refuses connections by binding a socket without listening. No other
+    // test can then take the port.
     let silent = tokio::net::TcpSocket::new_v4().expect("the socket should be created");
     silent.bind(([127, 0, 0, 1], 0).into()).expect("the address should be free");
     let refusing = silent.local_addr().expect("the socket should be bound").to_string();

@@ -24,8 +24,9 @@ use crate::support::sweep::sweep;
 /// The fixtures that release 0.1.0 wrote, and that release 0.1.1 then quarantined by mistake.
 const QUARANTINED: &str = "3286fd2-opened-by-8ee281b";
 
-/// Returns a release's archives whose names start with `prefix`. Outside the full test run, only
-/// one archive is returned.
+/// Returns the fixture archives of `release` whose names start with `prefix`, and asserts that
+/// there are `count` of them. Except in the full test run, only the `snapshot-killed` archive is
+/// returned.
 fn archives(release: &str, prefix: &str, count: usize) -> Vec<PathBuf> {
     let entries = fs::read_dir(fixture(release)).expect("the directory should be readable").flatten();
     let found = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix));
@@ -55,15 +56,15 @@ fn open(node: &Path) -> (FjallStorage, Recovered) {
     (store, recovered)
 }
 
-/// Counts the `db.broken` directories of all nodes below `data`.
+/// Counts the quarantined databases (`db.broken` directories) of all nodes in `data`.
 fn count_broken_databases(data: &Path) -> usize {
     let list = |path: &Path| fs::read_dir(path).into_iter().flatten().flatten();
     let names = list(data).flat_map(|node| list(&node.path())).map(|entry| entry.file_name());
     names.filter(|name| name.to_string_lossy().starts_with("db.broken")).count()
 }
 
-/// Checks the data that `make.sh` wrote, then increments a counter that the next call checks.
-/// `start` is the number of earlier calls.
+/// Checks the data that the fixture script `make.sh` wrote. Each call also increments a counter in
+/// the store, which the next call checks. `start` is the number of earlier calls.
 fn check_content(console: &mut Program, start: u64) {
     console.request_all_ok(&["wait leader", "wait converged"]);
     let status = console.request_ok("status")["status"].clone();
@@ -172,7 +173,8 @@ fn logs_wrongly_quarantined_by_0_1_1_are_restored() {
     assert_opens_as_processes(QUARANTINED, 2);
 }
 
-/// Unpacks a quarantined fixture, and returns the temporary directory and n1's data directory.
+/// Unpacks a fixture whose logs were wrongly quarantined by release 0.1.1. Returns the temporary
+/// directory and n1's data directory.
 fn quarantined_node() -> (tempfile::TempDir, PathBuf) {
     let data = unpacked(&fixture(QUARANTINED).join("nodes-snapshot-killed.tar.gz"));
     let node = data.path().join("n1");

@@ -42,8 +42,8 @@ fn backups_from_old_releases_restore() {
     }
 }
 
-/// Asserts that `new` contains every value of `old`. A string with spaces is taken to be a
-/// human-readable message, whose wording may change.
+/// Asserts that `new` contains every value of `old`. Strings with spaces are assumed to be
+/// human-readable messages. Their wording may change, so only their type is checked.
 fn assert_contains(path: &str, old: &Value, new: &Value) {
     match old {
         Value::Object(fields) => {

@@ -10,12 +10,14 @@ use crate::support::nodes::PROGRAM;
 pub struct Release {
     pub checkout: PathBuf,
     pub program: PathBuf,
-    /// Whether this is an earlier release. If so, the frozen lists are extended instead of checked.
+    /// Whether this is an earlier release. If so, its interfaces are added to the lists in
+    /// `tests/frozen` instead of being checked against them.
     pub is_earlier: bool,
 }
 
 impl Release {
-    /// Returns the current build, or with `FREEZE=DIR` the debug build in that checkout.
+    /// Returns the current build. If `FREEZE=DIR` is set, returns the debug build of the earlier
+    /// release that is checked out in `DIR` instead.
     pub fn under_test() -> Self {
         match std::env::var_os("FREEZE").map(PathBuf::from) {
             Some(checkout) => Self { program: checkout.join("target/debug/raft-tui"), checkout, is_earlier: true },
@@ -27,8 +29,8 @@ impl Release {
         Self { checkout: env!("CARGO_MANIFEST_DIR").into(), program: PROGRAM.into(), is_earlier: false }
     }
 
-    /// Asserts that `found` has exactly the lines of the list `name`. With `BLESS=1`, new lines are
-    /// added to the list first.
+    /// Asserts that `found` matches the lines of the file `name` in `tests/frozen`. With `BLESS=1`,
+    /// new lines are added to that file first.
     pub fn compare(&self, name: &str, found: &BTreeSet<String>) {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/frozen").join(name);
         let text = std::fs::read_to_string(&path).unwrap_or_default();

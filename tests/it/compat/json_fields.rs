@@ -1,7 +1,7 @@
-//! Every JSON field that a release has printed is still printed, with the same type.
+//! Tests that every JSON field from an earlier release is still printed, with the same type.
 //!
-//! The fields come from the golden files, which other tests keep equal to the program's output, and
-//! from running the commands that have no golden file.
+//! The current fields are collected from the golden files, which other tests keep up to date.
+//! Commands without a golden file are run directly.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -41,14 +41,15 @@ const COMMANDS: &[(&str, &str)] = &[
     ("groups", "groups --endpoints NATS -o json"),
 ];
 
-/// Objects whose keys are data, such as node ids, and not field names.
+/// The JSON fields that hold maps. Their keys are data, such as node IDs, and so do not count as
+/// field names.
 const MAPS: &[&str] = &["by_type", "by_peer", "marks"];
 
 /// The fields that hold the record type in JSON Lines output.
 const KINDS: &[&str] = &["e", "ev", "event", "cmd"];
 
-/// Adds the lines `path` and `path: type` for a value and all nested values. A null has no type
-/// line.
+/// Adds the schema of `value` to `lines`, recursively. Each value adds two lines: `path` and `path:
+/// type`. A null adds only the first.
 fn describe(path: &str, value: &Value, lines: &mut BTreeSet<String>) {
     let kind = match value {
         Value::Null => None,
@@ -76,8 +77,8 @@ fn describe(path: &str, value: &Value, lines: &mut BTreeSet<String>) {
 fn describe_all(format: &str, text: &str, lines: &mut BTreeSet<String>) {
     for document in serde_json::Deserializer::from_str(text).into_iter::<Value>() {
         let document = document.unwrap_or_else(|error| panic!("{format} is not JSON: {error}"));
-        // Do not split the output of `raft-tui core` by kind, because all its answers have the same
-        // fields.
+        // Fields are normally listed separately for each record type. `raft-tui core` is the
+        // exception, because all its answers have the same fields.
         let kind = KINDS.iter().find_map(|field| document[field].as_str()).filter(|_| format != "core");
         describe(&kind.map_or_else(|| format.to_owned(), |kind| format!("{format}({kind})")), &document, lines);
     }
@@ -114,8 +115,8 @@ fn released_json_fields_still_exist() {
         std::fs::read_to_string(fixture("3286fd2/core-session.jsonl")).expect("the fixture should exist");
     let output = run(&release.program, directory.path(), &["core"], &core_session);
     describe_all("core", &String::from_utf8_lossy(&output.stdout), &mut lines);
-    // `version` is the only field that changed its meaning. It used to hold the program's version,
-    // which is now in `program`.
+    // Exempt `version`, the only field whose meaning has changed. It used to hold the raft-tui
+    // version, which is now in the `program` field.
     lines.remove("session(start).version: string");
     release.compare("json_fields.txt", &lines);
 }

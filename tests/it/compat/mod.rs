@@ -17,8 +17,8 @@ mod rolling_upgrade;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-/// The commits of releases 0.1.1 and 0.2.0, whose fixtures include every kind of file. Release
-/// 0.1.0 wrote fewer kinds.
+/// The commit hashes of releases 0.1.1 and 0.2.0, which name their fixtures. Release 0.1.0 is
+/// omitted, because it did not write every kind of file.
 const RELEASES: [&str; 2] = ["8ee281b", "ea9f5ac8"];
 
 /// Returns the path of a file in `tests/fixtures`.
@@ -26,8 +26,8 @@ fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)
 }
 
-/// Runs a program in `directory` with this standard input, and without the settings of the user who
-/// runs the tests.
+/// Runs `program` in `directory`, with `input` as its standard input. The developer's own
+/// configuration files are not read.
 fn run(program: &Path, directory: &Path, arguments: &[&str], input: &str) -> Output {
     std::fs::write(directory.join("input"), input).expect("the file should be writable");
     let input = std::fs::File::open(directory.join("input")).expect("the file should open");

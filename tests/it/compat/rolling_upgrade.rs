@@ -83,7 +83,7 @@ fn rolling_upgrade_under_load_applies_every_write_once() {
             }
             write_more();
         });
-        // The clients must stop even if the upgrade fails.
+        // Stop the clients before checking the result, so that they also stop if the upgrade fails.
         let upgraded = upgrade.join();
         stop.store(true, Ordering::SeqCst);
         upgraded.expect("the upgrade should succeed");

@@ -1,7 +1,7 @@
-//! Runs the shell commands of the manual and of `--help` on a terminal.
+//! Runs the example commands from the manual and from `--help` in a terminal.
 //!
-//! The example addresses are replaced by those of real clusters. A TOML block that starts with a
-//! comment naming a file is saved as that file.
+//! Example addresses are replaced with those of real test clusters. If a TOML block's first line is
+//! a comment with a file name, the block is saved under that name.
 
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
@@ -68,8 +68,8 @@ fn run(shell: &Shell, script: &str) {
         if terminal.is_alternate_screen()
             && terminal.screen().lines().filter(|line| !line.trim().is_empty()).count() > 5
         {
-            // Press Esc to close any tour or dialog, then `q`. This encoding of Esc cannot merge
-            // with the `q`.
+            // Press Esc to close any tour or dialog, then `q` to quit. Esc is sent in the kitty
+            // keyboard encoding, because a bare escape byte would merge with the `q`.
             terminal.press("\x1b[27uq");
         }
         std::thread::sleep(Duration::from_millis(100));
@@ -148,7 +148,7 @@ fn every_subcommand_has_an_example_that_runs() {
         let help = help.replace("|\n", "|");
         let example = help.lines().find(|line| line.starts_with("  ") && line.contains(&name));
         let example = example.unwrap_or_else(|| panic!("{name} has no example")).trim();
-        // Drop the explanation that may follow the command after two spaces.
+        // An example may end with an explanation, separated by two spaces. Keep only the command.
         let example = if example.contains('|') { example } else { example.split("  ").next().unwrap_or_default() };
         let suffix = match command.get_name() {
             _ if command.has_subcommands() => continue,

@@ -1,7 +1,7 @@
 //! Tests that `status`, `why`, `check`, recordings and all panes work with every engine, and never
 //! show an unknown state as healthy.
 //!
-//! The minimal engine reports only its role, term and commit index.
+//! The tests include a minimal engine, whose members report only their role, term and commit index.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,7 +27,7 @@ use serde_json::{Value, json};
 use crate::support::screen::Screen;
 use crate::support::wait::TIMEOUT;
 
-/// The keys that open each pane.
+/// One key sequence per dashboard pane, which opens that pane.
 const PANES: [&str; 13] = ["2", "<enter>", "w", "<tab>", "<tab><enter>", "gs", "gt", "gc", "gk", "gm", "gw", "D", "?"];
 
 struct Minimal {
@@ -212,7 +212,7 @@ async fn view_of_healthy_etcd_cluster_passes_engine_conformance_checks() {
     assert!(shown.contains("1 more node may fail") && shown.contains("etcd reports indices"), "{shown}");
 }
 
-/// Runs the suite on three healthy servers.
+/// Runs the conformance checks against three healthy servers of an external engine.
 #[cfg(target_os = "linux")]
 #[tokio::main(flavor = "current_thread")]
 pub async fn servers_conform(servers: &crate::support::servers::Servers) {

@@ -4,7 +4,7 @@ use crate::support::command::{run, run_with};
 use crate::support::etcd::{ADMIN_PORT, CLIENT_PORT, Etcd, run_until};
 use crate::support::secured_etcd::{certificates, enable_auth, write_private};
 
-/// Returns whether this etcd version allows only the `root` user to call `Status`.
+/// Returns whether this etcd version restricts its `Status` RPC to the `root` user.
 fn guards_status(etcd: &Etcd) -> bool {
     (vec![3, 5, 25]..vec![3, 5, 32]).contains(&etcd.version())
 }
@@ -66,8 +66,8 @@ fn password_login_happens_once_and_is_never_printed() {
     run_until(&status, |ran| ran.contains_all(&["3 voters; 1 may fail"]) && !ran.contains_all(&["Status is missing"]));
     let before = commit();
     let ran = run(&[&status[..], &["-o", "json"]].concat());
-    // Each login adds a log entry. Allow two: a member that has not applied the first login yet may
-    // reject its token, and the console then logs in again.
+    // Each login adds a log entry. Allow two logins, because a member that has not applied the
+    // first one yet may reject the token and force a second.
     assert!(commit() <= before + 2 && !ran.contains_all(&["secret-of"]), "{ran:?}");
 
     let ran = run_with(&["status", "--endpoints", &all], &[("ETCDCTL_USER", "watcher:secret-of-watcher")]);

@@ -61,7 +61,8 @@ fn etcd_status_reply_parses_to_hex_member_ids_and_unknown_term() {
 #[test]
 fn alarms_are_parsed_from_status_and_health_replies() {
     let error = "memberID:17174464447603321257 alarm:NOSPACE ";
-    // Append an error as field 8, and the quota of etcd 3.6 as field 12.
+    // Append two protobuf fields by hand: an error (field 8), and the database quota that etcd 3.6
+    // reports (field 12).
     let message = [&fixture("status.pb")[..], &[0x42, error.len() as u8], error.as_bytes(), &[0x60, 100]].concat();
     let reading = read::status(&message).expect("the input should parse");
     let alarm = &reading.alarms.expect("the reading should have alarms")[0];

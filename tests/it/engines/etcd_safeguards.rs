@@ -10,7 +10,8 @@ use crate::support::http;
 use crate::support::secured_etcd::{ARMED, SecuredEtcd};
 use crate::support::wait::{retry_async, until, until_async};
 
-/// A long election timeout, because an unplanned election would abort the operation under test.
+/// etcd flags that set a long election timeout. An unplanned election would abort the operation
+/// under test.
 const CALM: &[&str] = &["--election-timeout=4000"];
 
 /// Returns the number of mutating calls that a member has handled.
@@ -35,8 +36,8 @@ fn assert_blames(result: &Result<StepResult, EtcdError>, member: usize) {
     assert!(matches!(result, Err(EtcdError::Refused(why)) if why.starts_with(&Etcd::name(member))), "{result:?}");
 }
 
-/// Runs each step twice. The step must be refused while cp-c is frozen, and succeed after cp-c
-/// resumes.
+/// Plans `operation`, and attempts each step twice. The first attempt must be refused, because
+/// member cp-c is frozen. The second must succeed after cp-c resumes.
 async fn run_with_failures(cluster: &SecuredEtcd, operation: EtcdOperation) -> String {
     let etcd = &cluster.etcd;
     let (mut operator, plan) = plan(cluster, &operation).await;
@@ -47,8 +48,8 @@ async fn run_with_failures(cluster: &SecuredEtcd, operation: EtcdOperation) -> S
         let result = operator.run(step).await;
         etcd.signal(2, Signal::CONT);
         assert_blames(&result, 2);
-        // No member may have handled another change. A count can drop, because a removed member may
-        // have exited.
+        // The refused step must not have sent a mutating call to any member. Use `<=`, because a
+        // removed member may have exited, and then its count reads as zero.
         assert!((0..3).all(|member| changes(etcd, member) <= before[member]), "{}", step.text);
         texts.push(retry_async(async || operator.run(step).await).await.text);
     }
@@ -87,9 +88,9 @@ async fn membership_change_stops_at_any_step_when_a_member_fails() {
     assert_eq!(cluster.etcdctl(1, "member list").stdout.lines().count(), 3);
 }
 
-/// Checks that the plan's first step is no longer retried once a member fails. Member cp-c is
-/// frozen after the leader has answered the first attempt. Returns `false` if the step succeeded
-/// anyway.
+/// Runs the plan's first step, and freezes member cp-c once the leader has answered the first
+/// attempt. Asserts that this stops the retries. Returns `false` if the step succeeded, in which
+/// case nothing was tested.
 async fn retry_stops(cluster: &SecuredEtcd, (mut operator, plan): (EtcdOperator, EtcdPlan)) -> bool {
     let before = changes(&cluster.etcd, 0);
     let freeze = async {
@@ -115,8 +116,8 @@ async fn retry_of_member_add_or_remove_stops_when_a_member_fails() {
     let add = EtcdOperation::Add { name: "cp-d".into(), peer_url: "http://127.0.0.1:1".into() };
     for operation in [EtcdOperation::Remove("cp-b".into()), add] {
         // etcd refuses membership changes for five seconds after a restart, which forces the step
-        // to retry. On a slow machine, that window may pass first, so start over with a new
-        // cluster.
+        // to retry. On a slow machine, the five seconds may be over before the step runs. The test
+        // then starts over with a new cluster.
         for attempt in 1.. {
             let Some(mut cluster) = SecuredEtcd::start(CALM) else { return };
             let planned = plan(&cluster, &operation).await;
@@ -139,8 +140,8 @@ async fn retry_of_learner_promotion_stops_when_a_member_fails() {
     cluster.etcdctl(0, &format!("member add cp-d --learner --peer-urls {url}"));
     cluster.etcd.join("--initial-cluster-state existing");
     let planned = plan(&cluster, &EtcdOperation::Promote("cp-d".into())).await;
-    // Make the learner lag, because etcd refuses to promote a learner that lacks a tenth of the
-    // log.
+    // Make the learner lag, so that the promotion has to be retried. etcd refuses to promote a
+    // learner that is missing a tenth of the log.
     cluster.etcd.cut(&[(0, 3)]);
     let commit = |member| cluster.etcd.raft_status(member).and_then(|status| status["commit"].as_u64()).unwrap();
     until("the learner to lag", || {
@@ -157,8 +158,8 @@ fn member_of_another_cluster_is_reported_and_unused_for_backup_or_transfer() {
         let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
         cluster.make_leader(1);
         if keeps_cluster_id {
-            // `--force-new-cluster` makes cp-a remove the other members. Isolate it first, because
-            // they would exit if they learned of that.
+            // `--force-new-cluster` makes member cp-a remove the other members. They would exit if
+            // they learned of their removal, so isolate cp-a first.
             cluster.etcd.cut(&[(0, 1), (1, 0), (0, 2), (2, 0)]);
             cluster.etcd.restart_with(0, "--force-new-cluster");
         } else {
@@ -170,8 +171,8 @@ fn member_of_another_cluster_is_reported_and_unused_for_backup_or_transfer() {
         cluster.etcdctl(1, "put key real-value");
         cluster.expect("why", 0, &["another cluster responds at the address of cp-a", "next: stop cp-a"]);
         cluster.expect("check --expect 3", 2, &["another cluster"]);
-        // Make the console log in at cp-b. It gets a token that cp-a, now in another cluster,
-        // cannot verify.
+        // Give the console only the address of member cp-b, so that it logs in there. Member cp-a
+        // now belongs to another cluster, and cannot verify that token.
         let only_b = vec![cluster.endpoints[1].clone()];
         let all = std::mem::replace(&mut cluster.endpoints, only_b);
         if !keeps_cluster_id {
@@ -247,8 +248,8 @@ fn commands_printed_by_dry_run_and_why_succeed_unchanged_in_a_shell() {
 fn reclaim_names_learner_over_quota_and_skips_stopped_voter_only_with_yes() {
     let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
     cluster.etcdctl(0, &format!("member add cp-d --learner --peer-urls {}", cluster.etcd.peer_url(3)));
-    // Give the learner a small quota, so that it fills up first. The members' databases grow at
-    // different rates, so with equal quotas a voter could be first.
+    // Give the learner a small quota, so that its database fills up first. With equal quotas, a
+    // voter's might fill up sooner, because the databases grow at different rates.
     cluster.etcd.join("--initial-cluster-state existing --quota-backend-bytes=500000");
     cluster.etcd.leader();
     cluster.shell.write("value", vec![b'x'; 20_000]);

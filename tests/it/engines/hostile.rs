@@ -1,5 +1,5 @@
-//! Tests that a slow, endless or malformed reply never hangs a command. The command must report
-//! that API call as unavailable.
+//! Tests that a slow, endless or malformed server reply never hangs a command. Instead, the command
+//! must report the affected API call as unavailable.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -38,7 +38,8 @@ fn reply(stream: &mut TcpStream, length: usize, body: &str) -> std::io::Result<(
     write!(stream, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}")
 }
 
-/// A member whose `/debug/vars` works, and whose other calls are answered by `$other`.
+/// Runs `status` against a mock etcd member. The mock serves a valid `/debug/vars`, and `$other`
+/// answers all other requests.
 macro_rules! member {
     ($other:expr) => {
         status_of(|path, stream| {

@@ -1,4 +1,4 @@
-//! Real NATS servers.
+//! Tests raft-tui against real NATS servers.
 
 use raft_tui::engine::nats;
 

@@ -24,8 +24,8 @@ fn text(value: &Value) -> String {
     value.as_str().expect("the value should be a string").to_owned()
 }
 
-/// Checks that the console finds the cluster from one address in the engine's environment variable.
-/// Also checks that it refuses writes and stores no secret.
+/// Asserts that the console discovers the cluster from a single address, given in the engine's
+/// environment variable. The console must also refuse writes, and must not store any secret.
 fn is_watched_safely(servers: &Servers) {
     servers_conform(servers);
     assert!(servers.run("submit --access operator SET a 1").contains_all(&["only watches"]));

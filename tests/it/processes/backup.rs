@@ -164,7 +164,8 @@ fn in_session(control: u16, request: SessionRequest) -> ControlReply {
     })
 }
 
-/// Returns whether a console that masks values is denied a backup, which would reveal the values.
+/// Requests a backup from a console that masks stored values, and returns whether it was denied. A
+/// backup would reveal those values.
 fn masked_console_is_denied_backup(control: u16, file: &Path) -> bool {
     let spec = AttachSpec { mask_values: Some(true), ..AttachSpec::new(Arc::new(Tcp), vec![address(control)]) };
     let runtime = tokio::runtime::Runtime::new().expect("the runtime should start");
@@ -199,7 +200,8 @@ fn sole_survivor_recovers_and_grows_back_to_three_nodes() {
     let (code, message) = run(&recover);
     assert!(code == Some(77) && message.contains("type n2") && message.contains("are lost"), "{code:?}: {message}");
     assert!(!Path::new(&format!("{old}.recovered")).exists());
-    // Pass `--cluster`, because this cluster's id was not derived from its name.
+    // Name the new cluster explicitly with `--cluster`. The old cluster was created with a fixed
+    // ID, instead of one derived from a name.
     run_ok(&[&recover[..], &["--yes", "--cluster", "demo"]].concat());
     let (code, message) = run(&[&recover[..], &["--yes"]].concat());
     assert!(code == Some(73) && message.contains("is not empty"), "{code:?}: {message}");

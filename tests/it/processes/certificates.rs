@@ -95,7 +95,8 @@ async fn replaced_certificates_take_effect_without_restart() {
     let has_no_alarm = |succeeded, printed: &str| succeeded && !printed.contains(alarm);
     run_until(&nodes, "status", &new_ca, &["-o", "json"], has_no_alarm);
     for id in [1, 2] {
-        // Each node reloads its certificate files on its own schedule.
+        // Wait for each node separately, because they reload their certificate files at different
+        // times.
         eventually_async!(
             presented_certificate(&nodes, id, &new_ca).await.is_ok(),
             "n{id} does not show the new certificate"
@@ -115,7 +116,8 @@ async fn replaced_certificates_take_effect_without_restart() {
     run_until(&nodes, "submit", &new_ca, &["SET colour blue"], |succeeded, _| succeeded);
     assert_eq!(nodes.pid(1), original_pid);
 
-    // Renewal keeps the names and keys, so the same CA still verifies the certificate.
+    // Renewal keeps the subject names and private keys, so clients that trust `new_ca` also accept
+    // the renewed certificate.
     let before_renewal = presented_certificate(&nodes, 1, &new_ca).await.unwrap();
     certs(&new, &["--renew"]);
     copy(&new, &live, &["n1.pem"]);

@@ -78,7 +78,8 @@ fn dashboard_heals_remote_faults_on_quit() {
     terminal.until_shown("DRILL");
     terminal.press("sSET colour blue\r");
     terminal.until_shown("stored (entry");
-    // Isolating a follower shows a preview, which can be confirmed without typing a name.
+    // Isolating a follower opens a dialog that previews the effect. Key presses accept it, with no
+    // need to type a name as confirmation.
     terminal.until_shown("leads t");
     let leader_digit = |screen: &str| screen.split(" leads t").next().and_then(|before| before.chars().last());
     let follower = if leader_digit(&terminal.screen()) == Some('1') { '2' } else { '1' };
@@ -136,7 +137,8 @@ fn refused_login_prints_reason_without_opening_dashboard() {
     }
 }
 
-/// A value that must stay hidden when values are masked. It is too long to be displayed in full.
+/// A stored value that must not appear while masking is on. It is long enough that the display
+/// would truncate it.
 const SECRET: &str = "hunter2-correct-horse-battery-staple-and-more-of-it";
 
 #[test]

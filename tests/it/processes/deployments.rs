@@ -1,5 +1,5 @@
-//! Tests the files in `deploy/` by running their command lines and environments in network
-//! namespaces. A shared hosts file replaces DNS.
+//! Tests the deployment files in `deploy/`. Each file's command line runs with the file's
+//! environment variables, in a network namespace. A shared hosts file replaces DNS.
 
 use std::collections::BTreeMap;
 use std::os::unix::net::UnixDatagram;
@@ -133,7 +133,7 @@ impl Deployment {
     }
 
     /// Takes the cluster through a crash, an address change, one lost disk, and then two lost
-    /// disks. `new_id` holds the environment variables that restart host 2 as node 4.
+    /// disks. Host 2 rejoins as node 4, using the environment variables in `new_id`.
     fn assert_survives_failures(&mut self, console: u64, new_id: &[(&str, &str)], peer_address: &str) {
         let write = |this: &Self, key: &str| {
             this.eventually(console, &format!("raft-tui submit SET {key} kept"));
@@ -180,8 +180,8 @@ impl Deployment {
         write(self, "replaced");
         assert_eq!(self.eventually(console, "raft-tui read first --level local --via n4").text, "kept");
 
-        // Two wiped nodes must not form a new cluster, although they are a majority of their peer
-        // list and no intact member is running.
+        // Stop the only intact member, and wipe the other two. Those two are a majority of their
+        // peer list, but must not form a new cluster.
         self.running.remove(&2);
         for host in [1, 3] {
             self.lose_disk(host);
@@ -306,7 +306,8 @@ fn stateful_set_takes_ids_from_pod_names_and_probes_need_no_token() {
     let Some(mut cluster) = Deployment::new(&image().0, variables) else { return };
     cluster.mount_secrets();
     (1..=3).for_each(|host| cluster.start(host));
-    // curl prints the body before the status code, so this also checks that the body is empty.
+    // Waits until the Kubernetes probe `name` returns `status`. curl prints any body before the
+    // status code, so the comparison also checks that the body is empty.
     let probe = |cluster: &Deployment, name: &str, status: u16| {
         let get = &container[name]["httpGet"];
         let url = format!(
@@ -325,7 +326,8 @@ fn stateful_set_takes_ids_from_pod_names_and_probes_need_no_token() {
     probe(&cluster, "livenessProbe", 200);
 }
 
-/// Runs the manual's rollout loop with a `kubectl` that only prints what it would delete.
+/// Asserts that the manual's rollout loop waits while a pod is down. `kubectl` is replaced with a
+/// stub that only prints what it would delete.
 fn assert_rollout_waits_for_a_stopped_pod(cluster: &mut Deployment) {
     let rollout = PAGE
         .split("```")

@@ -84,7 +84,7 @@ impl RemoteCluster {
             Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(["token", "chaos", "ann", "--file", &token]).output();
         assert!(created.expect("the command should run").status.success());
         let mut members = three_members(root.path(), &["--chaos", "--enable-chaos", "--token-file", &token]);
-        // The cluster id encodes whether faults are allowed, and this id allows them.
+        // Use an odd cluster ID, because its lowest bit allows fault injection.
         for member in members.values_mut() {
             member.cluster = Some("0b");
         }
@@ -171,7 +171,7 @@ fn dashboard_killed_during_drill_leaves_no_fault() {
     let endpoint = format!("127.0.0.1:{}", cluster.control);
     let mut console = Terminal::start(120, 40, &["attach", &endpoint, "--token-file", &cluster.token]);
     console.until_shown("3 of 3 up");
-    // Arm the console for drills, and enter a reason.
+    // Enable fault injection: press `A`, select drill mode, and enter a reason.
     console.press("A\x1b[Cpractise\r");
     console.until_shown("DRILL");
     console.press("D");

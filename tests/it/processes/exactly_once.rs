@@ -52,7 +52,8 @@ async fn increments_apply_exactly_once_across_leader_crashes() {
     }
     let mut replies: Vec<_> = clients.join_all().await.into_iter().flatten().collect();
     assert_eq!(read_counter().await, CLIENTS * INCREMENTS_PER_CLIENT);
-    // The replies must contain each counter value exactly once.
+    // Each increment returns the new counter value, so the replies must contain every value exactly
+    // once.
     replies.sort_unstable_by_key(|reply| if let KvReply::Number(sum) = reply { *sum } else { -1 });
     let expected: Vec<_> = (1..=(CLIENTS * INCREMENTS_PER_CLIENT).cast_signed()).map(KvReply::Number).collect();
     assert_eq!(replies, expected);

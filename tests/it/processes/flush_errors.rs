@@ -17,7 +17,7 @@ fn fail_first_table(errno: &str) -> (Option<i32>, String) {
         .map(|ports: [u16; 2]| ports.map(|port| format!("127.0.0.1:{port}")))
         .expect("the address should be free");
     let errors = directory.path().join("stderr");
-    // With `-D`, the child process is the node rather than strace.
+    // With `-D`, strace detaches itself, so the spawned child is the node and not the tracer.
     let mut node = Command::new("strace")
         .args(["-D", "-f", "-qq", "-o", "/dev/null", "-e", &format!("inject=write:error={errno}")])
         .args((0..8).flat_map(|table| ["-P".into(), data.join(format!("db/keyspaces/1/tables/{table}"))]))

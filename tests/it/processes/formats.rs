@@ -103,8 +103,8 @@ fn trace_with_crashes_and_partitions_satisfies_raft_invariants() {
 
     let mut checker = Checker::new(3);
     let text = fs::read_to_string(&trace).expect("the file should be readable");
-    // Only the events of one node are ordered, so a `recv` may precede its `send` in the file.
-    // Collect all sent messages before checking the received ones.
+    // Events of different nodes may be out of order, so a `recv` can precede its `send` in the
+    // file. Collect all sent messages before checking the received ones.
     for line in text.lines() {
         checker.check_line(line);
     }
@@ -128,8 +128,8 @@ fn trace_with_crashes_and_partitions_satisfies_raft_invariants() {
     assert_trace_check_works(&trace, &text);
 }
 
-/// Asserts that `raft-tui trace check` accepts the trace, but rejects an altered command hash and a
-/// file that is not a trace.
+/// Asserts that `raft-tui trace check` accepts the trace. It must reject the trace once a command
+/// hash is altered, and must also reject a file that is not a trace.
 fn assert_trace_check_works(trace: &Path, text: &str) {
     let check = || {
         let output = Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(["trace", "check"]).arg(trace).output();

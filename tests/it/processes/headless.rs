@@ -184,7 +184,8 @@ fn generated_token_authenticates_and_its_file_must_be_private() {
     let (code, _, err) = add_through_link();
     assert!(code == 77 && err.contains("symbolic link"), "{code} {err}");
     assert!(!root.path().join("elsewhere").exists());
-    // Secrets are often mounted as symbolic links, so the permissions of the target are checked.
+    // A symbolic link to an existing file is allowed, because secrets are often mounted that way.
+    // The permissions of the link's target are checked.
     fs::remove_file(&link).expect("the file should be removed");
     std::os::unix::fs::symlink(&file, &link).expect("the link should be created");
     let (code, _, err) = add_through_link();
@@ -217,7 +218,7 @@ fn exit_codes_distinguish_usage_errors_refusals_and_failures() {
     assert_eq!(code(&["check", "--endpoints", "lab:1", "--expect", "0"]), 3, "usage errors should be UNKNOWN");
     assert_eq!(code(&["check", "--endpoints", "lab:1", "--expect", "0", "--sysexits"]), 64);
     let (code, out, _) = run(&no_config, &["check", "--endpoints", "lab:3", "--expect", "3"], "");
-    // The check may run before or after the first election.
+    // Accept both CRITICAL and OK, because `check` may run before or after the first election.
     assert!((code == 2 && out.starts_with("CRITICAL - ")) || (code == 0 && out.starts_with("OK - ")), "{out}");
     let (code, out, err) =
         run(&no_config, &["ctl", "--endpoints", "lab:3", "--script", "-"], "wait leader\nsubmit SET a b\nread a\n");

@@ -188,7 +188,8 @@ async fn flood(address: SocketAddr, count: usize, recorded: Arc<Vec<Vec<u8>>>) -
         {
             connected += 1;
             let bytes = &recorded[number % recorded.len()];
-            // Connections take turns sending nothing, a partial handshake and the whole recording.
+            // Each connection sends one of three things, in rotation: nothing, a partial handshake,
+            // or a whole recorded stream.
             let end = [0, 30, bytes.len()][number % 3];
             let _ = stream.try_write(&bytes[..end]);
             let _ = stream.flush().await;
@@ -226,7 +227,8 @@ async fn fetch_state(port: u16) -> NodeState {
 /// Asserts that a viewer token is denied higher access levels and all privileged requests.
 async fn assert_viewer_is_restricted(port: u16) {
     for access in [Access::Operator, Access::Chaos] {
-        // Retry until the rejection arrives, because the flood may close the connection first.
+        // Retry until the rejection arrives. During the connection flood, the node may close this
+        // connection before it replies.
         eventually_async!(
             matches!(log_in(port, access, 1).await.map(|console| console.welcome), Err(LoginError::Rejected(_))),
             "{access:?} was not rejected"
@@ -281,8 +283,8 @@ fn status(state: &NodeState) -> &Status {
 
 /// Waits until all nodes report the same applied index, at least `index`, and returns their states.
 ///
-/// Also waits until the cluster has raised its log version. That adds a log entry, which would
-/// otherwise change the index later.
+/// Also waits until the cluster has upgraded its log version to `VERSION`. The upgrade appends an
+/// entry, which could otherwise advance the applied index after this function returns.
 async fn converged(controls: &[u16], index: u64) -> Vec<NodeState> {
     retry_async(async || {
         let mut states = Vec::new();
@@ -342,8 +344,8 @@ impl Cluster {
         let controls: Vec<_> = members.values().map(|member| member.control).collect();
         let before = converged(&controls, 0).await;
         let leader = status(&before[0]).leader.expect("there should be a leader");
-        // Choose a peer whose link to n1 has the leader at one end. A link between two followers
-        // carries no Raft messages.
+        // The proxied link runs from this peer to n1. Choose the peer so that one of the two is the
+        // leader, because a link between followers carries no Raft messages.
         let proxied_peer = if leader == NodeId(2) { NodeId(2) } else { NodeId(3) };
         Self {
             _root: root,
@@ -426,8 +428,8 @@ impl Cluster {
         self.running.iter().map(|(id, process)| (*id, (process.resident_kib(), process.open_files()))).collect()
     }
 
-    /// Asserts that no node has leaked memory or file descriptors. Returns each node's growth in
-    /// KiB.
+    /// Asserts that no node has leaked memory or file descriptors since `before`. Returns the
+    /// growth of each node's resident memory, in KiB.
     async fn assert_no_leaks(&self, before: &BTreeMap<u64, (u64, usize)>) -> Vec<u64> {
         let mut grown = Vec::new();
         for (id, process) in &self.running {
@@ -549,8 +551,9 @@ async fn impostor_peer_is_refused_with_alarm_despite_correct_cluster_id() {
     for number in 100..150 {
         refused_handshake(port, PeerHello { from: NodeId(number), ..base.clone() }).await;
     }
-    // A caller could raise unlimited alarms by claiming many IDs. A node therefore keeps at most
-    // four for unknown IDs, and four for each of its two peers.
+    // A hostile peer could raise unlimited alarms by claiming many node IDs. A node therefore keeps
+    // at most four alarms for unknown IDs, plus four for each real peer. With two peers, that makes
+    // 12.
     assert!(state_with_leader(controls[0]).await.alarms.len() <= 12);
     refused_handshake(port, PeerHello { from: NodeId(9), ..base.clone() }).await;
     refused_handshake(port, PeerHello { from: NodeId(1), ..base.clone() }).await;

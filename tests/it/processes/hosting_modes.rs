@@ -1,8 +1,8 @@
-//! Tests that one script gets the same answers from in-process nodes, child processes and an
-//! attached cluster. If a mode lacks an operation, both its capabilities and its answer must say
-//! so.
+//! Tests that one script gets the same answers in all hosting modes: in-process nodes, child
+//! processes and an attached cluster. If a mode does not support an operation, its `Capabilities`
+//! and its answer must both say so.
 //!
-//! The leader differs between runs, so the script calls the nodes `leader`, `one` and `two`.
+//! The leader differs between runs, so the script refers to the nodes as `leader`, `one` and `two`.
 //! Indices, terms and durations are replaced with placeholders before answers are compared.
 
 use std::time::Instant;
@@ -148,8 +148,8 @@ restart leader
 
 quit";
 
-/// A script for the modes in which the console starts new nodes itself. `members.rs` covers
-/// membership changes on attached clusters.
+/// A script of membership changes, for the hosting modes in which the console can start new nodes.
+/// `members.rs` covers attached clusters.
 const MEMBERSHIP_SCRIPT: &str = "\
 submit SET a 5
 read lease a
@@ -175,7 +175,8 @@ struct Cluster {
     name: &'static str,
     capabilities: Capabilities,
     program: Program,
-    /// The node processes of an attached cluster, which the console cannot restart.
+    /// The node processes, if the cluster is attached. The test restarts them itself, because the
+    /// console cannot.
     nodes: Option<Nodes>,
     /// The ID of the node in each role, in the order of `ROLES`.
     roles: [String; 3],
@@ -223,7 +224,8 @@ impl Cluster {
         })
     }
 
-    /// Heals the cluster, assigns the node roles, and returns the answer to `wait leader`.
+    /// Heals the cluster, and records in `roles` which node is now the leader. Returns the answer
+    /// to `wait leader`.
     fn settle(&mut self) -> Value {
         self.program.request("heal");
         self.program.request_ok("wait converged");
@@ -269,12 +271,14 @@ impl Cluster {
             };
             words.push(word);
         }
-        // Sort lists of nodes by role, because their order by id differs between runs.
+        // Sort each run of role names. The nodes were listed by ID, and which ID has which role
+        // differs between test runs.
         for group in words.chunk_by_mut(|one, other| ROLES.contains(&one.as_str()) && ROLES.contains(&other.as_str())) {
             group.sort();
         }
         let text = words.join(" ");
-        // Treat `ok` and `idle` as equal, because the time since the last write varies.
+        // Treat the verdicts `writes ok` and `writes idle` as equal. Which one appears depends on
+        // the time since the last write.
         match text.split_once("writes ") {
             Some((before, verdict)) if verdict.starts_with("ok") || verdict.starts_with("idle") => {
                 format!("{before}writes GOOD")
@@ -325,17 +329,19 @@ impl Cluster {
             _ if line.contains("arm") => "armed or not",
             // These answers vary, because a busy machine can cause extra stalls and elections.
             _ if line == "why outage" || line == "why elections" => "what was before",
-            // The events during a single step vary between runs.
+            // The answer to `step` ends with the events that occurred. Drop them, because they vary
+            // between runs.
             _ if line == "step" => text.split(" after ").next().unwrap_or_default(),
-            // Remove the node's name, because any node may become the leader.
+            // Drop the answer's first word, which names the leader, because any node may win the
+            // election.
             _ if line == "step-down" || line.starts_with("wait leader") => text.trim_start_matches(|c| c != ' '),
             _ => text,
         };
         format!("{} {} {}", answer["kind"], answer["code"], self.normalize(text))
     }
 
-    /// Handles an operation that this mode does not support. For `restart`, the test starts the
-    /// dead processes itself.
+    /// Handles an operation that the cluster's hosting mode does not support. If it is `restart`,
+    /// the test restarts the dead processes in place of the console.
     fn handle_unsupported(&mut self, line: &str) -> String {
         retry(|| {
             if !line.starts_with("restart") || self.all_running() {
@@ -403,8 +409,9 @@ fn scripts_that_compare_hosting_modes_use_every_operation() {
         let is_word = |word: &&str| !word.is_empty() && word.chars().all(|c| c.is_ascii_lowercase());
         let second = words.next().unwrap_or_default().trim_matches(['[', ']']);
         let choices: Vec<_> = second.split('|').collect();
-        // If the second word is a choice of keywords, the scripts must use each keyword. A choice
-        // such as `NODE|leader` is just an argument, so using the verb once is enough.
+        // If the second word of the usage lists alternative keywords, the scripts must use each
+        // one. Alternatives such as `NODE|leader` merely describe an argument, so any one use of
+        // the verb is enough.
         let choices = if choices.iter().all(is_word) { choices } else { vec![""] };
         for choice in choices {
             let has = |line: &str| {

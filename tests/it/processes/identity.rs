@@ -1,4 +1,5 @@
-//! Tests that duplicate, wiped and foreign nodes raise alarms and cause no data loss.
+//! Tests that duplicate nodes, wiped nodes and nodes of other clusters raise alarms and cause no
+//! data loss.
 
 use std::time::{Duration, Instant};
 
@@ -45,7 +46,7 @@ fn duplicate_node_raises_alarm_and_loses_no_writes() {
         );
     }
     cluster.wait_for_warning("two processes are running as n3");
-    // Both n3 processes are excluded, but n1 and n2 still form a majority.
+    // The cluster ignores both n3 processes, but n1 and n2 still form a majority.
     cluster.write("third");
     cluster.assert_has_keys(&["first", "second", "third"]);
 
@@ -88,7 +89,8 @@ fn copy_of_live_data_dir_raises_alarm_and_loses_no_writes() {
     cluster.assert_has_keys(&["first", "second", "third", "fourth"]);
 }
 
-/// Peers persist the latest epoch of each node, so they detect an old copy even after a restart.
+/// A data directory restored from an old copy has an outdated epoch. Peers persist the latest epoch
+/// of each node, so they detect this even after they restart.
 #[test]
 #[ignore = "slow"]
 fn node_restored_from_old_copy_cannot_form_majority() {
@@ -210,7 +212,8 @@ fn swapped_peer_addresses_raise_alarms() {
     wait_for_alarm(&controls, 1, &format!("n2 is at 127.0.0.1:{second}, where n3 is expected"));
     cluster.wait_for_warning("is expected: check --peers");
     cluster.assert_has_keys(&["first"]);
-    // n1 uses the addresses that its peers advertised, so it can form a majority with either peer.
+    // Although n1's `--peers` is wrong, it uses the addresses that its peers advertised. It can
+    // therefore still form a majority with either peer.
     cluster.terminate(2);
     cluster.write("second");
 }

@@ -1,5 +1,5 @@
-//! Tests that an idle cluster causes few wakeups, and that a console that polls it only once a
-//! second still notices changes.
+//! Tests that the nodes of an idle cluster rarely wake up. A console polls such a cluster only once
+//! a second, but must still notice changes.
 
 use std::sync::Arc;
 
@@ -57,8 +57,8 @@ fn idle_nodes_rarely_wake_except_for_heartbeats() {
         return;
     }
     let nodes = Nodes::start_with(3, &["--election-timeout", "2s"], true);
-    // Write once, so that the nodes are measured with a non-empty reply cache. The leader keeps the
-    // reply for two minutes.
+    // Write once, to check that a cached client reply does not keep the nodes busy. The leader
+    // caches the reply for two minutes.
     until("a client has written and left", || {
         let written = nodes.command("submit").arg("SET a 1").output().expect("the command should run");
         written.status.success().then_some(())

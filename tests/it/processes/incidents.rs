@@ -28,8 +28,8 @@ fn check(lan: &Lan) -> CommandOutput {
 
 /// A cluster under a light load of writes.
 struct Incident {
-    /// The workload and strace processes. This field comes first, so that it is dropped before the
-    /// nodes.
+    /// The workload and strace processes. This field is declared before `lan`, so that they are
+    /// killed before the nodes.
     helpers: RefCell<Vec<ChildGuard>>,
     lan: Lan,
     leader: u64,
@@ -73,8 +73,8 @@ impl Incident {
         self.hosts(letter)[0]
     }
 
-    /// Replaces each placeholder with sorted node names. Each letter stands for one node, so `{AL}`
-    /// means follower `A` and the leader.
+    /// Replaces each placeholder in `template` with a sorted list of node names. Each letter in a
+    /// placeholder stands for one node. For example, `{AL}` is follower `A` and the leader.
     fn fill(&self, template: &str) -> String {
         let Some((before, rest)) = template.split_once('{') else { return template.to_owned() };
         let (letters, after) = rest.split_once('}').expect("the placeholder should be closed");
@@ -96,7 +96,8 @@ impl Incident {
         self.hosts(letters).into_iter().for_each(|host| self.signal("-STOP", host));
     }
 
-    /// Drops the packets that arrive at these hosts and match an nft expression.
+    /// Drops incoming packets that match the nftables `expression`, on the hosts that `letters`
+    /// selects (see `hosts`).
     fn drop_at(&self, letters: &str, expression: &str) {
         let chain = "add table ip t; add chain ip t c { type filter hook input priority 0; }";
         for host in self.hosts(letters) {
@@ -140,8 +141,11 @@ impl Incident {
         self.hosts(letters).into_iter().for_each(|host| self.lan.authority.sign(NodeId(host), soon));
     }
 
-    /// Repeats `step` until `raft-tui why TOPIC` prints all `parts` and a next step, and `check`
-    /// exits with `code`. A part may list alternatives, separated by ` OR `.
+    /// Calls `step` repeatedly until both of these are true:
+    ///
+    /// - `raft-tui why TOPIC` prints all `parts` and a `next:` line. A part may list alternatives,
+    ///   separated by ` OR `.
+    /// - `raft-tui check` exits with `code`.
     fn repeat_until(&mut self, mut step: impl FnMut(&mut Self), topic: &str, code: i32, parts: &[&str]) {
         let started = Instant::now();
         let topic = self.fill(topic);

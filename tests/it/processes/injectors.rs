@@ -1,6 +1,7 @@
 //! Tests that a drill verifies each injected fault, and never passes if the fault had no effect.
 //!
-//! `docs/reference/drill-files.md` lists the faults. The mutants in `INJECTORS` disable them.
+//! `docs/reference/drill-files.md` lists the faults. Each mutant (deliberate bug) in `INJECTORS`
+//! silently skips the injection of one kind of fault.
 
 use std::path::Path;
 use std::process::Command;
@@ -33,7 +34,8 @@ fn assert_verified(faults: &[&str]) {
     assert_eq!(verdict, "held", "{faults:?}: {printed}");
 }
 
-/// The mutants that disable a fault injector, each with the faults that it affects.
+/// Pairs of (mutant, faults). Each mutant is a deliberate bug that skips the injection of those
+/// faults.
 #[cfg(feature = "mutants")]
 const INJECTORS: &[(&str, &[&[&str]])] = &[
     ("skip_crash", &[&["crash follower"]]),

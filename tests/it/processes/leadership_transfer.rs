@@ -1,8 +1,11 @@
 //! Tests leadership transfers, both at shutdown and on request under load.
 //!
-//! `RAFT_TUI_TRANSFERS` sets the number of transfers, and adds a run that kills the leader instead.
-//! With `--nocapture`, the test prints how long clients waited on deliberately slow links and
-//! disks. The target for the median transfer is five round trips and five syncs, or 200 ms.
+//! `RAFT_TUI_TRANSFERS` sets the number of transfers. Setting it also adds a comparison run, which
+//! kills the leader instead of transferring leadership.
+//!
+//! Links and disks are slowed down on purpose. With `--nocapture`, the test prints how long clients
+//! had to wait. The median transfer should take at most five round trips and five syncs, which is
+//! 200 ms.
 
 use std::io::Write as _;
 
@@ -46,8 +49,8 @@ fn leader_transfers_leadership_on_sigterm() {
 
 #[test]
 fn second_sigterm_skips_leadership_transfer() {
-    // The followers are paused below, so the leadership transfer hangs for a whole election
-    // timeout. A long timeout leaves time for the second signal.
+    // The followers are paused below, so the first SIGTERM starts a leadership transfer that hangs
+    // for a whole election timeout. Make that timeout long enough to send the second SIGTERM.
     let mut nodes = Nodes::start(3, &["--election-timeout", "2s", "--heartbeat", "100ms"]);
     let mut console = nodes.console();
     let first = leader(&mut console);
@@ -64,9 +67,9 @@ fn second_sigterm_skips_leadership_transfer() {
 
 /// Returns the write outage of each leader change, in milliseconds and in ascending order.
 ///
-/// The outage is the longest gap between two acknowledged writes, up to the first write of the new
-/// term. The gap just before that write may be short, because a new leader can first acknowledge
-/// entries of the old term.
+/// A new leader may first acknowledge writes from the old term, so the outage need not be the gap
+/// right before the new term's first write. It is measured as the longest gap between
+/// acknowledgements since the previous term change.
 fn gaps(records: &[HistoryRecord]) -> Vec<u64> {
     let mut gaps = Vec::new();
     let mut longest_ns = 0;
@@ -85,7 +88,8 @@ fn gaps(records: &[HistoryRecord]) -> Vec<u64> {
     gaps
 }
 
-/// Changes the leader repeatedly under load, checks the client history, and returns the outages.
+/// Calls `change` repeatedly to move the leadership under load, and checks the client history.
+/// Returns the durations of the resulting outages.
 fn under_load(times: usize, mut change: impl FnMut(&mut Nodes, &mut Program)) -> Vec<u64> {
     let mut nodes = Nodes::start(3, &[]);
     let mut console = nodes.console();
@@ -120,7 +124,8 @@ fn transfers_under_load_lose_no_writes() {
     let gaps = under_load(times, |_, console| {
         console.transfer_with_retries("step-down");
     });
-    // The first transfer may finish before the clients have started.
+    // Allow one outage fewer than there were transfers, because the first transfer may finish
+    // before the clients start.
     assert!(gaps.len() + 1 >= times, "{gaps:?}");
     if requested.is_some() {
         under_load(times, |nodes, console| {

@@ -140,8 +140,9 @@ fn unrelated_or_locked_data_dir_is_refused() {
 
 #[test]
 fn termination_signals_cause_clean_exit() {
-    // Under `nohup`, this process ignores SIGHUP, and the child would inherit that. Install a
-    // handler instead: `exec` resets a handled signal to its default action.
+    // Under `nohup`, this process ignores SIGHUP, and the child would ignore it too. Install a
+    // handler to prevent that. Unlike an ignored signal, a handled signal is reset to its default
+    // action by `exec`.
     if raft_tui::util::signals::ignores_hangup() {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let _context = runtime.enter();

@@ -52,8 +52,8 @@ fn lock_service_grows_to_three_nodes_and_survives_leader_crash() {
     let terminal = Terminal::start(120, 40, &["attach", &control(follower)]);
     terminal.until("a leader and a lost node", |screen| screen.contains("leads t") && screen.contains("2 of 3 up"));
 
-    // n1's peer list has no other nodes. After a wipe, n1 can only detect the existing cluster when
-    // the other members connect to it.
+    // n1's peer list contains only n1. Once its data is wiped, it learns that the cluster already
+    // exists only when the other members connect to it.
     nodes[0] = None;
     shell.expect(&format!("rm -r n1; {} init", line(1)), 1, &["was founded before"]);
     nodes.clear();

@@ -136,15 +136,15 @@ fn new_node_wins_election_with_vote_of_member_that_missed_its_addition() {
     for id in [leader, new, paused] {
         nodes.kill(id);
     }
-    // Restart two of the three voters. To win, `new` needs the vote of `paused`, which never
-    // learned that `new` was added.
+    // Restart two of the three voters. To win the election, node `new` needs the vote of node
+    // `paused`, which never learned that `new` is a member.
     nodes.restart(paused);
     nodes.restart(new);
     assert_eq!(nodes.console().value("read k"), "1");
 }
 
-/// The dashboard prompts for the cluster's name. A script cannot be prompted, so the refusal points
-/// to `--confirm`.
+/// The dashboard confirms such a removal by prompting for the cluster's name. A script cannot
+/// answer a prompt, so the removal is refused with a hint to use `--confirm`.
 #[test]
 fn forced_removal_that_breaks_quorum_needs_confirmation() {
     let mut nodes = Cluster::start(3, &[]);

@@ -29,8 +29,8 @@ enum Phase {
 impl Phase {
     const ALL: [Self; 5] = [Self::Added, Self::CatchingUp, Self::Joint, Self::New, Self::Removed];
 
-    /// Returns whether the nodes' log files show this phase. `since` holds the offset at which to
-    /// start reading each node's file.
+    /// Returns whether the nodes' text logs show that the membership change has reached this phase.
+    /// `since` pairs each node ID with the byte offset at which to start reading its log.
     fn is_reached(self, nodes: &Nodes, since: &[(u64, usize)], new: u64, old: u64) -> bool {
         let learner = format!("learners n{new}");
         let has = |id: u64, matches: &dyn Fn(&str) -> bool| {
@@ -167,8 +167,8 @@ fn moved_node_raises_alarm_until_its_address_is_updated() {
     let mut nodes = Nodes::start(3, &[]);
     let mut console = nodes.console();
     let moved = if console.leader() == "n3" { 2 } else { 3 };
-    // Record the node's current address in the Raft log. An outdated address raises an alarm only
-    // if it is recorded there. If it comes from `--peers`, it only causes a line in the log file.
+    // Record the node's current address in the Raft log, because only an address from there raises
+    // an alarm once it is outdated. An outdated address from `--peers` is merely logged.
     console.request_ok(&format!("member move n{moved} {}", nodes.peer_address(moved)));
     console.request_ok("wait converged timeout 60s");
     nodes.kill(moved);

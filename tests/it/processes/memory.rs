@@ -7,7 +7,7 @@ use bytes::Bytes;
 use raft_tui::raft::{Entry, Envelope, SnapshotMeta};
 use raft_tui::util::codec::{LIMIT_BYTES, decode};
 
-/// The environment variable that is set in the child process.
+/// The test reruns itself in a child process. This environment variable marks that process.
 const CHILD_VARIABLE: &str = "RAFT_TUI_TEST_ALONE";
 
 /// Returns the peak virtual memory size of this process, in KiB.

@@ -97,7 +97,7 @@ async fn nodes_report_metrics_liveness_and_readiness() {
         leader + 1
     )));
 
-    // Without a majority, the remaining node is live but not ready.
+    // Without a majority, the remaining node passes `/livez` but fails `/readyz`.
     let last = leader as u64 + 1;
     for id in (1..=3).filter(|id| *id != last) {
         nodes.kill(id);
@@ -167,8 +167,9 @@ async fn metrics_port_evicts_idle_connections_and_honors_accept_header() {
     until(&address, "/readyz", 200).await;
     let idle: Vec<_> = (0..100).map(|_| std::net::TcpStream::connect(&address).unwrap()).collect();
     assert_eq!(get(&address, "/livez").await.0, 200);
-    // The newest idle connection must still work. That shows that the request above got through by
-    // evicting a connection, and not by waiting for the idle ones to time out.
+    // The newest idle connection must still be open. This proves that the server made room for
+    // `/livez` by evicting an old connection, instead of waiting for all idle connections to time
+    // out.
     let newest = Box::new(
         tokio::net::TcpStream::from_std(idle[99].set_nonblocking(true).and_then(|()| idle[99].try_clone()).unwrap())
             .unwrap(),

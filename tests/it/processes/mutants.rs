@@ -11,8 +11,8 @@ fn integration_tests_detect_their_mutants() {
     assert_detected(DETECTED_BY_INTEGRATION_TESTS);
 }
 
-/// Mutants, each with a drill that must detect it. Mutants that depend on memory addresses are left
-/// out, because they do not show in every run.
+/// Pairs each mutant (a deliberate bug) with a drill that must detect it. Mutants whose effect
+/// depends on memory addresses are omitted, because they do not cause a failure in every run.
 const DETECTED_BY_DRILLS: [(&str, &str); 5] = [
     ("ack_before_sync", "kill-leader"),
     ("commit_beyond_verified", "minority-writes"),

@@ -130,7 +130,8 @@ fn inject_random_fault(nodes: &mut Nodes, console: &mut Program, rng: &mut Rng, 
     }
 }
 
-/// The test tolerates one unknown outcome per this many operations, plus one for each client.
+/// One in this many operations may have an unknown outcome. The test also allows one extra unknown
+/// outcome per client.
 const OPERATIONS_PER_UNKNOWN: u64 = 1_000;
 
 #[test]

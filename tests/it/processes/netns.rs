@@ -40,8 +40,8 @@ fn link_failures_stop_writes_only_without_majority() {
     assert_broken_route_is_diagnosed(&lan);
 }
 
-/// Breaks the route between two followers. Asserts that writes continue, and that `why` reports the
-/// link although raft-tui injected no fault.
+/// Blocks the IP route between two followers, outside of raft-tui's fault injection. Asserts that
+/// writes continue, and that `why` reports the broken link.
 fn assert_broken_route_is_diagnosed(lan: &Lan) {
     let status = lan.status();
     let leader = status["cluster"]["leader"].as_str().expect("there should be a leader");

@@ -82,11 +82,12 @@ fn client_fails_over_from_frozen_leader() {
     let read = client.ask(r#"{"op":2,"f":"get","k":"city","timeout_ms":60000}"#);
     assert_eq!((&read["e"], &read["r"]), (&"ok".into(), &"Oslo".into()), "{read}");
     assert_ne!(read["n"], format!("n{leader}"), "{read}");
-    // The first write arms the session, which enables changes. Arming must not wait for the frozen
-    // node.
+    // Before its first write, the client asks the nodes for permission to make changes. That
+    // request must not wait for the frozen node.
     let write = client.ask(r#"{"op":3,"f":"set","k":"city","a":"Bergen","timeout_ms":60000}"#);
     assert_eq!(write["e"], "ok", "{write}");
-    // `wait leader` must succeed before the frozen node is declared unreachable.
+    // `wait leader` must succeed promptly, without waiting for the frozen node to be declared
+    // unreachable.
     let output = run_subcommand("ctl", &controls, &["wait", "leader", "--timeout", "4s"]);
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stdout));
     running[leader - 1].signal(Signal::CONT);
@@ -108,7 +109,8 @@ fn client_fails_write_before_cluster_is_up_and_answers_pending_on_sigterm() {
         member.signal(Signal::STOP);
     }
     client.send(r#"{"op":3,"f":"set","k":"a","a":"3","timeout_ms":60000}"#);
-    // Lines are read in order, so the answer to this line proves that the previous one was read.
+    // The client reads its input in order. Once it rejects this invalid line, it must have read
+    // operation 3.
     let wrong = client.ask("nonsense");
     assert_eq!(wrong["line"], 4, "{wrong}");
     kill_process(Pid::from_child(&client.child), Signal::TERM).expect("the signal should be sent");
@@ -266,8 +268,8 @@ fn list_and_show_subcommands_report_no_error_when_stdout_is_closed() {
     }
 }
 
-/// A missing key must fail with empty output, so that `value=$(raft-tui read key)` is safe in
-/// scripts.
+/// Reading a missing key must fail and print nothing to standard output. Otherwise,
+/// `value=$(raft-tui read key)` would mistake the message for a value.
 #[test]
 fn missing_key_node_or_entry_fails_with_empty_stdout() {
     let run = |arguments: &[&str]| {
@@ -295,6 +297,7 @@ fn missing_key_node_or_entry_fails_with_empty_stdout() {
 }
 
 /// Child processes report link changes with a delay, so a healed fault may briefly appear active.
+/// Commands must not fail because of that.
 #[test]
 fn commands_succeed_immediately_after_heal() {
     let mut console = Program::start(&["--processes", "--nodes", "3", "--pace", "real"]);

@@ -94,10 +94,10 @@ fn kill_traced(program: &mut Program) {
     kill_process(pid, Signal::KILL).expect("the program should be running");
 }
 
-/// Copies a data directory, keeping only the synced part of each journal. Returns the number of
-/// journals.
+/// Copies a data directory as a power failure would leave it: each database journal keeps only its
+/// synced part. Returns the number of journals.
 fn copy_without_unsynced(from: &Path, to: &Path, synced: &BTreeMap<PathBuf, u64>) -> usize {
-    // `cp` keeps the holes of sparse files.
+    // Use `cp`, which can keep the preallocated journals sparse.
     let copied =
         Command::new("cp").args(["-a", "--sparse=always"]).arg(from).arg(to).status().expect("the command should run");
     assert!(copied.success(), "cp should succeed");

@@ -16,8 +16,9 @@ use crate::support::wait::until;
 /// The duration of each pause of the leader.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// The test checks a leader pause only if scheduling added at most this much delay. `HEARTBEAT`,
-/// `PAUSE` and this delay add up to less than the minimum election timeout of 300 ms.
+/// If the OS scheduler prolongs a pause by more than this, the test ignores that pause. Within the
+/// limit, no election is justified: `HEARTBEAT`, `PAUSE` and this delay add up to less than the
+/// minimum election timeout of 300 ms.
 const SCHEDULING_DELAY_MAX: Duration = Duration::from_millis(40);
 
 /// Time between two heartbeats.
@@ -30,7 +31,8 @@ const TIME_LIMIT: Duration = Duration::from_secs(25);
 /// Measures how long the operating system delays the test and the node processes.
 struct SchedulerMonitor {
     nodes: Vec<u32>,
-    /// The largest overshoot of a short sleep, in microseconds.
+    /// A background thread sleeps briefly in a loop. This is the most by which it has woken up
+    /// late, in microseconds.
     overslept_us: Arc<AtomicU64>,
     stopped: Arc<AtomicBool>,
 }
@@ -90,8 +92,8 @@ fn leader_and_term(console: &mut Program) -> (usize, u64) {
     (leader.trim_start_matches('n').parse().expect("the number should parse"), term)
 }
 
-/// A pause is not checked if scheduling delays made it too long, so on a busy machine this test may
-/// check nothing. `raft::tests::slowness` covers the same case deterministically.
+/// The test ignores pauses that the OS scheduler has prolonged too much. On a busy machine, it may
+/// thus ignore all of them. `raft::tests::slowness` covers the same case deterministically.
 #[test]
 #[expect(clippy::print_stdout, reason = "the output shows how many pauses were checked")]
 #[ignore = "slow"]
@@ -118,7 +120,7 @@ fn briefly_paused_leader_stays_leader() {
         // Give the leader time to deliver its next heartbeat.
         std::thread::sleep(HEARTBEAT);
         let max_delay = scheduler.max_delay(&before);
-        // The query gets a fresh report from every node, so it would reveal an election.
+        // `leader_and_term` gets a fresh report from every node, so it would reveal an election.
         let then = leader_and_term(&mut console);
         if paused + max_delay <= PAUSE + SCHEDULING_DELAY_MAX {
             assert_eq!(then, now, "pause {checked} took {paused:?}, with a scheduling delay of {max_delay:?}");

@@ -124,9 +124,9 @@ fn unknown_mutant_names_are_refused() {
     assert!(code == Some(64) && err.contains("at most one mutant"), "{code:?} {out} {err}");
 }
 
-/// The client history alone must reveal stale reads. The simulator stops at the first stale read,
-/// and the history up to that point may still be linearizable. The test therefore tries several
-/// seeds.
+/// The linearizability check must detect stale reads without help from the simulator's own checks.
+/// The simulator stops at the first stale read, when the history may still be linearizable, so the
+/// test tries several seeds.
 #[cfg(feature = "mutants")]
 #[test]
 fn history_check_detects_stale_read_mutant() {

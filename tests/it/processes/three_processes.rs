@@ -119,7 +119,7 @@ impl Drop for Servers {
     }
 }
 
-/// Tries to reserve five names, and returns those that were acknowledged.
+/// Asks the example's state machine to reserve five names. Returns the names that it granted.
 fn reserve_names(console: &mut Program, round: &str) -> Vec<String> {
     let names = (0..5).map(|id| format!("{round}-{id}"));
     let taken: Vec<_> = names.filter(|name| console.request(&format!("submit {name}"))["reply"] == "yours").collect();

@@ -7,8 +7,8 @@ use crate::support::nodes::Nodes;
 use crate::support::program::Program;
 use crate::support::wait::retry;
 
-/// Waits until `status` reports the given log version, and `waits_for` as the node that blocks an
-/// upgrade.
+/// Waits until `status` reports the log version `version`, and names `waits_for` as the node that
+/// prevents a higher version.
 fn wait_for_log_version(console: &mut Program, version: u16, waits_for: &Value) {
     retry(|| {
         let cluster = console.request_ok("status")["status"]["cluster"].clone();

@@ -207,9 +207,9 @@ async fn check_cut_between_followers(mut cluster: TestSession) {
     cluster.finish().await;
 }
 
-/// Truncates a follower's log on disk. The follower must stay quarantined until the leader has
-/// repaired the log. The node is restarted through `processes` if given, and otherwise by the
-/// console.
+/// Truncates a follower's log on disk, and checks that the follower stays quarantined until the
+/// leader has repaired the log. If `processes` is given, it is used to restart the follower.
+/// Otherwise, the console restarts it.
 async fn check_truncated_log(
     mut cluster: TestSession,
     dir: impl Fn(NodeId) -> PathBuf,

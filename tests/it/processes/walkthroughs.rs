@@ -1,7 +1,8 @@
-//! Types the tutorial, the simulation guide and the tour into a pseudo-terminal.
+//! Follows the steps of the tutorial, the simulation guide and the built-in tour in a
+//! pseudo-terminal.
 //!
-//! The keys for each documented step are parsed from the page, so the page cannot drift from the
-//! test.
+//! The key presses for the documented steps are parsed from the Markdown pages, so the
+//! documentation cannot drift from the test.
 
 use crate::support::terminal::Terminal;
 
@@ -15,7 +16,8 @@ struct Walkthrough {
 }
 
 impl Walkthrough {
-    /// Starts the first command of `page` that begins with `prefix`.
+    /// Runs the first command in `page` that begins with `prefix`. The steps are taken from the
+    /// numbered list under `heading`.
     fn start(page: &str, prefix: &str, heading: &str) -> Self {
         let command =
             page.lines().find_map(|line| line.strip_prefix(prefix)).expect("the page should have the command");
@@ -32,7 +34,8 @@ impl Walkthrough {
         Self { terminal, steps: steps.into_iter() }
     }
 
-    /// Returns the keys in the first sentence of the next step: code spans, Enter, Space and Esc.
+    /// Parses the keys to press from the first sentence of the next step. Every code span counts as
+    /// typed text, and the words Enter, Space and Esc as those keys.
     fn keys(&mut self) -> Vec<String> {
         let step = self.steps.next().expect("the page should have another step");
         let sentence = step.split(". ").nth(1).expect("the step should be numbered");
@@ -54,7 +57,8 @@ impl Walkthrough {
         keys
     }
 
-    /// Types the next step, and waits until the screen has shown each of these texts, in order.
+    /// Presses the keys of the walkthrough's next step, and waits for each text in `shown` to
+    /// appear, in order.
     fn step(&mut self, shown: &[&str]) {
         for key in self.keys() {
             self.terminal.press(&key);
@@ -97,7 +101,8 @@ fn tutorial_steps_work_as_documented() {
     walkthrough.quit();
 }
 
-/// Waits until exactly `nodes` nodes show `cell` in their log.
+/// Waits until the screen shows the log entry `cell`, such as `[Oslo]`, on exactly the given number
+/// of nodes.
 fn until_logs(terminal: &Terminal, cell: &str, nodes: usize) {
     terminal.until(&format!("{cell} on {nodes} nodes"), |screen| screen.matches(cell).count() == nodes);
 }
@@ -141,8 +146,8 @@ fn simulation_guide_time_travel_works_as_documented() {
     walkthrough.until_event("the clock stopped at a breakpoint");
     let key = walkthrough.keys().concat();
     for node in ["4", "5"].into_iter().cycle() {
-        // The screen may look the same after `key` moves to another point in time. Also select a
-        // different node, so that the screen shows when the keys have been handled.
+        // `key` moves to another point in time, which may not change the screen. Select a different
+        // node afterwards. Once that selection is visible, both keys have been handled.
         walkthrough.terminal.press(&format!("{key}{node}"));
         walkthrough.terminal.until_shown(&format!("▶ n{node} "));
         walkthrough.terminal.until_shown("PAST");
@@ -157,8 +162,8 @@ fn simulation_guide_time_travel_works_as_documented() {
     walkthrough.until_event("n1 crashed");
     walkthrough.step(&[]);
     walkthrough.terminal.until("the branches side by side", |screen| {
-        // Each branch has its own column. Check only that each event is in the right one, because
-        // its row depends on the timing of the key presses.
+        // Each branch has its own column. Check each event's column but not its row, which depends
+        // on the timing of the key presses.
         let column = |start| screen.lines().flat_map(|line| line.chars().skip(start).take(60)).collect::<String>();
         screen.contains("Since the branch point")
             && column(0).contains("n1 crashed")

@@ -7,7 +7,7 @@
 pub enum Source {
     /// The program under test, without a shell.
     Program,
-    /// An interactive shell with line editing, and its child processes.
+    /// An interactive shell that uses line editing, together with the programs that it starts.
     Shell,
 }
 
@@ -89,9 +89,11 @@ impl AllowList {
         }
     }
 
-    /// Returns whether the pending bytes are complete, or an error if they are forbidden.
+    /// Returns whether `pending` holds a complete character or escape sequence. Fails if the bytes
+    /// are not on the allow list.
     fn check_pending(&mut self) -> Result<bool, String> {
-        // Each dashboard that enters the alternate screen may send the startup queries again.
+        // This sequence enters the alternate screen. It marks the start of a new dashboard, which
+        // may send the startup queries again.
         self.sent_queries &= self.pending != b"\x1b[?1049h";
         if !self.sent_queries
             && self.pending.len() > 2

@@ -13,7 +13,8 @@ pub fn all_rules_hold(members: usize) -> SafetyView {
     SafetyView { rules, missing: None, covered: members, members, missed: 0 }
 }
 
-/// Marks the safety rules as unknown because `nodes` nodes have not reported recently.
+/// Marks the safety rules in `view` as unknown, as if some nodes had stopped reporting. `nodes` is
+/// how many.
 pub fn mark_unreported(view: &mut ClusterView, nodes: usize, reason: &str) {
     for line in view.safety.rules.iter_mut().filter(|line| line.rule != SafetyRule::Linearizability) {
         line.verdict = SafetyVerdict::Unknown { reason: reason.into() };

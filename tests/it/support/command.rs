@@ -15,8 +15,8 @@ impl Drop for ChildGuard {
     }
 }
 
-/// Injects a fault into the sync calls of a running process until the result is dropped. `fault`
-/// uses the syntax of strace, such as `error=EIO`.
+/// Injects a fault into the `fsync` and `fdatasync` calls of a running process. `fault` uses the
+/// syntax of strace, such as `error=EIO`. Dropping the returned guard ends the fault.
 #[cfg(target_os = "linux")]
 pub fn inject_sync_fault(pid: u32, fault: &str) -> ChildGuard {
     let mut strace = Command::new("strace");

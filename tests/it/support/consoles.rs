@@ -36,14 +36,15 @@ use super::wait::TIMEOUT;
 /// The size of the fake node's state. A backup sends it as three full chunks and a partial one.
 pub const STATE_BYTES: usize = 800 << 10;
 
-/// A fake node that only records requests. It is n3 of three members, and follows n1 in term 8.
+/// A fake node that records requests instead of executing them. It poses as follower n3 in a
+/// three-node cluster, with n1 leading term 8.
 pub struct FakeNode {
     pub leadership: Mutex<(Precondition, Option<NodeId>)>,
     pub submitted: Mutex<Vec<Bytes>>,
     pub rules: Mutex<(Rules, Option<u64>)>,
     pub failed_disks: AtomicU64,
     pub crashes: AtomicU64,
-    /// If set, each command is only answered after a notification.
+    /// If set, each command waits for the test to signal this `Notify` before it is answered.
     pub gate: Option<Arc<Notify>>,
     pub state_count: AtomicU64,
 }
@@ -266,7 +267,7 @@ impl ServerFixture {
         Console::connect(self.dial(), greeting).await
     }
 
-    /// Connects a console with chaos access, and arms its session.
+    /// Connects a console with `Access::Chaos`, and sends `Arm` so that it may inject faults.
     pub async fn chaos_console(&self, session: u128) -> Console {
         let greeting = Greeting { session, ..Greeting::new(Access::Chaos, Some(token(3))) };
         let mut console = self.connect(greeting).await.expect("the handshake should succeed");
@@ -335,7 +336,7 @@ pub struct Console {
     pub reader: FrameReader,
     pub writer: FrameWriter,
     pub welcome: Welcome,
-    /// The HMAC that the console sent as its proof.
+    /// The HMAC that the console sent during the handshake to prove that it has the token.
     pub proof: Vec<u8>,
     pub received: Vec<FromNode>,
     pub state: Option<NodeState>,
@@ -351,7 +352,8 @@ impl Console {
         .await
     }
 
-    /// Performs the handshake with a fixed nonce, and with the proof that `prove` returns.
+    /// Performs the handshake with the given `nonce`. `prove` computes the response to the node's
+    /// authentication challenge, so a test can forge it.
     pub async fn connect_with(
         wire: Wire,
         greeting: Greeting,
@@ -438,7 +440,7 @@ impl Console {
     }
 }
 
-/// Returns a request to cut the link between n1 and n3.
+/// Returns a request to cut the link between n1 and n3 for `ttl_ms`. `number` identifies the fault.
 pub fn cut(number: u64, ttl_ms: u64) -> ControlRequest {
     let rule = LinkRule::Cut { kind: None };
     let links = vec![(Links::Between(NodeId(1), NodeId(3)), rule)];
@@ -490,7 +492,8 @@ pub fn tapped(wire: Wire) -> (Wire, mpsc::UnboundedSender<Vec<u8>>) {
     let (mut from_server, mut to_server) = tokio::io::split(wire);
     let (mut from_console, mut to_console) = tokio::io::split(server_end);
     tokio::spawn(async move {
-        // Propagate the server's close to the console.
+        // Forward the server's bytes to the console. When the server closes the connection, close
+        // the console's side too.
         let _ = tokio::io::copy(&mut from_server, &mut to_console).await;
         let _ = to_console.shutdown().await;
     });

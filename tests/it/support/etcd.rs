@@ -239,7 +239,7 @@ impl Etcd {
         *self.cuts.lock().expect("the mutex should not be poisoned") = links.iter().map(link).collect();
     }
 
-    /// Delays each of a member's syncs until the result is dropped.
+    /// Delays every disk sync of `member` by `delay`. Dropping the returned guard ends the fault.
     pub fn delay_syncs(&self, member: usize, delay: Duration) -> ChildGuard {
         inject_sync_fault(self.pid(member), &format!("delay_enter={}", delay.as_micros()))
     }

@@ -11,8 +11,8 @@ use super::lan::{Lan, OPERATOR, address};
 use super::nodes::PROGRAM;
 use super::require::{Need, require};
 
-/// A minimal service manager, used as `service start|stop HOST`. Members exit after 15 minutes, in
-/// case the test is killed.
+/// A minimal service manager, used as `service start|stop HOST`. It kills each member after 15
+/// minutes, so that none is left running if the test dies.
 const SERVICE: &str = r#"#!/bin/bash
 if [ "$1" = stop ] && [ -e "pid$2" ]; then
   kill -KILL -- "-$(cat "pid$2")"; rm "pid$2"
@@ -112,7 +112,8 @@ impl HookCluster {
         self.0.until("a voter to spare", |_| self.run("status").contains_all(&["1 may fail"]));
     }
 
-    /// Whether any member is stopped or has a packet filter.
+    /// Returns whether a fault is still in effect: a member is stopped, or its host has the
+    /// `raft_fault` packet filter.
     pub fn has_fault(&self) -> bool {
         let has_filter =
             |host| finish(self.0.command_on(host).args(["nft", "list", "tables"])).contains_all(&["raft_fault"]);

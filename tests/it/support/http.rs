@@ -27,7 +27,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// `handler` maps a path to the response body, or to `None` for status 404.
+    /// Starts an HTTP server on a free loopback port. `handler` maps a path to the response body,
+    /// or to `None` for status 404.
     pub fn start(handler: impl Fn(&str) -> Option<String> + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port should be free");
         let address = listener.local_addr().expect("the listener should be bound").to_string();

@@ -21,7 +21,7 @@ use super::nodes::PROGRAM;
 use super::require::{Need, require};
 use super::wait::eventually;
 
-/// The number of the operator's host.
+/// The host number of the operator's machine on the virtual network.
 pub const OPERATOR: u64 = 99;
 
 pub const PEER_PORT: u16 = 7001;
@@ -106,7 +106,7 @@ impl Lan {
         format!("{}h{host}", self.name)
     }
 
-    /// Sets a host's port on the switch `up` or `down`.
+    /// Connects `host` to the virtual switch, or disconnects it. `state` is `up` or `down`.
     pub fn set_link(&self, host: u64, state: &str) {
         ip(&["-n", &self.switch(), "link", "set", &format!("p{host}"), state]).expect("the bridge port should exist");
     }
@@ -115,7 +115,8 @@ impl Lan {
         self.authority.file(name)
     }
 
-    /// Writes a token file whose only token repeats `digits`.
+    /// Writes a token file with a single operator token, which consists of `digits` repeated 32
+    /// times.
     pub fn write_tokens(&self, name: &str, digits: &str) {
         let file = std::fs::OpenOptions::new().create_new(true).write(true).mode(0o600).open(self.path(name));
         file.and_then(|mut file| writeln!(file, "operator drill {}", digits.repeat(32)))

@@ -1,10 +1,12 @@
-//! Lists the mutants (deliberate bugs) that the simulator cannot detect, each with a test that
-//! does. Examples are bugs in the storage code that the simulated disk replaces.
+//! Lists the mutants (deliberate bugs) that the simulator cannot detect. For example, it misses
+//! bugs in the real storage code, because it uses a simulated disk. Each mutant is paired with a
+//! test that detects it.
 
 #[cfg(feature = "mutants")]
 pub use raft_tui::util::mutants::VARIANT;
 
-/// Mutants, each with a unit test that must fail under it.
+/// Pairs each mutant with a unit test that must fail when the mutant is enabled. The comments
+/// describe each mutant's bug.
 pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     // A lease does not expire while its leader is suspended.
     ("lease_survives_suspension", "raft::tests::leases::suspended_leader_loses_its_lease"),
@@ -29,8 +31,8 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     ("lease_survives_transfer", "raft::tests::leases::leadership_transfer_voids_lease"),
     // A resumed node campaigns before it can receive its leader's heartbeat.
     ("campaign_on_resume", "raft::tests::leases::follower_does_not_campaign_right_after_process_suspension"),
-    // The vote file stores each update in two slots. A new update starts before the previous one
-    // has reached the second slot.
+    // The vote file stores each update in two slots. With this mutant, a new update starts before
+    // the previous one has reached the second slot.
     ("overwrite_unsynced_fence", "storage::tests::crash_points::term_and_vote_update_is_atomic_across_crashes"),
     // A vote is sent before the vote file is synced.
     ("vote_before_fence_sync", "storage::tests::crash_points::term_and_vote_update_is_atomic_across_crashes"),
@@ -71,7 +73,7 @@ pub const DETECTED_BY_INTEGRATION_TESTS: &[(&str, &str)] = &[
     ("skip_write_failure", "processes::injectors::drill_verifies_write_failure"),
     // A clock fault is reported as active, but is not injected.
     ("skip_clock_fault", "processes::injectors::drill_verifies_clock_skew"),
-    // A flipped byte is reported as active, but is not injected.
+    // A fault that flips a byte is reported as active, but is not injected.
     ("skip_byte_flip", "processes::injectors::drill_verifies_flipped_byte"),
     // An overload is reported as active, but is not injected.
     ("skip_overload", "processes::injectors::drill_verifies_overload"),

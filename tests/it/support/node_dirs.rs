@@ -140,9 +140,11 @@ pub fn find(haystack: &[u8], needle: &[u8]) -> usize {
     find_in(haystack, needle).expect("the byte sequence should be present")
 }
 
-/// Asserts that the damaged store in `dir` is quarantined, but keeps its vote and the first `kept`
-/// entries of `log`. The store must accept writes and stay quarantined across restarts. After
-/// `end_quarantine`, it must be healthy.
+/// Asserts that the damaged store in `dir` goes through these stages:
+///
+/// - It opens in quarantine, with its vote and the first `kept` entries of `log`.
+/// - It accepts writes, and stays quarantined across restarts.
+/// - It is healthy after `end_quarantine`.
 pub fn assert_quarantined_then_healed(dir: &Path, log: &Log, kept: usize, expected_reason: &str) {
     let loaded = load_all(dir);
     let recovered = loaded.recovered;
@@ -185,7 +187,8 @@ pub fn assert_takes_a_thousand_writes(dir: &Path, mut log: Log) {
     log.assert_is(&recover(dir));
 }
 
-/// Rewrites the format version in both slots of a `fence` or `mark` file, with valid checksums.
+/// Sets the format version of the vote file (`fence`) or the high-water mark file (`mark`). Both of
+/// the file's slots are rewritten, with valid checksums.
 pub fn write_as_format(path: &Path, format: u32) {
     let mut bytes = fs::read(path).expect("the file should be readable");
     for slot in bytes.chunks_exact_mut(4096) {

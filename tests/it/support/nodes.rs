@@ -71,7 +71,7 @@ impl Nodes {
         nodes
     }
 
-    /// Starts nodes with another binary from now on.
+    /// Sets the executable for nodes that are started after this call.
     pub fn use_program(&mut self, program: &Path) {
         program.clone_into(&mut self.program);
     }
@@ -140,7 +140,8 @@ impl Nodes {
         let dir = self.path(&format!("n{id}"));
         let mut command = Command::new(if self.is_traced { Path::new("strace") } else { &self.program });
         if self.is_traced {
-            // With `-D`, the child process is the node rather than strace.
+            // With `-D`, strace detaches itself, so the spawned child is the node and not the
+            // tracer.
             command.args(["-D", "-f", "-qq", "-s0", "-o"]).arg(self.path(&format!("n{id}.calls"))).arg(&self.program);
         }
         command.args(["node", "--id", &id.to_string(), "--cluster", "proof", "--chaos", "--enable-chaos"]);

@@ -55,8 +55,8 @@ pub struct ChangeCounts {
     pub transferred: u64,
     /// The number of changes that were refused, or that failed because of faults.
     pub refused: u64,
-    /// The number of nodes that never noticed their removal. This happens if a node is unreachable
-    /// until all members that it knows have left.
+    /// The number of nodes that never noticed their removal. This happens if a node stays
+    /// unreachable for so long that every peer it knew has left the cluster too.
     pub unaware: u64,
 }
 
@@ -71,8 +71,8 @@ impl ChangeCounts {
 pub struct Operator {
     console: Program,
     pending: Option<String>,
-    /// The nodes whose new address is not in the log yet, each with the `member move` command to
-    /// retry.
+    /// The `member move` commands to retry, by node. A node is listed until its new address is in
+    /// the Raft log.
     pending_moves: BTreeMap<u64, String>,
     /// A new node that is running, but is not a member yet.
     spare: Option<u64>,

@@ -118,7 +118,8 @@ impl Program {
             {
                 return;
             }
-            // On a busy machine, an unrelated election may be in progress.
+            // On a busy machine, an unrelated election may be in progress. Wait for it to end, and
+            // retry.
             if answer["code"] == "no_leader" {
                 self.request_ok("wait leader");
                 continue;

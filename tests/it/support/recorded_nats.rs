@@ -30,7 +30,8 @@ impl RecordedNats {
     }
 }
 
-/// With `BLESS=1`, runs the read-only commands through proxies, and saves the replies as `case`.
+/// Records the replies of the NATS servers at `addresses` as the fixture `case`. It captures them
+/// by running the read-only commands through proxies. Does nothing unless `BLESS` is set.
 #[cfg(target_os = "linux")]
 pub fn record(case: &str, addresses: &[String]) {
     use std::sync::{Arc, Mutex};

@@ -55,8 +55,8 @@ fn serve(dialer: TcpStream, listen: &str, target: &str, cuts: &Weak<Cuts>) -> Op
             pump(reader, writer, |_| dialer_url.get().is_some_and(|dialer_url: &String| is_cut(listen, dialer_url)));
         });
         pump(dialer, member, |bytes| {
-            // Health probes do not identify their sender, so keep looking for the header in later
-            // requests.
+            // `HEADER` identifies the member that dialed. Health probes omit it, so keep looking
+            // until a request includes it.
             if dialer_url.get().is_none()
                 && let Some(url) = String::from_utf8_lossy(bytes).lines().find_map(|line| line.strip_prefix(HEADER))
             {

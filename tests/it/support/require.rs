@@ -14,7 +14,8 @@ use raft_tui::util::process;
 use super::command::ChildGuard;
 use super::wait::until;
 
-/// Lines of `PROGRAM DEBIAN-PACKAGE`. CI installs its tools from the same file.
+/// Each line names a program and the Debian package that provides it. CI installs its tools from
+/// the same file.
 const PACKAGES: &str = include_str!("../../packages.txt");
 
 #[derive(Clone, Copy, Debug)]
@@ -32,12 +33,13 @@ pub enum Need {
     NetworkNamespaces,
     /// Permission to use `unshare` for a private network.
     UserNamespaces,
-    /// A limit of at least this many file descriptors.
+    /// Permission to have at least this many file descriptors open.
     OpenFiles(u64),
 }
 
 impl Need {
-    /// Returns advice if the machine does not meet this requirement.
+    /// Checks that this machine meets the requirement. The error tells the developer what is
+    /// missing.
     fn check(self) -> Result<(), String> {
         let (is_met, advice) = match self {
             Self::Program(name) => {
@@ -77,7 +79,8 @@ impl Need {
     }
 }
 
-/// Returns whether all requirements are met. Otherwise the test is skipped, and must return.
+/// Returns whether all `needs` are met. If not, reports the test as skipped, and the calling test
+/// must return early.
 #[must_use]
 pub fn require(needs: &[Need]) -> bool {
     let missing: Vec<_> = needs.iter().filter_map(|need| need.check().err()).collect();
@@ -87,9 +90,9 @@ pub fn require(needs: &[Need]) -> bool {
     missing.is_empty()
 }
 
-/// Returns the path of the server executable `program`. Looks first where `tests/servers.sh NAME`
-/// downloads it, and then on the PATH. If it is missing, marks the test as skipped and returns
-/// `None`. The test must then return.
+/// Finds the server executable `program` in `target/servers`, where `tests/servers.sh` downloads
+/// it, or on the PATH. If it is missing, reports the test as skipped and returns `None`. The
+/// calling test must then return early.
 pub fn require_server(name: &str, program: &str) -> Option<PathBuf> {
     let fetched = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/servers").join(name).join(program);
     let found = if fetched.exists() { Some(fetched) } else { find_on_path(program) };
@@ -104,7 +107,8 @@ pub fn require_server(name: &str, program: &str) -> Option<PathBuf> {
 fn skip(reason: &str) {
     let test = std::thread::current().name().unwrap_or("a test").to_owned();
     assert!(std::env::var_os("CI").is_none(), "{test} cannot be skipped in CI: {reason}");
-    // The test harness would hide the output of `eprintln!`.
+    // Write to standard error directly, because the test harness would capture and hide
+    // `eprintln!`.
     let _ = std::io::stderr().write_all(format!("SKIPPED {test}: {reason}\n").as_bytes());
 }
 

@@ -55,7 +55,8 @@ impl Screen {
 
     pub fn event(&mut self, event: UiEvent) {
         let effects = update(&mut self.state, event);
-        // Leave out `Effect::Record`, which is not a response to a key press.
+        // Collect the effects for the test to inspect. Skip `Effect::Record`, because it is not a
+        // response to a key press.
         self.effects.extend(effects.into_iter().filter(|effect| !matches!(effect, Effect::Record(_))));
     }
 

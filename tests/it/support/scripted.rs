@@ -153,7 +153,8 @@ impl ConsoleConnection {
         }
     }
 
-    /// Returns all messages other than pings that the console sends before its second ping.
+    /// Reads until the console has sent two `Alive` pings, and returns the other messages that it
+    /// sent meanwhile.
     pub async fn until_alive(&mut self) -> Vec<FromConsole> {
         let mut messages = Vec::new();
         let mut alive = 0;

@@ -80,8 +80,10 @@ impl Servers {
         Some(servers)
     }
 
-    /// Starts the servers in a private network. Returns `None` if the test was skipped, or has
-    /// already passed in a child process inside that network.
+    /// Starts the servers in a private network namespace.
+    ///
+    /// Outside that namespace, this reruns the whole test in a child process inside it, and then
+    /// returns `None`. It also returns `None` if the test is skipped.
     pub fn start_isolated(engine: &'static EngineDescriptor) -> Option<Self> {
         program(engine)?;
         is_isolated().then(|| Self::start(engine)).flatten()

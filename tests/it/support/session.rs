@@ -131,8 +131,8 @@ pub fn without_injectors(session: Session) -> Session {
     skipping(session, is_fault, Some("so it is"))
 }
 
-/// Wraps a session so that matching operations are skipped. They get the reply `answer`, or no
-/// reply if that is `None`.
+/// Wraps a session so that operations for which `is_skipped` is true never reach the cluster. They
+/// succeed with the text `answer`, or get no reply if it is `None`.
 pub fn skipping(session: Session, is_skipped: fn(&Operation) -> bool, answer: Option<&'static str>) -> Session {
     let view = session.view.clone();
     let Session { capabilities, commands, .. } = session;

@@ -55,8 +55,9 @@ fn parse(text: &str) -> Option<Call<'_>> {
 pub fn synced_lengths(trace: &str, before: &BTreeMap<PathBuf, u64>) -> BTreeMap<PathBuf, u64> {
     let mut files =
         Files { lengths: before.clone(), written: before.clone(), synced: before.clone(), ..Files::default() };
-    // strace splits a call in two if another thread interrupts it. Keep the first half for each
-    // thread.
+    // If another thread makes a system call in the meantime, strace prints a call as an
+    // `unfinished` line and a `resumed` line. Keep each thread's `unfinished` line until its other
+    // half arrives.
     let mut unfinished: BTreeMap<u64, String> = BTreeMap::new();
     for line in trace.lines() {
         let Some((thread, text)) = line.trim_start().split_once(' ') else { continue };

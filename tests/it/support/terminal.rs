@@ -14,8 +14,8 @@ use portable_pty::{Child, CommandBuilder, ExitStatus, MasterPty, PtySize, native
 use super::allow_list::{AllowList, Source};
 use super::wait::{eventually, retry};
 
-/// The time limit for reading the remaining output after the program exits. Its child processes may
-/// keep the terminal open for longer.
+/// The time limit for reading the remaining output after the program exits. A limit is needed
+/// because the program's child processes may keep the terminal open.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A program that runs on a pseudo-terminal, and is killed on drop.
@@ -129,7 +129,8 @@ impl Terminal {
         self.parsers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes the first allow-list violation, so that it does not fail the test on drop.
+    /// Removes and returns the first forbidden output, such as an unexpected escape sequence. If it
+    /// is not taken, dropping the terminal fails the test.
     pub fn take_violation(&self) -> Option<String> {
         self.parsers().allow_list.take_violation()
     }

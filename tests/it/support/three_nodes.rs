@@ -77,8 +77,8 @@ impl Cluster {
         })
     }
 
-    /// Waits until `check` gives a warning that contains `text`. This may take an election, if the
-    /// previous leader was excluded.
+    /// Waits until `raft-tui check` gives a warning that contains `text`. If the other nodes have
+    /// stopped accepting the previous leader, they must elect a new one first.
     pub fn wait_for_warning(&self, text: &str) {
         until(text, || {
             let output = run_subcommand("check", &self.controls(), &["--expect", "3"]);

@@ -1,4 +1,5 @@
-//! An independent trace checker that is based only on `docs/reference/formats.md`.
+//! A trace checker that is independent of raft-tui's own. It is written solely from the
+//! specification in `docs/reference/formats.md`.
 
 use std::collections::BTreeMap;
 

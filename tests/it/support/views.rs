@@ -160,7 +160,8 @@ pub fn leader(number: u64, count: u64) -> NodeView {
     node
 }
 
-/// Returns `count` fully replicated nodes led by n3, or by the last node if there are fewer.
+/// Returns a cluster of `count` fully replicated nodes. The leader is n3, or the last node if there
+/// are fewer than three.
 pub fn healthy(count: u64) -> ClusterView {
     let nodes = (1..=count).map(|number| if number == 3.min(count) { leader(number, count) } else { follower(number) });
     ClusterView {
@@ -287,8 +288,9 @@ pub fn busy() -> ClusterView {
     view
 }
 
-/// Returns a cluster in which n6 is replacing n2, after n5 was removed. With `is_joint`, n6 has
-/// caught up and the configuration is joint. Otherwise n6 has two thirds of the log.
+/// Returns a cluster in which n6 is replacing n2. n5 was removed earlier. If `is_joint` is set, n6
+/// has caught up and the cluster is in joint consensus. Otherwise, n6 has only two thirds of the
+/// log.
 pub fn replacing(is_joint: bool) -> ClusterView {
     let mut view = healthy(6);
     view.nodes.remove(4);
@@ -361,7 +363,8 @@ pub fn leader_without_contact() -> ClusterView {
     view
 }
 
-/// Returns a cluster in which the stale leader n1 and n2 are cut off. Both sides have new entries.
+/// Returns a cluster in which n1 and n2 are cut off from the majority. n1 still believes that it is
+/// the leader. Both sides have new entries.
 pub fn partitioned() -> ClusterView {
     let mut view = healthy(5);
     let cut_off = |status: &mut Status| {
@@ -506,7 +509,8 @@ pub fn partly_unreachable() -> ClusterView {
     view
 }
 
-/// Returns a cluster armed for a drill, with one fault from this session and one from another user.
+/// Returns the view of a session that has fault injection enabled. One active fault belongs to this
+/// session, and one to another user.
 pub fn drill() -> ClusterView {
     let mut view = attached();
     view.session.mode =
@@ -551,7 +555,7 @@ pub fn never_reached() -> ClusterView {
         ..NodeView::new(id(5), RunState::Unreachable { since_us: 0, reason }, None)
     };
     board::mark_unreported(&mut view, 1, "no reports from n5");
-    // The leader has no progress record for n5 either.
+    // Remove the leader's replication progress for n5, so that nothing at all is known about n5.
     change(&mut view.nodes[2], |report| {
         report.status.peers.pop();
     });
@@ -734,7 +738,7 @@ pub fn applied_answer(reply: &[u8], elapsed_us: u64) -> Answer {
     Answer::Client { outcome, node: Some(NodeId(3)), elapsed_us }
 }
 
-/// The answer to a query that n3 answered at entry 132.
+/// Returns the answer to a read that n3 served at log index 132.
 pub fn value_answer(reply: &[u8], elapsed_us: u64) -> Answer {
     let outcome = ClientOutcome::Value { index: Index(132), reply: Bytes::copy_from_slice(reply) };
     Answer::Client { outcome, node: Some(NodeId(3)), elapsed_us }

@@ -8,7 +8,8 @@ use tokio::time::Instant;
 /// The timeout of every wait. It is long enough for a slow and busy machine.
 pub const TIMEOUT: Duration = Duration::from_mins(2);
 
-/// Paces the attempts of one wait. It follows tokio's clock, so it also works in paused time.
+/// Computes the delays between attempts while a test waits for a condition. It uses tokio's clock,
+/// so it also works when that clock is paused.
 pub struct Backoff(Instant);
 
 impl Backoff {
@@ -16,7 +17,7 @@ impl Backoff {
         Self(Instant::now())
     }
 
-    /// The delay before the next attempt, or `None` after the timeout.
+    /// Returns the delay before the next attempt, or `None` once `TIMEOUT` has passed.
     pub fn delay(&self) -> Option<Duration> {
         let waited = self.0.elapsed();
         (waited < TIMEOUT).then(|| (waited / 20).clamp(Duration::from_millis(5), Duration::from_millis(100)))

@@ -30,7 +30,7 @@ pub fn store(node: NodeId) -> u128 {
     u128::from(node.0) * 1_000
 }
 
-/// Loopback TCP with a name table, in which `n1` maps to node 1's current address.
+/// A loopback TCP network that resolves names such as `n1` to the node's current address.
 #[derive(Clone, Default)]
 pub struct AddressBook {
     addresses: Arc<Mutex<BTreeMap<String, SocketAddr>>>,
@@ -202,7 +202,8 @@ pub fn hello(from: NodeId, to: NodeId) -> PeerHello {
     }
 }
 
-/// Performs the dialer's handshake, and returns a connection on which a test can send any frame.
+/// Performs the peer handshake as the connecting side. Returns the raw connection, on which a test
+/// can send any frame.
 pub async fn handshake_as(
     wire: Wire,
     hello: PeerHello,

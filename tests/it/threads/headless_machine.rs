@@ -83,7 +83,8 @@ async fn submit_and_ctl_parse_commands_of_custom_state_machine() {
     guard.join().await;
 }
 
-/// An attached console knows only the name of the cluster's state machine.
+/// Commands must work even though an attached console learns only the name of the cluster's state
+/// machine.
 #[tokio::test(flavor = "multi_thread")]
 async fn attached_console_submits_commands_to_custom_state_machine() {
     let dir = tempfile::tempdir().expect("the temporary directory should be created");
@@ -120,7 +121,8 @@ async fn load_supports_custom_machine_and_rejects_key_value_options() {
     guard.join().await;
 
     let (session, guard) = ledger().await;
-    // With empty input, `client` could exit before it checks the state machine.
+    // Send one request. With empty input, `client` could exit before noticing that the state
+    // machine is unsupported.
     let line = std::io::Cursor::new(br#"{"op":1,"f":"get","k":"x"}"#.to_vec());
     let error =
         client::run(ready(Ok(session)), &ClientArguments::default(), line, &mut out, &ShutdownSignal::never()).await;

@@ -60,7 +60,8 @@ pub(crate) struct MemoryRun {
     pub(crate) layer: Layer,
     pub(crate) system: &'static str,
     pub(crate) round: u64,
-    /// The batch size for cores, or the number of clients for clusters.
+    /// The number of commands in flight. This is the batch size when bare Raft cores are measured,
+    /// and the number of clients when a cluster is.
     pub(crate) in_flight: u64,
     pub(crate) per_second: f64,
 }

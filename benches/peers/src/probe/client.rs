@@ -1,4 +1,5 @@
-//! A connection to the probe cluster's leader, shared by many clients.
+//! A connection to the leader of the probe, a reference system that replicates without Raft. Many
+//! clients share the connection.
 //!
 //! Pending writes are batched into one frame and acknowledged in order. They all fail if the
 //! connection fails. There are no timeouts or retries.
@@ -15,7 +16,7 @@ const CLOSED: &str = "the connection to the probe is closed";
 
 type Done = oneshot::Sender<()>;
 
-/// Clones share the connection.
+/// A client of the probe cluster. Clones share one connection.
 #[derive(Clone)]
 pub(crate) struct ProbeClient(UnboundedSender<(Bytes, Done)>);
 

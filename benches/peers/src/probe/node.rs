@@ -38,7 +38,8 @@ pub(crate) struct ProbeNode {
 
 /// An input to the leader's event loop.
 enum Event {
-    /// A batch of commands. `so_far` is the connection's total, including this batch.
+    /// A batch of commands. `so_far` is the number of commands received on this connection,
+    /// including this batch.
     Commands {
         commands: Vec<Bytes>,
         so_far: u64,

@@ -21,7 +21,7 @@ pub(super) struct Store {
 }
 
 impl Store {
-    /// Creates the log without filters or compression, to match raft-tui's configuration.
+    /// Creates the log without Bloom filters or compression, to match raft-tui's configuration.
     pub(super) fn create(dir: &Path, id: usize) -> anyhow::Result<Self> {
         let database = Database::builder(dir).worker_threads(1).journal_compression(CompressionType::None).open()?;
         let log = database.keyspace("log", || {

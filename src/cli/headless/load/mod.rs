@@ -157,8 +157,8 @@ impl Workload for MixedWorkload {
     }
 }
 
-/// Returns the command set if the cluster runs a custom state machine. Fails if the arguments
-/// require the key-value store.
+/// Returns `commands` if the cluster runs a custom state machine, or `None` for the key-value
+/// store. With a custom machine, `--mix` and `--history` are errors.
 fn custom_commands(
     commands: &'static dyn CommandSet,
     arguments: &LoadArguments,

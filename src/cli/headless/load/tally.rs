@@ -12,12 +12,12 @@ use crate::cli::headless::outcome::OperationOutcome;
 use crate::insight::report::VERSION;
 use crate::util::units::latency;
 
-/// Longest latency that is recorded exactly, in microseconds.
+/// The upper limit of the latency histograms, in microseconds.
 const LATENCY_MAX_US: u64 = 3_600_000_000;
 /// The percentiles in the summary.
 const PERCENTILES: [(&str, f64); 4] = [("p50", 50.0), ("p90", 90.0), ("p99", 99.0), ("p99.9", 99.9)];
 
-/// Counts and latencies.
+/// The outcome counts and latency histograms of a `load` run.
 #[derive(Debug)]
 pub(crate) struct Tally {
     writes: Histogram<u64>,

@@ -64,7 +64,7 @@ async fn history_is_linearizable_across_leader_crash() {
     assert_eq!(summary.fail, output["failed"].as_u64().expect("the field should be a number"), "{output} {summary:?}");
     assert_eq!(summary.info, output["unknown"].as_u64().expect("the field should be a number"), "{output} {summary:?}");
     assert!(summary.ok > 100 && summary.undecided.is_empty(), "{summary:?}");
-    // No key may exceed the operation limit, and no value may be written twice.
+    // No key may be used by more than 400 operations, and no value may be written twice.
     let mut uses = std::collections::BTreeMap::<_, u64>::new();
     let mut values = std::collections::BTreeSet::new();
     for record in &records {
@@ -126,7 +126,8 @@ async fn latency_is_measured_from_scheduled_start() {
     let (exit, ()) = tokio::join!(load::run(session, &arguments, &mut out, &mut err, &end), stalling);
     assert_eq!(exit.expect("the load should finish"), Exit::Success);
     let output = json(&out);
-    // About 100 operations were due during the one-second stall, and half waited over 500 ms.
+    // About 100 operations were scheduled during the one-second stall. Half of them waited over 500
+    // ms, so the stall must show in the p90 latency.
     let p90 = output["writes"]["p90_us"].as_u64().expect("the field should be a number");
     assert!(p90 > 300_000, "a stall of a second shows in more than one operation: {output}");
     guard.join().await;

@@ -1,4 +1,5 @@
-//! Compares the members' data: by revision in every survey, and by hash once for each plan.
+//! Checks that all members have the same data. Revisions are compared in every `Survey`, but hashes
+//! only once per plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,7 +16,8 @@ const HASH_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(PartialEq, Eq)]
 struct Hash {
-    /// The revision and the compacted revision. Hashes of different ranges cannot be compared.
+    /// The revisions that the hash covers, as (latest revision, compacted revision). Hashes of
+    /// different ranges cannot be compared.
     range: (i64, i64),
     value: u32,
 }
@@ -48,7 +50,8 @@ impl Survey {
             .collect()
     }
 
-    /// Hashes the voters' data at a common revision. Learners refuse the call.
+    /// Compares hashes of the voters' data at a common revision. Learners are skipped because they
+    /// refuse `HashKV`.
     pub(super) async fn compare_hashes(&mut self) {
         let mut hashes = self.hashes().await;
         // Retry once if the hashes differ, because a compaction may not have reached all members
@@ -65,7 +68,8 @@ impl Survey {
                 self.verified.insert(one.id);
             }
             for (other, theirs) in hashed() {
-                // Different etcd versions may compute different hashes for the same data.
+                // Different etcd versions may hash the same data differently. Compare across
+                // versions only if etcd has raised a CORRUPT alarm.
                 let is_comparable =
                     own.range == theirs.range && (is_corrupt || one.status.version == other.status.version);
                 self.differences.extend((is_comparable && own.value != theirs.value).then_some((one.id, other.id)));

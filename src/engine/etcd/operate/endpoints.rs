@@ -49,7 +49,8 @@ impl Endpoint {
 }
 
 impl Endpoints {
-    /// Contacts the endpoints, and also returns the member list that most members report.
+    /// Contacts the configured endpoints. Returns those that respond, and the most commonly
+    /// reported member list.
     pub(super) async fn open(options: &EngineOptions) -> Result<(Self, Vec<Member>), EtcdError> {
         let sample = |address: &String| Endpoint::sample(connect(options, address, Vec::new()));
         let mut results = join_all(options.addresses.iter().map(sample)).await;
@@ -108,8 +109,9 @@ impl Endpoints {
             given(address)
                 .map_or_else(|| connect(&through.cluster.options, address, voters.clone()), |it| it.api.clone())
         };
-        // Try the member's advertised addresses first. Another endpoint that reaches the member may
-        // be a tunnel, but it may also be a sticky load balancer.
+        // Try the member's advertised addresses first. The `unlisted` endpoints are less reliable.
+        // They have reached only this member so far, but could be sticky load balancers rather than
+        // tunnels.
         let unlisted = self.responding.iter().filter(|endpoint| {
             endpoint.lists.keys().eq([&(self.cluster_id, member.id)])
                 && !advertised.contains(&endpoint.api.member.address)

@@ -91,11 +91,12 @@ async fn add_learner(api: &Api, survey: &Survey, name: &str, peer_url: &str) -> 
     ))
 }
 
-/// Compacts the history and waits until every voter has finished, as defragmentation requires.
+/// Compacts the history, and waits until every voter has finished. Defragmentation must not start
+/// before then.
 ///
-/// With the `physical` flag, a request waits for the compaction, but only on the member that
-/// receives it. The request is therefore sent to each voter. All but the first fail with "has been
-/// compacted", but they still wait.
+/// With the `physical` flag, a member replies only after finishing its own compaction, so the
+/// request is sent to each voter. Every request after the first fails with "has been compacted",
+/// but only once that member has finished.
 async fn compact(survey: &Survey, revision: i64) -> Result<String, EtcdError> {
     for api in survey.voters().filter_map(|member| member.api.as_ref()) {
         match api.call::<()>("KV/Compact", &CompactionRequest { revision, physical: true }, REWRITE_TIMEOUT).await {

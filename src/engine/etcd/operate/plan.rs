@@ -64,8 +64,8 @@ fn can_be_saved(member: &SurveyedMember) -> bool {
     member.api.is_some() && !member.is_learner && !member.has_suspect_data()
 }
 
-/// Returns the voters to compact and defragment. A NOSPACE alarm has already stopped all writes, so
-/// in that case maintenance goes ahead without the unreachable voters.
+/// Returns the voters to compact and defragment, which normally means all of them. During a NOSPACE
+/// alarm, writes have stopped anyway, so maintenance goes ahead without the unreachable voters.
 fn maintained(survey: &Survey) -> impl Iterator<Item = &SurveyedMember> {
     survey.voters().filter(|voter| voter.api.is_some() || !survey.has_alarm("NOSPACE"))
 }
@@ -96,7 +96,8 @@ fn steps(operation: &EtcdOperation, survey: &Survey) -> Result<Vec<Step>, EtcdEr
         EtcdOperation::Promote(name) if !survey.named(name)?.is_learner => Vec::new(),
         EtcdOperation::Promote(name) => vec![Step::Promote(survey.named(name)?.id)],
         EtcdOperation::Remove(name) => removal(survey, name)?,
-        // Remove first, because etcd refuses to add a member while another is down.
+        // Remove the old member first. It may be down, and etcd refuses to add a member while
+        // another is down.
         EtcdOperation::Replace { old, name, peer_url } => [removal(survey, old)?, add(name, peer_url)].concat(),
         EtcdOperation::Defragment => defragmentation(survey)?,
         EtcdOperation::Reclaim => {

@@ -37,7 +37,7 @@ impl Checksum {
         self.hash.update(self.tail.drain(..data).as_slice());
     }
 
-    /// The total size, if the checksum matches.
+    /// Returns the snapshot's size in bytes, or `None` if its checksum does not match.
     fn verify(self) -> Option<u64> {
         (self.hash.finish().as_ref() == self.tail).then_some(self.bytes)
     }
@@ -57,8 +57,10 @@ pub(super) async fn download(api: &Api, file: &mut impl Write) -> Result<u64, Et
         .ok_or_else(|| EtcdError::Failed("the snapshot does not match its checksum, and was discarded".into()))
 }
 
-/// Finds the latest revision and counts the live keys in a snapshot. The bucket `key` maps each
-/// revision to a `KeyValue`, whose first field is the key.
+/// Returns a snapshot's latest revision and its number of live keys.
+///
+/// etcd stores its data in a bbolt bucket named `key`. Each record maps a revision to a `KeyValue`
+/// protobuf, whose first field is the user's key.
 pub(super) fn contents(file: &File) -> io::Result<BackupContents> {
     /// The length of an encoded revision: two big-endian numbers and a separator. Deletions have
     /// one extra byte.
@@ -68,7 +70,7 @@ pub(super) fn contents(file: &File) -> io::Result<BackupContents> {
     let mut keys = HashSet::new();
     bolt::for_each(file, "key", |at, pair| {
         revision = revision.max(number(at)?);
-        // A restore with --bump-revision leaves an empty value.
+        // Skip the empty record that a restore with `--bump-revision` leaves behind.
         let Some(mut field) = pair.get(1..) else { return Some(()) };
         let length = prost::decode_length_delimiter(&mut field).ok()?;
         let key = xxh3_128(field.get(..length).unwrap_or(field));
@@ -79,8 +81,8 @@ pub(super) fn contents(file: &File) -> io::Result<BackupContents> {
         };
         Some(())
     })?;
-    // A compaction may have removed the newest revision, so also consider the revision of the
-    // compaction itself.
+    // A compaction may have removed the record with the highest revision. The snapshot's revision
+    // is at least the compacted revision, which the `meta` bucket stores.
     bolt::for_each(file, "meta", |name, value| {
         if name.ends_with(b"CompactRev") {
             revision = revision.max(number(value)?);

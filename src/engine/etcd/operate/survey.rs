@@ -117,7 +117,8 @@ impl SurveyedMember {
     }
 
     fn refusal(&self, problem: &Problem) -> EtcdError {
-        // `raft-tui why` compares no hashes, so diverged data needs its own advice.
+        // Most problems are explained by `raft-tui why`. It does not compare data hashes, however,
+        // so give the advice for diverged data here.
         let advice = match problem {
             Problem::Diverged => "stop it, copy its data directory, and use `ctl member replace` (docs/guide/etcd.md)",
             _ => "`raft-tui why` shows what to do",
@@ -141,7 +142,8 @@ async fn read(api: &Api, is_learner: bool) -> Result<(), Problem> {
 }
 
 impl Survey {
-    /// Queries the `listed` members, and starts over with the leader's member list if that differs.
+    /// Surveys the `listed` members. If the leader reports a different member list, repeats the
+    /// survey with that list.
     pub(super) async fn take(endpoints: &Endpoints, listed: &[Member], earlier: Option<&Self>) -> Self {
         let survey = Self::of(endpoints, listed, earlier).await;
         match survey.leader().map(|leader| &leader.reported_members) {
@@ -196,8 +198,8 @@ impl Survey {
         self.leadership = leader.map(|status| (status.leader, status.header.unwrap_or_default().raft_term));
     }
 
-    /// Repeats the health check on the healthy members. The first results may be seconds old if
-    /// another member timed out.
+    /// Checks that the healthy members are still healthy. The survey's results may be seconds old
+    /// if it had to wait for an unresponsive member.
     pub(super) async fn confirm(&self) -> Result<(), EtcdError> {
         let healthy =
             self.members.iter().filter(|it| it.problem.is_none()).filter_map(|it| Some((it, it.api.as_ref()?)));
@@ -214,8 +216,8 @@ impl Survey {
         self.members.iter().flat_map(|member| &member.status.errors).any(|error| error.contains(name))
     }
 
-    /// Returns the unhealthy members with their problems. A member whose read failed is omitted if
-    /// the cluster has lost its majority, because that explains the failure.
+    /// Returns the unhealthy members with their problems. Reads are expected to fail once the
+    /// cluster has lost its majority, so `Problem::ReadFailed` is omitted in that case.
     pub(super) fn unhealthy(&self) -> impl Iterator<Item = (&SurveyedMember, &Problem)> {
         let is_explained = self.leadership.is_none() && self.voters().any(|voter| voter.api.is_none());
         let all = self.members.iter().filter_map(|member| Some((member, member.problem.as_ref()?)));

@@ -72,7 +72,7 @@ pub(super) struct Inner {
     pub(super) rules: BTreeMap<NodeId, Rules>,
     /// The seed-generated faults that have not been shown to the user yet, with their times.
     pub(super) planned: Vec<(u64, String)>,
-    /// The link rules last applied to `probes` for the faults that the seed generates.
+    /// The link rules of the seed-generated faults, as last applied to the `probes` network.
     pub(super) planned_links: Option<Rules>,
     /// A separate network for link probes, with the same rules as the simulated network.
     pub(super) probes: Mesh,
@@ -86,7 +86,8 @@ pub(super) struct Inner {
 pub(super) struct Shared {
     pub(super) inner: Mutex<Inner>,
     pub(super) clock: ClusterClock,
-    /// Wakes the simulation task when its next event may have moved earlier.
+    /// Wakes the simulation task after the simulator was accessed, because an earlier event may
+    /// have been scheduled.
     pub(super) changed: Notify,
 }
 
@@ -118,7 +119,8 @@ impl Shared {
         }
     }
 
-    /// Passes requests to a node until both channels are closed.
+    /// Forwards client requests and leadership transfers to `node`, until both `requests` and
+    /// `transfers` are closed.
     pub(super) async fn serve(
         &self,
         node: NodeId,
@@ -342,7 +344,8 @@ impl Inner {
             }
             HostEventKind::Frozen(ticket, state) => {
                 if let Some(to) = host.backups.remove(&ticket) {
-                    // The caller may have stopped waiting for the backup.
+                    // Ignore send errors, because the caller may have stopped waiting for the
+                    // backup.
                     let _ = to.try_send(*state);
                 }
             }
@@ -354,7 +357,8 @@ impl Inner {
 
     /// Records that a node has halted on an error.
     fn on_halted(&mut self, node: NodeId, message: String, halt_reason: HaltReason) {
-        // Seed-generated faults halt nodes on purpose, and the simulator checks those halts itself.
+        // If the faults are generated from the seed, treat every halt as intentional. Those faults
+        // halt nodes on purpose, and the simulator checks the halts itself.
         let is_planned = self.world.follows_plan();
         let is_intentional = is_planned
             || halt_reason.is_intentional()

@@ -86,8 +86,8 @@ async fn isolated_leader_serves_reads_during_its_lease() {
     let mut spec = fast(3);
     spec.timing.lease_reads = true;
     let mut cluster = TestSession::start(spec);
-    // The lease lasts 112 ms of cluster time, so slow the clock to isolate the leader before it
-    // expires.
+    // The lease lasts only 112 ms of cluster time. Slow the clock, so that the lease is still valid
+    // when the isolated leader is read.
     cluster.request_all_ok(&["wait leader", "submit SET a 1", "pace 1/500", "isolate leader"]).await;
     assert_eq!(cluster.value("read lease a").await, "1");
     cluster.request_all_ok(&["pace real", "wait leader", "submit SET a 2"]).await;
@@ -135,8 +135,8 @@ fn heartbeats_sent(view: &ClusterView) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_state_machine_does_not_delay_heartbeats() {
     let mut spec = fast(3).with_machine(Slow::default);
-    // The election timeout tolerates a busy machine, but is much shorter than applying all
-    // commands.
+    // The election timeout is long enough for a busy test host, but much shorter than the time
+    // needed to apply all commands.
     spec.timing.election_timeout_ticks = 150;
     spec.timing.heartbeat_ticks = 2;
     spec.client_timeout_ticks = 6_000;
@@ -151,8 +151,8 @@ async fn slow_state_machine_does_not_delay_heartbeats() {
     cluster.request_all_ok(&["load 100/s 500ms", "submit SET a 1", "wait converged"]).await;
     let view = cluster.view();
     assert_eq!(leads(&view), led, "no election");
-    // Each follower should get five heartbeats while one command is applied. If applying blocked
-    // Raft, it would get only one.
+    // Applying one command takes five heartbeat intervals. If applying blocked Raft, each follower
+    // would get only one heartbeat per command instead of five.
     let commands =
         view.leader().and_then(|leader| leader.applied).expect("the leader should report its applied index").0;
     let sent = heartbeats_sent(&view) - sent;
@@ -177,7 +177,8 @@ async fn wiped_or_rolled_back_node_refuses_to_start() {
     cluster.request_all_ok(&["wait leader", "crash n2", "wait leader", "submit SET a 2"]).await;
     cluster.finish().await;
 
-    // Remove the `made` field, which earlier releases did not write.
+    // Imitate a `cluster.toml` from an earlier release, which lacks the `made` list of initialized
+    // nodes.
     let toml = data.join("cluster.toml");
     let text = fs::read_to_string(&toml).unwrap();
     assert!(text.contains("made = [1, 2, 3]"), "{text}");
@@ -224,7 +225,8 @@ async fn wait_for_unreachable_condition_is_refused_before_its_timeout() {
     let mut cluster = TestSession::start(fast(3));
     // Waiting for a condition that is already true succeeds even while the clock is stopped.
     cluster.request_all_ok(&["wait leader", "wait converged", "stop", "wait applied n1 1", "resume"]).await;
-    // These waits outlast the test's timeout, so the test passes only if they are refused early.
+    // Each `wait` gets a timeout longer than the test's own, so the test passes only if the `wait`
+    // is refused early.
     let mut refused = async |before: &str, line: &str, expected: &str| {
         cluster.request_ok(before).await;
         let answer = cluster.request(&format!("{line} timeout 10m")).await;

@@ -68,7 +68,7 @@ async fn replay_string_reproduces_every_event() {
     let (second, _) = watch(again.clone(), &[]).await;
     let same = first.iter().zip(&second).take_while(|(one, other)| one == other).count();
     assert!(first == second, "{same}: {:#?} {:#?}", first.get(same), second.get(same));
-    // A truncated script reproduces the first events, and then diverges.
+    // A truncated script reproduces the start of the original run, but not the rest.
     let (other, _) = watch(again.until(Duration::from_millis(100)), &[]).await;
     let same = first.iter().zip(&other).take_while(|(one, other)| one == other).count();
     assert!(same >= 5 && first != other, "{same} events are the same: {other:#?}");
@@ -261,7 +261,8 @@ async fn replay_of_simulator_seed_shows_its_writes_and_faults_then_stops() {
     cluster.finish().await;
 }
 
-/// Enabling a mutant affects the whole process, so this test must run in its own process.
+/// This test enables a mutant, which is a deliberate bug. Mutants are process-wide, so the test
+/// must run in its own process.
 #[cfg(feature = "mutants")]
 #[tokio::test]
 #[ignore = "needs a separate process and the name of a mutant"]

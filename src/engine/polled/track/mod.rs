@@ -24,11 +24,12 @@ const RATE_WINDOW_US: u64 = 2_000_000;
 const GROWTH_WINDOW_US: u64 = 3_600_000_000;
 const GROWTH_INTERVAL_US: u64 = 10_000_000;
 
-/// A preferred source is skipped if its reading is this much older than the newest reading.
+/// The Raft state normally comes from the first source that reports it. A source is skipped if
+/// another source's reading is newer by more than this.
 const OUTDATED_US: u64 = 1_200_000;
 
-/// The number of revision samples to keep. Under write load, only a few samples of two members are
-/// comparable.
+/// The number of revision samples to keep per member. Many are needed, because under write load few
+/// of them can be compared with another member's samples.
 const REVISIONS_MAX: usize = 64;
 
 /// A member that is behind and has not advanced for this long is stuck.
@@ -52,7 +53,8 @@ pub enum SourceRole {
     Details,
 }
 
-/// Describes one polled call. If several sources report the same value, the first source wins.
+/// Describes a source, which is an API call that is polled. If several sources provide the same
+/// field, the first source takes precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SourceSpec {
     pub name: &'static str,
@@ -87,7 +89,7 @@ impl Slot {
 /// The state of the connection to a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Contact {
-    /// The first calls are in progress.
+    /// The first calls to the member have not completed yet.
     Connecting,
     /// The member responds. The fields are the start and end times of the call that returned its
     /// Raft state.
@@ -107,7 +109,7 @@ pub struct TrackerConfig {
     pub interval_us: u64,
     /// The election timeout that the user gave.
     pub election_timeout_us: Option<u64>,
-    /// The engine's default, for members that do not report theirs.
+    /// The engine's default election timeout, which is assumed for members that do not report one.
     pub default_election_timeout_us: u64,
     /// The oldest release of the engine that is supported.
     pub oldest_version: &'static str,
@@ -129,7 +131,7 @@ impl TrackerConfig {
         }
     }
 
-    /// A message if a server's version is not supported.
+    /// Returns a message for the user if `version` is older than the oldest supported version.
     pub(crate) fn too_old(&self, version: &str) -> Option<String> {
         let Self { engine, oldest_version, .. } = self;
         is_older(version, oldest_version)
@@ -137,8 +139,8 @@ impl TrackerConfig {
     }
 }
 
-/// Returns whether `version`, such as `2.10.17-rc.1`, is the older of the two. Returns `false` if
-/// it is empty or redacted.
+/// Returns whether `version`, such as `2.10.17-rc.1`, precedes `than`. Returns `false` if `version`
+/// is empty or redacted.
 pub(in crate::engine) fn is_older(version: &str, than: &str) -> bool {
     let numbers =
         |text: &str| -> Vec<u64> { text.split(['.', '-', '+']).map_while(|part| part.parse().ok()).collect() };
@@ -167,7 +169,7 @@ struct History {
     /// The last member list and the commit index at that time. Both are kept if the source fails.
     members: Option<(Vec<ListedMember>, u64)>,
     cluster: Option<(u128, String)>,
-    /// When `members` and `cluster` were last read.
+    /// When `members` was last read. `cluster_read_us` is the same for `cluster`.
     members_read_us: u64,
     cluster_read_us: u64,
 }
@@ -203,7 +205,8 @@ impl MemberTracker {
     pub(crate) fn election_timeout_us(&self) -> u64 {
         let reported = || self.first(|reading| reading.election_timeout_us);
         let us = self.spec.election_timeout_us.or_else(reported).unwrap_or(self.spec.default_election_timeout_us);
-        // Use at least half the polling interval, because polling cannot observe anything shorter.
+        // Raise the timeout to at least half the polling interval. Polling is too coarse to observe
+        // a shorter one.
         us.max(self.spec.interval_us / 2)
     }
 
@@ -242,8 +245,8 @@ impl MemberTracker {
             None => {}
         }
         if let Contact::Lost(_) = self.contact() {
-            // The member's state is unknown while it is unreachable, so forget how long each state
-            // has lasted.
+            // The member's state may change unseen while it is unreachable. Reset the parts of the
+            // history that rely on continuous observation.
             let History { member, members, cluster, sizes, group, .. } = std::mem::take(&mut self.history);
             self.history = History { member, group, sizes, members, cluster, ..History::default() };
         }
@@ -288,7 +291,8 @@ impl MemberTracker {
             }
         }
         if let Some((bytes, _)) = reading.database {
-            // After a defragmentation, earlier sizes say nothing about growth.
+            // Drop samples that are too old or larger than the current size. Larger ones predate a
+            // defragmentation, and would distort the growth rate.
             history.sizes.retain(|(at_us, size)| *size <= bytes && at_us + GROWTH_WINDOW_US > now_us);
             if history.sizes.back().is_none_or(|(at_us, _)| at_us + GROWTH_INTERVAL_US <= now_us) {
                 history.sizes.push_back((now_us, bytes));
@@ -305,18 +309,18 @@ impl MemberTracker {
         self.history.stuck = behind.map(|applied| (applied, since_us(applied)));
     }
 
-    /// Returns the applied index from the status or from the counters, whichever is higher. After a
-    /// snapshot is installed, the status may still show the old index.
+    /// Returns the member's applied index. Both its status reply and its counters may report one.
+    /// The higher is used, because the status can be stale after a snapshot is installed.
     fn applied(&self) -> Option<u64> {
         let counted = self.history.counters.as_ref().and_then(|counters| counters.last.applied);
         self.first(|reading| reading.applied).max(counted)
     }
 
-    /// Returns a hash that identifies the member's Raft group. The member list is hashed too,
-    /// because some engines report no cluster or group ID.
+    /// Returns a hash that identifies the member's Raft group. It covers the cluster ID, the group
+    /// ID and the member list, because some engines report neither ID.
     ///
-    /// After a reconnect, the member may have restarted in another cluster. Its hash therefore
-    /// matches no other member's until its cluster ID and member list have been read again.
+    /// After a reconnect, the member may have restarted in another cluster. It therefore gets a
+    /// unique hash until its cluster ID and member list have been read again.
     fn group(&self) -> u64 {
         let History { member, cluster, group, members, cluster_read_us, members_read_us, .. } = &self.history;
         let is_outdated = (cluster.is_some() && *cluster_read_us < self.connected_us)
@@ -341,7 +345,7 @@ impl MemberTracker {
         }
     }
 
-    /// The problems that any call has shown, each with its evidence.
+    /// Returns the problems that this member's sources currently report, each with its evidence.
     fn problems(&self) -> impl Iterator<Item = &(Cause, String)> {
         let applies = |reading: &&SourceReading| reading.only_for.is_none() || reading.only_for == self.history.member;
         self.slots.iter().filter_map(Slot::reading).filter(applies).flat_map(|reading| &reading.problems)
@@ -363,9 +367,10 @@ impl MemberTracker {
         }
     }
 
-    /// Returns the index of the first source with an up-to-date Raft state. If a `Position` source
-    /// is failing, sources of other roles count only if they have responded since the failures
-    /// began.
+    /// Returns the index in `slots` of the first source with an up-to-date Raft state.
+    ///
+    /// A source that is not a `SourceRole::Position` may report that state too. While a `Position`
+    /// source is failing, such a source counts only if it has responded since the failures began.
     fn position_source(&self) -> Option<usize> {
         let failing_us = self.with_role(SourceRole::Position).filter_map(|slot| slot.failing_us).max();
         let has_position = |slot: &&Slot| {
@@ -389,9 +394,9 @@ impl MemberTracker {
         }
         let history = &mut self.history;
         let before = history.position.take();
-        // A restart normally shows as a new connection, but an HTTP proxy keeps the connection
-        // open. If the member has no counters to reveal a restart, assume one when its commit index
-        // goes down.
+        // A new connection normally signals a possible restart, but an HTTP proxy keeps the
+        // connection open across restarts. The member's counters would also reveal a restart. If it
+        // reports no counters, treat a drop in its commit index as a restart.
         let may_have_restarted =
             history.counters.is_none() && before.as_ref().is_some_and(|(_, before)| now.commit < before.commit);
         if is_new_connection || may_have_restarted || before.as_ref().is_none_or(|(former, _)| *former != source) {
@@ -408,7 +413,8 @@ impl MemberTracker {
         };
         if before.as_ref().is_some_and(has_changed) {
             if now.leader.is_some() {
-                // Exclude the empty entry of a new leader from the write rate.
+                // A new leader commits an empty entry, which is not a client write. Add one to the
+                // earlier commit samples, so that the entry does not count toward the write rate.
                 history.commits.iter_mut().for_each(|(_, commit)| *commit = commit.saturating_add(1));
             }
             let term = now.term.map_or_else(String::new, |term| format!(" in term {term}"));
@@ -469,13 +475,14 @@ impl MemberTracker {
         }
     }
 
-    /// Changes that were seen since the last call, with their times.
+    /// Removes and returns the changes observed in this member so far. Each is a timestamp and a
+    /// description.
     pub(crate) fn take_changes(&mut self) -> Vec<(u64, String)> {
         std::mem::take(&mut self.changes)
     }
 
-    /// Returns whether the member may have a problem, and its role and leader. A change in the
-    /// result speeds up polling.
+    /// Returns a flag that is true if the member may have a problem, followed by the member's role
+    /// and leader. Polling speeds up whenever this result changes.
     pub(crate) fn condition(&self, now_us: u64) -> (bool, Option<(Role, Option<String>)>) {
         let history = &self.history;
         let is_long = |since_us: u64| now_us.saturating_sub(since_us) > self.election_timeout_us() / 2;

@@ -201,8 +201,8 @@ impl MemberTracker {
             })
             .collect();
         let raised = self.first(|reading| reading.alarms.as_ref()).into_iter().flatten();
-        // Every member reports all alarms. Attribute each alarm to the affected member, so that
-        // duplicates can be merged.
+        // Every member reports the alarms of the whole cluster. Attribute each alarm to the
+        // affected member instead of the reporting member, so that duplicates can be merged.
         let alarm = |it: &crate::engine::polled::reading::ClusterAlarm| {
             let node = it.member.as_ref().and_then(|member| directory.id(member)).unwrap_or(own_id);
             Alarm::of_kind(node, it.kind.clone(), text(&it.text))
@@ -269,8 +269,8 @@ impl MemberTracker {
         Some(DatabaseSize { bytes, in_use_bytes, quota_bytes: self.first(|reading| reading.quota_bytes), growth })
     }
 
-    /// Returns the result of the test read. A failed or pending read is reported only after two
-    /// election timeouts, to allow for an election.
+    /// Returns the result of the read that probes the member's health. Reads can fail or block
+    /// during a normal election, so that is reported only after two election timeouts.
     fn read_probe(&self, now_us: u64) -> Option<ReadProbe> {
         let slot = self.with_role(SourceRole::Probe).next().filter(|slot| slot.error().is_none())?;
         let for_us = slot.failing_us.or(slot.pending_us).map_or(0, |since_us| now_us.saturating_sub(since_us));
@@ -285,7 +285,8 @@ impl MemberTracker {
 
     fn polling(&self, now_us: u64) -> Polling {
         let history = &self.history;
-        // The samples must span the time that `insight` allows for an election.
+        // Before the `insight` module can rely on the samples, they must cover the time that it
+        // allows for an election: 2.3 election timeouts.
         let needed_us = self.election_timeout_us() * 23 / 10;
         let has_failed = self.with_role(SourceRole::Counters).all(|slot| slot.error().is_some());
         let counters = history.counters.as_ref();

@@ -26,7 +26,7 @@ const RIGHT: usize = 2;
 const UP: usize = 4;
 const DOWN: usize = 8;
 
-/// The symbol for each combination of sides.
+/// The line-drawing symbols, indexed by a combination of `LEFT`, `RIGHT`, `UP` and `DOWN`.
 const LINES: [char; 16] = [' ', '─', '─', '─', '│', '╯', '╰', '┴', '│', '╮', '╭', '┬', '│', '┤', '├', '┼'];
 const ASCII_LINES: [char; 16] = [' ', '-', '-', '-', '|', '+', '+', '+', '|', '+', '+', '+', '|', '+', '+', '+'];
 
@@ -88,8 +88,8 @@ impl Canvas<'_> {
         buf.set_string(start, at.y, text, reset_weight(style));
     }
 
-    /// Returns the cells that are equidistant from two sides of a partition. The result is empty
-    /// unless each side's nodes are adjacent, because a wall would otherwise split a side.
+    /// Returns the cells of the wall that depicts a partition. They lie halfway between two sides.
+    /// There is no wall unless each side's nodes are adjacent, because it would split a side.
     fn find_walls(&self) -> BTreeSet<Position> {
         let cards: Vec<_> =
             self.cards.iter().filter_map(|(node, card)| Some((*card, self.context.group(node.id)?))).collect();
@@ -97,8 +97,8 @@ impl Canvas<'_> {
         if borders == 0 || borders != cards.iter().map(|(_, group)| group).collect::<BTreeSet<_>>().len() {
             return BTreeSet::new();
         }
-        // Count the cells between a group's cards as part of the group, so that no wall crosses a
-        // working link.
+        // Count the cells between a group's cards as that group's territory. The wall runs between
+        // territories, so it then crosses no working link.
         let mut territory: Vec<_> = cards.iter().map(|(card, group)| (*card, group)).collect();
         for (at, (card, group)) in cards.iter().enumerate() {
             let next = cards[at + 1..].iter().chain(&cards[..at]).find(|(_, other)| other == group);
@@ -110,7 +110,8 @@ impl Canvas<'_> {
         }
         let nearest = |Position { x, y }| {
             let gap = |at: u16, from: u16, end: u16| u64::from(at.abs_diff(at.clamp(from, end - 1)));
-            // A cell is twice as high as it is wide.
+            // A cell is twice as high as it is wide, so a squared vertical distance counts four
+            // times.
             let distance = |part: &Rect| gap(x, part.x, part.right()).pow(2) + 4 * gap(y, part.y, part.bottom()).pow(2);
             territory.iter().min_by_key(|(part, _)| distance(part)).map(|(_, group)| *group)
         };
@@ -121,9 +122,9 @@ impl Canvas<'_> {
             groups[within(y, area.y, area.height) * usize::from(area.width) + within(x, area.x, area.width)]
         };
         let is_wall = |cell: &Position| {
-            // A cell is part of the wall if the cell to its right or below it belongs to another
-            // group. Also check the cell above if it is on a card, because that card may have only
-            // one free row below it.
+            // A cell is part of the wall if its right or lower neighbor belongs to another group.
+            // If the upper neighbor is on a card, check that one too. The wall cannot cover a card,
+            // and this row may be the only free one below that card.
             let above = Some(Position { y: cell.y.saturating_sub(1), ..*cell }).filter(|above| self.is_on_card(*above));
             let mut around = [(cell.x + 1, cell.y), (cell.x, cell.y + 1)].into_iter().chain(above.map(Into::into));
             !self.is_on_card(*cell) && around.any(|(x, y)| group_at(x, y) != group_at(cell.x, cell.y))
@@ -191,7 +192,8 @@ impl Canvas<'_> {
             if wall.is_some() && !flight.is_lost() && self.context.view.is_cut(flight.from, flight.message.to) {
                 continue;
             }
-            // A lost message ends halfway, or at the wall.
+            // A lost message stops at the wall that depicts a partition, or else halfway along its
+            // link.
             let length =
                 wall.filter(|_| flight.is_lost()).map_or_else(|| path.len().saturating_sub(1), |wall| 2 * wall);
             let part = if state.display.is_animated() { flight.progress() } else { 0.5 };

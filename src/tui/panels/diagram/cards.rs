@@ -78,7 +78,8 @@ fn term_line(node: &NodeView, available: u16, has_table: bool) -> Option<String>
     with_commit.into_iter().chain([term]).find(|text| width(text) <= available)
 }
 
-/// Returns a candidate's votes, a follower's vote during an election, or its election timeout.
+/// Describes a node's part in elections. A candidate shows the votes that it has received. A
+/// follower shows whom it voted for during an election, and otherwise its election timer.
 fn activity(context: &DrawContext<'_>, node: &NodeView, available: u16) -> Option<Vec<Span>> {
     const TIMEOUT: &str = "timeout ";
     let status = node.status().filter(|_| context.is_fresh(node) && !node.is_leader())?;

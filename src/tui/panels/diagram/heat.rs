@@ -13,7 +13,7 @@ use crate::tui::theme::Slot;
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::writer::LineWriter;
 
-/// The lag levels, as exclusive upper bound, symbol, legend text and style.
+/// How each range of replication lag is drawn, as `(exclusive upper bound, symbol, legend, style)`.
 const LEVELS: [(u64, &str, &str, Slot); 4] = [
     (1, ".", "in sync", Slot::Text),
     (100, ":", "lag < 100", Slot::Text),

@@ -22,7 +22,7 @@ const MIN_LINK_LENGTH: usize = 3;
 /// The possible tile widths, widest first.
 const TILES: [u16; 4] = [26, 17, 9, 5];
 
-/// Clusters with more nodes than this are drawn as a heat grid.
+/// Clusters with more nodes than this are drawn as a heat grid, with one symbol per node.
 const TILES_MAX: usize = 30;
 /// The width of a heat grid's row label, which names the row's first node.
 pub(crate) const HEAT_LABEL: u16 = 6;
@@ -30,13 +30,13 @@ pub(crate) const HEAT_LABEL: u16 = 6;
 /// The minimum height at which the diagram has a caption.
 const CAPTION_MIN_HEIGHT: u16 = 9;
 
-/// The order of the nodes in the diagram. A new node is placed next to a crashed one, so that a
-/// replacement ends up in the same position.
+/// The order of the nodes in the diagram. A new node is placed next to a crashed one. If it
+/// replaces that node, it then takes over the same position.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RingOrder(Vec<NodeId>);
 
 impl RingOrder {
-    /// Remembers the present order.
+    /// Stores the order of the nodes in `view`, so that they keep their places in later views.
     pub(crate) fn observe(&mut self, view: &ClusterView) {
         self.0 = self.order(view).iter().map(|node| node.id).collect();
     }
@@ -54,14 +54,14 @@ impl RingOrder {
 /// The area of each node in the diagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Placement {
-    /// Cards, clockwise from the top.
+    /// One card per node, arranged in a ring clockwise from the top.
     Ring(Vec<Rect>),
     /// Cards in rows, without links between them.
     Grid(Vec<Rect>),
     /// One-line tiles in rows. Tiles that do not fit are omitted.
     Tiles(Vec<Rect>),
-    /// One symbol per node. The length of a row is a multiple of ten. Nodes that do not fit are
-    /// omitted.
+    /// A heat grid, with one symbol per node. Each full row holds a multiple of ten nodes. Nodes
+    /// that do not fit are omitted.
     Heat(Vec<Rect>),
 }
 
@@ -111,8 +111,8 @@ fn ring(area: Rect, count: usize, (width, height): (u16, u16)) -> Option<Vec<Rec
         let angle = TAU * at as f64 / count as f64 - TAU / 4.0;
         // A single node is centered.
         let (x, y) = if count == 1 { (0.0, 0.0) } else { (angle.cos(), angle.sin()) };
-        // An odd number of nodes leaves the bottom of the ring empty, so stretch the ring to use
-        // those rows.
+        // With an odd number of nodes, none sits at the very bottom of the ring. Stretch the ring
+        // so that the lowest nodes reach the bottom of the area.
         let lowest = if count % 2 == 1 && count > 1 { (TAU / 2.0 / count as f64).cos() } else { 1.0 };
         let (x, y) = ((free_x * (1.0 + x)).round() as u16, (2.0 * free_y * (1.0 + y) / (1.0 + lowest)).round() as u16);
         Rect { x: area.x + x, y: area.y + y, width, height }

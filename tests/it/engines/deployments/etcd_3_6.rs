@@ -1,5 +1,5 @@
-//! Tests against recorded replies of etcd 3.6.6, because no package provides that release. The gRPC
-//! replies were recorded as JSON, and are converted back to protobuf here.
+//! Tests etcd 3.6.6 using recorded replies, because that release cannot be installed from a
+//! package. The gRPC replies were recorded as JSON, and are converted back to protobuf here.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,7 +61,8 @@ fn grpc(status: u32, text: &str, message: &[u8]) -> Reply {
 struct Members {
     recorded: Value,
     started: Instant,
-    /// `Some` if the cluster requires a login. The cell is set once a login succeeds.
+    /// `None` if the cluster needs no login. Otherwise, the `OnceLock` is set when a login
+    /// succeeds.
     login: Option<std::sync::OnceLock<()>>,
 }
 
@@ -71,7 +72,8 @@ impl Members {
             "{}/tests/fixtures/etcd/3.6.6-{situation}.json",
             env!("CARGO_MANIFEST_DIR")
         ));
-        // Rename the members, because names are global to the process and other tests use `n1`.
+        // Rename the members from `n1` to `m1` and so on. Member names are registered process-wide,
+        // and other tests use `n1`.
         let renamed = file
             .expect("the fixture should exist")
             .replace(r#""name":"n"#, r#""name":"m"#)

@@ -42,7 +42,8 @@ fn diagnose() -> Diagnosis {
     Diagnosis { exit: check.code, check: check.text, why: why.join().expect("`why` should run").text }
 }
 
-/// The output of the `watch` command that runs from before the fault until after the remedy.
+/// Returns the output of the background `watch` command, which runs throughout the incident and its
+/// repair.
 fn console_log() -> String {
     fs::read_to_string("console.log").expect("`watch` should have started")
 }
@@ -60,7 +61,8 @@ struct Flags {
     endpoints: Endpoints,
 }
 
-/// Saves the replies of one diagnosis, and returns the result of replaying them.
+/// Diagnoses the live cluster and saves the servers' replies. Returns the diagnosis obtained by
+/// replaying those replies.
 fn record(row: &Row, roles: &[String]) -> anyhow::Result<Diagnosis> {
     let Flags { endpoints } = Flags::try_parse_from(must("echo raft-tui $FLAGS").split_whitespace())?;
     let cluster = endpoints.connect.resolve(&endpoints.endpoints, &Environment::default())?.cluster;
@@ -97,7 +99,8 @@ fn run_row(row: &Row) {
     must("start_console");
     must(&situation.fault);
 
-    // Retry until the fault is diagnosed. Even the early diagnoses must not name a forbidden cause.
+    // Retry until the diagnosis is right. Earlier attempts may miss the fault, but must never name
+    // a cause that the row forbids.
     let diagnosis = retry(|| {
         let (diagnosis, replayed) = thread::scope(|scope| {
             let live = scope.spawn(diagnose);

@@ -22,8 +22,8 @@ use tokio::time::{Instant, sleep};
 
 use super::table::{Diagnosis, Row};
 
-/// The recording continues for this long after the diagnosis, because a replay may take a little
-/// longer.
+/// How long to keep recording after the diagnosis. A replay may run slightly longer than the
+/// original, and must not run out of replies.
 const MARGIN: Duration = Duration::from_millis(1_500);
 
 /// The recorded server replies and the settings needed to replay one test case.
@@ -37,7 +37,8 @@ pub struct Replies {
     pub calls: BTreeMap<String, Vec<Call>>,
 }
 
-/// [`EngineOptions`] without files and secrets.
+/// The parts of [`EngineOptions`] that are saved with a recording. File paths and secrets are
+/// omitted.
 #[derive(Serialize, Deserialize)]
 pub struct Settings {
     pub addresses: Vec<String>,
@@ -55,7 +56,7 @@ pub struct Settings {
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Call {
     pub began_ms: u64,
-    /// The duration in milliseconds and the result; `None` if the call never ended.
+    /// The call's duration in milliseconds and its result, or `None` if the call never completed.
     pub outcome: Option<(u64, Result<StoredReply, SourceError>)>,
 }
 
@@ -63,7 +64,7 @@ pub struct Call {
 pub struct StoredReply {
     pub status: u16,
     pub headers: BTreeMap<String, String>,
-    /// The response body, encoded as Base64 for gRPC.
+    /// The response body. The body of a gRPC response is stored as Base64.
     pub body: String,
     pub is_new_connection: bool,
     pub certificate: Option<CertificateStatus>,
@@ -170,7 +171,8 @@ impl Interceptor for Tape {
 
 /// Runs `check` and `why` on one session in this process.
 pub async fn diagnose(engine: &'static EngineDescriptor, options: EngineOptions, members: u64) -> Diagnosis {
-    // Run one session at a time, because member names are global to the process.
+    // Run one session at a time. Member names are registered process-wide, so concurrent sessions
+    // would interfere.
     static ONE_SESSION: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
     let _turn = ONE_SESSION.lock().await;
     let wants_groups = options.group.is_none();

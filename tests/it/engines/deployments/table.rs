@@ -1,5 +1,5 @@
-//! Reads the table of deployments and incidents in `tests/deployments`, and checks a diagnosis
-//! against what a row expects.
+//! Reads the test table in `tests/deployments`. Each row describes a deployment, an incident and
+//! the expected diagnosis, against which the actual diagnosis is checked.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use serde::Deserialize;
 
 pub const TABLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/deployments");
 
-/// Phrases with which a message names the cause of an incident. `watch` must print only those that
-/// are true of the incident.
+/// Phrases that indicate a specific cause in a diagnosis. `raft-tui watch` must not print one that
+/// does not apply to the incident under test.
 const CAUSES: [&str; 12] = [
     "the disk of",
     "blocked",
@@ -99,8 +99,9 @@ impl Row {
         forbidden.find(|part| text.contains(part)).map_or(Ok(()), |part| Err(format!("`{part}` is wrong in\n{text}")))
     }
 
-    /// Checks that `diagnosis` has the expected exit code, cause and next step. `roles` holds the
-    /// member numbers that replace `$L`, `$F` and `$G` in the expected texts.
+    /// Checks that `diagnosis` has the expected exit code, cause and suggested next step. The
+    /// expected texts may contain the placeholders `$L`, `$F` and `$G`, which stand for the three
+    /// member numbers in `roles`.
     pub fn check(&self, diagnosis: &Diagnosis, roles: &[String]) -> Result<(), String> {
         self.check_forbidden(diagnosis)?;
         let Situation { exit, cause, step, .. } = &self.situation;

@@ -11,8 +11,8 @@ use raft_tui::util::units::{self, exact_duration, exact_size, grouped};
 use super::{NODE, NODE_TOML, with_recording};
 use crate::support::shell::Shell;
 
-/// Each row has a command in which `@` stands for the input file, a valid sample, and the size
-/// limit.
+/// Rows of (command, name of a valid sample file, size limit). In the command, `@` stands for the
+/// input file.
 const WHOLE_FILES: &[(&str, &str, InputLimit)] = &[
     ("drill check @", "drill", input::SETTINGS),
     ("scene show @", "scene", input::SETTINGS),

@@ -7,7 +7,7 @@ use raft_tui::cli::{Arguments, paths};
 use super::{NODE, with_recording};
 use crate::support::shell::Shell;
 
-/// Each row has a command in which `@` stands for the output file, and the expected start of that
+/// Rows of (command, expected prefix of the output file). In the command, `@` stands for the output
 /// file.
 const OUTPUTS: &[(&str, &str)] = &[
     ("export run.rtd --html @", "<!doctype"),

@@ -214,8 +214,8 @@ impl Branches {
             all.map(|branch| (branch.name.clone(), branch.run.script(&self.script))).collect();
     }
 
-    /// Executes an operation on branches, steps or breakpoints. Returns `None` for other
-    /// operations.
+    /// Executes `operation` if it steps, rewinds, manages branches or sets a breakpoint. Otherwise,
+    /// returns `None`.
     fn navigate(&mut self, operation: &SimulationOperation) -> Option<Answer> {
         let done = match operation {
             SimulationOperation::Step => Ok(self.step()),
@@ -264,7 +264,8 @@ impl Branches {
         }
         self.current.run.ignore_arrivals();
         self.submit(Operation::Stop);
-        // Let the stop take effect, so that an immediate second step finds the clock stopped.
+        // Let `Stop` take effect now, so that the clock is already stopped if the user steps again
+        // immediately.
         self.advance(1);
         let now = clock(self.current.run.now_us());
         if arrived.is_empty() {

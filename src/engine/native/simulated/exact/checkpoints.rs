@@ -17,7 +17,8 @@ const INITIAL_INTERVAL_US: u64 = 2_000_000;
 /// The maximum number of checkpoints. Each takes less than a megabyte.
 const PARKED_MAX: usize = 64;
 
-/// The frozen runs from which a rewind can resume.
+/// Copies of the simulation, paused at earlier times. A rewind can resume from one instead of
+/// replaying from the start.
 pub(super) struct Checkpoints {
     spec: Spec,
     seed_plan: Option<SeedPlan>,

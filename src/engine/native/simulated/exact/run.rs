@@ -32,7 +32,7 @@ use crate::util::sync::lock;
 /// Events are drained at least this often during a replay, so that their queue cannot overflow.
 const STEP_MS: u64 = 10;
 
-/// The first ID used for replayed operations, whose answers are discarded.
+/// Replayed operations get IDs starting from this value. Their answers are discarded.
 pub(super) const FIRST_REPLAY_ID: OperationId = 1 << 61;
 
 /// The maximum number of events that are kept for comparing runs.
@@ -136,7 +136,8 @@ impl Run {
         if let Operation::Simulation(operation) = request.operation {
             return Some(self.apply_to_simulator(&operation));
         }
-        // If the cluster has shut down, the next attempt to read its events detects that.
+        // Sending fails only if the cluster has shut down. Ignore the error, because the next read
+        // of the cluster's events detects the shutdown.
         let _ = self.runtime.block_on(self.channels.requests.send(request));
         None
     }
@@ -164,8 +165,8 @@ impl Run {
                 Ok(Observation::Answered { id, .. }) if id >> 61 == 1 => {}
                 Ok(observation) => {
                     if let Observation::Event(event) = &observation
-                        // Clock and forecast events come from the console, so they are not
-                        // compared.
+                        // `events` is used to compare runs. Omit clock and forecast events, which
+                        // come from the console and not from the cluster.
                         && !matches!(event.kind, ClusterEventKind::Clock { .. } | ClusterEventKind::Forecast { .. })
                     {
                         self.events.push_back(Arc::clone(event));
