@@ -30,9 +30,14 @@ tests/servers.sh || echo "Could not fetch the servers. The tests will look for e
 
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
-export FULL_TESTS=1 RUSTC_WORKSPACE_WRAPPER=$PWD/tests/rustc-wrapper.sh
+export FULL_TESTS=1
 arguments=("${excluded[@]}" "$@")
-[[ " $* " = *" --ignored "* ]] || arguments+=(--include-ignored)
+if [[ " $* " = *" --ignored "* ]]; then
+  # Optimizing the test code pays off only in the complete run.
+  export RUSTC_WORKSPACE_WRAPPER=$PWD/tests/rustc-wrapper.sh
+else
+  arguments+=(--include-ignored)
+fi
 status=0
 cargo test --profile full --all-features --locked -- "${arguments[@]}" 2>&1 | tee "$log" || status=$?
 
