@@ -178,7 +178,7 @@ impl LineFormat {
                 object.forecast = forecast;
                 match answer {
                     Answer::Client { outcome, node, elapsed_us } => {
-                        object.add_outcome(outcome, *node, *elapsed_us, commands)
+                        object.add_outcome(outcome, *node, *elapsed_us, commands);
                     }
                     Answer::Status(view) => object.status = Some(StatusDocument::for_answer(view)),
                     Answer::Done(_) => {}

@@ -50,7 +50,7 @@ pub struct PaneLayout {
 }
 
 impl PaneLayout {
-    pub(crate) const fn focus(&self) -> Pane {
+    pub(crate) const fn focus(self) -> Pane {
         self.focus
     }
 
@@ -58,7 +58,7 @@ impl PaneLayout {
         self.focus = focus;
     }
 
-    pub(crate) const fn is_zoomed(&self) -> bool {
+    pub(crate) const fn is_zoomed(self) -> bool {
         self.is_zoomed
     }
 
@@ -66,7 +66,7 @@ impl PaneLayout {
         self.is_zoomed = is_zoomed;
     }
 
-    pub(crate) const fn shows_diagram(&self) -> bool {
+    pub(crate) const fn shows_diagram(self) -> bool {
         self.shows_diagram
     }
 
@@ -74,7 +74,7 @@ impl PaneLayout {
         self.shows_diagram = shows_diagram;
     }
 
-    pub(crate) const fn is_automatic(&self) -> bool {
+    pub(crate) const fn is_automatic(self) -> bool {
         self.is_automatic
     }
 

@@ -80,6 +80,7 @@ impl Screen {
     }
 
     /// Enables or disables mouse capture.
+    #[expect(clippy::unused_self, reason = "the terminal must be open")]
     pub(crate) fn set_mouse_capture(&mut self, is_used: bool) -> io::Result<()> {
         if HAS_MOUSE.swap(is_used, Ordering::SeqCst) != is_used {
             let mut out = io::stdout();
@@ -90,6 +91,7 @@ impl Screen {
     }
 
     /// Copies text to the terminal's clipboard with OSC 52. The terminal does not confirm success.
+    #[expect(clippy::unused_self, reason = "the terminal must be open")]
     pub(crate) fn copy(&mut self, text: &str) -> io::Result<()> {
         let mut out = io::stdout();
         write!(out, "\x1b]52;c;{}\x1b\\", base64(text.as_bytes()))?;

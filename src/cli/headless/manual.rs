@@ -33,7 +33,7 @@ pub struct ManArguments {
 }
 
 /// Writes completions.
-pub(crate) fn completions(arguments: &CompletionsArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) fn completions(arguments: CompletionsArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     // Generate into memory, because `clap_complete` panics if a write fails.
     let mut text = Vec::new();
     clap_complete::generate(arguments.shell, &mut definition(), "raft-tui", &mut text);

@@ -253,7 +253,7 @@ impl Headless {
         match self {
             Self::Groups(arguments) => groups::run(arguments, out),
             Self::Context(arguments) => context::run(arguments, &ContextsFile::path()?, out),
-            Self::Completions(arguments) => manual::completions(arguments, out),
+            Self::Completions(arguments) => manual::completions(*arguments, out),
             Self::Man(arguments) => manual::man(arguments, out),
             Self::Recover(arguments) => recover::run(arguments, &mut io::stdin().lock(), out, err),
             Self::Snapshot(arguments) if !arguments.is_save() => snapshot::run(arguments, out),

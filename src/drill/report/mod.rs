@@ -373,6 +373,7 @@ impl SuiteReport {
 
 /// A recommendation, with the measurement that supports it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[allow(clippy::struct_field_names, reason = "the names are part of the JSON report")]
 pub(crate) struct Advice {
     /// The name of the rule that produced the advice.
     pub rule: &'static str,

@@ -202,7 +202,7 @@ impl Tally {
             }
             ForecastEvaluation::Inconclusive(_) => self.unsure += 1,
             ForecastEvaluation::Wrong { claims, .. } => {
-                self.misses.push(format!("{description}\n  BUT {claims:?}: {seen:?}"))
+                self.misses.push(format!("{description}\n  BUT {claims:?}: {seen:?}"));
             }
         }
     }

@@ -194,7 +194,7 @@ fn node_states_differ_in_monochrome() {
             view.nodes[0].run_state = RunState::Unreachable { since_us: 0, reason: String::from("timed out") };
         }),
         ("stale", |view| {
-            view.nodes[0].connection = Some(ConnectionInfo { age_us: Some(3_000_000), ..ConnectionInfo::default() })
+            view.nodes[0].connection = Some(ConnectionInfo { age_us: Some(3_000_000), ..ConnectionInfo::default() });
         }),
         ("old and leader", |view| {
             view.nodes[0] = views::leader(1, 5);
