@@ -91,7 +91,7 @@ pub(crate) trait ProcessStatus {
     /// reported state.
     fn run_state(&self, view: &NodeView) -> Option<RunState>;
 
-    /// Returns the most severe reason for which a node has halted unexpectedly.
+    /// Returns the most severe halt reason among all nodes that halted unexpectedly.
     fn worst_halt(&self) -> Option<HaltReason>;
 }
 

@@ -92,7 +92,7 @@ pub(crate) struct Measurements {
     pub long_before: BTreeMap<NodeId, Reading>,
     /// The readings just before the fault was injected.
     pub before: BTreeMap<NodeId, Reading>,
-    /// The time between the `long_before` and `before` readings.
+    /// The time between the two readings that were taken before the fault was injected.
     pub baseline_duration_us: u64,
     /// The readings just after the fault was injected.
     pub early: BTreeMap<NodeId, Reading>,

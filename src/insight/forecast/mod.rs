@@ -223,10 +223,10 @@ fn lagging(now: &Evidence<'_>) -> Vec<NodeId> {
     leader.followers.iter().flatten().filter(lags).map(|follower| follower.id).collect()
 }
 
-/// Marks a node as paused if its disk delay is at least `from_us`. Also removes all disk delays
-/// from `projected`.
-fn stop_disks(projected: &mut ClusterView, from_us: u64) {
-    let slow = |fault: &crate::model::ActiveFault| fault.disk_delay_us.is_some_and(|us| us >= from_us);
+/// Marks a node as paused if its disk delay is at least `threshold_us`. Also removes all disk
+/// delays from `projected`.
+fn stop_disks(projected: &mut ClusterView, threshold_us: u64) {
+    let slow = |fault: &crate::model::ActiveFault| fault.disk_delay_us.is_some_and(|us| us >= threshold_us);
     let stalled: Vec<NodeId> =
         projected.faults.iter().filter(|fault| slow(fault)).flat_map(|member| member.nodes.clone()).collect();
     projected.faults.retain(|fault| fault.disk_delay_us.is_none());
@@ -234,7 +234,7 @@ fn stop_disks(projected: &mut ClusterView, from_us: u64) {
         // A write that has waited much longer than usual may never complete, so treat that disk as
         // stalled too.
         let usual_us = node.vitals.sync.p99_us.unwrap_or(0);
-        let is_stuck = node.vitals.unsynced_us.take().is_some_and(|us| us > from_us.max(2 * usual_us));
+        let is_stuck = node.vitals.unsynced_us.take().is_some_and(|us| us > threshold_us.max(2 * usual_us));
         if (is_stuck || stalled.contains(&node.id)) && node.run_state == RunState::Running {
             node.run_state = RunState::Paused;
         }

@@ -100,7 +100,8 @@ fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect>
     if matches!(pending.operation, Operation::Heal) && answer.is_ok() {
         message += &command::stopped_nodes_suffix(&state.view);
     }
-    // The view's clock can lag behind events, so date the answer no earlier than the last event.
+    // The view's clock can lag behind events, so give the operation's result a timestamp no earlier
+    // than that of the last event.
     let latest = state.events.lines.back().filter(|line| !line.is_from_journal).map_or(0, |line| line.at_us);
     let at_us = state.view.now_us.max(latest);
     let text = format!("$ {}: {message}", pending.line);

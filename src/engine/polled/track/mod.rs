@@ -370,7 +370,7 @@ impl MemberTracker {
     /// Returns the index in `slots` of the first source with an up-to-date Raft state.
     ///
     /// A source that is not a `SourceRole::Position` may report that state too. While a `Position`
-    /// source is failing, such a source counts only if it has responded since the failures began.
+    /// source is failing, the others count only if they have responded since the failures began.
     fn position_source(&self) -> Option<usize> {
         let failing_us = self.with_role(SourceRole::Position).filter_map(|slot| slot.failing_us).max();
         let has_position = |slot: &&Slot| {
