@@ -7,7 +7,7 @@
 //!
 //! A correct cluster never fails these checks, however many reports are late or missing. A rule
 //! that lacks data is `unknown` until reports arrive. Memory use is bounded. For simulations,
-//! [`Checker`](super::Checker) makes stronger checks, because it sees every write and message.
+//! `Checker` makes stronger checks, because it sees every write and message.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,7 +1,7 @@
 //! Safety checkers for simulated runs, live clusters, traces and client histories (paper Figure 3).
 //! This module performs no I/O.
 //!
-//! - [`Checker`] checks a simulated run against every [`Property`] that concerns the whole cluster.
+//! - `Checker` checks a simulated run against every [`Property`] that concerns the whole cluster.
 //!   It maintains a model of the cluster, built from disk writes, messages and events, and each
 //!   call checks only what has changed.
 //! - [`live`] checks a running cluster from its status reports.

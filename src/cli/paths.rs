@@ -2,7 +2,7 @@
 //!
 //! An output path must be writable, and must differ from all other input and output paths. It may
 //! overwrite only an earlier output of the same kind. A test fails if a new path argument is
-//! missing from [`PATHS`].
+//! missing from `PATHS`.
 
 use std::fs::File;
 use std::io::{self, Read as _};

@@ -1,6 +1,6 @@
 //! Drills inject faults into a cluster and check that it behaves as expected.
 //!
-//! [`spec`] parses a drill file, [`run`] executes it over a session, [`verify`] checks the faults
+//! [`spec`] parses a drill file, `run` executes it over a session, [`verify`] checks the faults
 //! and conditions, and [`report`] presents the results.
 //!
 //! A drill never passes unless its faults were verified. It has no more access than its session,

@@ -23,7 +23,7 @@ pub enum Translation {
     Query(String),
     /// Builds the nth command for the load generator.
     Generated(u64),
-    /// Formats a state machine's reply as a [`DescribedReply`].
+    /// Formats a state machine's reply as a `DescribedReply`.
     Reply(Bytes),
 }
 

@@ -24,7 +24,7 @@ pub struct ActiveFault {
     pub text: String,
     /// The nodes that the fault affects.
     pub nodes: Vec<NodeId>,
-    /// The delay added to each disk write, in cluster time. [`operation::STALLED_US`] blocks all
+    /// The delay added to each disk write, in cluster time. `operation::STALLED_US` blocks all
     /// writes.
     pub disk_delay_us: Option<u64>,
     /// Whether the fault simulates a full disk.

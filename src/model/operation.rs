@@ -239,14 +239,14 @@ pub enum Operation {
     /// Delay each write to a node's disk. A delay of zero removes the fault.
     SlowDisk {
         node: Target,
-        /// The delay in cluster time. [`STALLED_US`] blocks writes until the fault ends.
+        /// The delay in cluster time. `STALLED_US` blocks writes until the fault ends.
         delay_us: u64,
     },
     /// Leave no space on a node's disk: the node halts at its next write.
     FillDisk(Target),
     /// Make the next write of a node's disk fail: the node halts.
     FailDisk(Target),
-    /// Speed up or slow down a node's clock. [`ClockRate::NORMAL`] removes the fault.
+    /// Speed up or slow down a node's clock. `ClockRate::NORMAL` removes the fault.
     SkewClock {
         node: Target,
         rate: ClockRate,

@@ -1,6 +1,6 @@
 //! Writes the trace of a node while it runs.
 //!
-//! A [`Tracer`] sees all inputs and outputs of a node. A vote is traced once it is durable. A log
+//! A `Tracer` sees all inputs and outputs of a node. A vote is traced once it is durable. A log
 //! entry is traced when its write is requested, and again when it is applied.
 //!
 //! A node never waits for its trace. Lines that do not fit in the queue are counted, and a gap

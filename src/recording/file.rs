@@ -2,7 +2,7 @@
 //!
 //! A header holds the format and program versions. Each following block starts with a marker and a
 //! checksum, so reading can resume at the next marker after corruption. Format 1 is converted on
-//! reading, and formats newer than [`FORMAT`] are rejected.
+//! reading, and formats newer than `FORMAT` are rejected.
 
 use std::io::{self, Read as _, Write};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Defines [`Launcher`], which connects a session to a cluster and may control its processes.
+//! Defines `Launcher`, which connects a session to a cluster and may control its processes.
 //!
 //! A launcher that has started the nodes itself can also implement the optional control traits. The
 //! hub checks the launcher's capabilities before it uses one of them for an operation.

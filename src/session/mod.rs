@@ -1,7 +1,7 @@
 //! Connects a console or a program to a cluster, regardless of its engine or who started it.
 //!
 //! A [`Session`] sends operations to a coordinator task, the hub. The hub reaches each member
-//! through a [`member::NodeHandle`], and controls processes through a [`launcher::Launcher`]. All
+//! through a [`member::NodeHandle`], and controls processes through a `launcher::Launcher`. All
 //! sessions work in the same way, and differ only in their capabilities.
 
 pub mod clock;

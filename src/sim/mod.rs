@@ -1,17 +1,17 @@
 //! A deterministic simulator that runs whole clusters in virtual time, injects faults and checks
 //! safety after every event.
 //!
-//! A seed determines a [`RunPlan`]: a cluster, its clients and a list of faults. A [`World`] runs
+//! A seed determines a `RunPlan`: a cluster, its clients and a list of faults. A `World` runs
 //! the plan with the same [`crate::node::Node`] that the tokio driver runs, but with simulated
 //! disks, network, clocks and clients. In the first phase of a run, anything may fail. In the
 //! second phase, a majority is healed and must make progress again.
 //!
 //! [`swarm`] runs many seeds and shrinks failing ones, and [`mutants`] lists the deliberate bugs
-//! that the simulator must find. A [`DrivenWorld`] is a simulated cluster under external control.
+//! that the simulator must find. A `DrivenWorld` is a simulated cluster under external control.
 //!
 //! A run depends only on its plan, so the same seed gives the same trace, byte for byte.
 //!
-//! A [`World`] owns the parts below and passes each event to one of them. No part has access to the
+//! A `World` owns the parts below and passes each event to one of them. No part has access to the
 //! world: a part that needs to run or crash a node returns an `Action` for the world to perform.
 //!
 //! | module | responsibility |

@@ -1,7 +1,7 @@
 //! A deterministic model of disk faults. No I/O.
 //!
-//! [`DiskRules`] describe how the disk behaves. [`DiskFaults`] applies them with seeded randomness
-//! to decide each request's [`DiskOutcome`]: how long it takes, whether it fails, and how much of
+//! `DiskRules` describe how the disk behaves. `DiskFaults` applies them with seeded randomness
+//! to decide each request's `DiskOutcome`: how long it takes, whether it fails, and how much of
 //! it survives a crash. The same rules, seed and requests always produce the same outcomes.
 
 use serde::{Deserialize, Serialize};
@@ -70,7 +70,7 @@ pub(crate) enum Stall {
     UntilHealed,
 }
 
-/// The kind of a [`DiskRequest`], without its parameters.
+/// The kind of a `DiskRequest`, without its parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {
     Write,

@@ -1,6 +1,6 @@
 //! A storage wrapper that injects disk faults.
 //!
-//! For each request, [`Faulty`] gets an outcome from [`DiskFaults`], sleeps for its delay, and
+//! For each request, `Faulty` gets an outcome from `DiskFaults`, sleeps for its delay, and
 //! fails if required. A failed write is passed to the inner store only if the outcome says that its
 //! data survives. Without fault rules, the wrapper has no effect.
 

@@ -4,7 +4,7 @@
 //! The term and vote are kept outside the database, because a leader can restore lost entries but
 //! not a lost vote. The file has two slots, each with a full copy of the record. A change is
 //! written to one slot and synced, after which the node may send messages that depend on the
-//! change. [`Fence::settle`] updates the other slot right afterwards, and always before the next
+//! change. `Fence::settle` updates the other slot right afterwards, and always before the next
 //! change. A crash during a change thus leaves either the old or the new record. Once both slots
 //! are written, corruption of either one is harmless.
 //!

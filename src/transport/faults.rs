@@ -2,7 +2,7 @@
 //! never altered). This module does no I/O.
 //!
 //! [`Rules`] describe the faults on each directed link. [`Faults`] combines them with a seeded
-//! random generator to decide the [`Fate`] of each message. The in-process network, TCP and the
+//! random generator to decide the `Fate` of each message. The in-process network, TCP and the
 //! simulator all use this module, so a partition means the same everywhere.
 //!
 //! The same seed, rules and messages always give the same fates. Each link has its own random

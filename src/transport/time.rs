@@ -2,7 +2,7 @@
 //!
 //! Cluster time can be stopped, slowed down and sped up, so it must not be mixed with real time.
 //! Code that deals with both uses these types for cluster time, and `Instant` and `Duration` for
-//! real time. [`ClusterClock::to_real`](super::clock::ClusterClock::to_real) converts between them.
+//! real time. `ClusterClock::to_real` converts between them.
 //!
 //! Wire and file formats hold plain microseconds. So does deterministic code such as the Raft core,
 //! which never sees real time.

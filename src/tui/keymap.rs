@@ -19,7 +19,7 @@ pub(crate) enum KeyMatch {
     Nothing,
 }
 
-/// The keys of all actions, in the order of [`BINDINGS`].
+/// The keys of all actions, in the order of `BINDINGS`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keymap(Vec<Vec<Cow<'static, str>>>);
 

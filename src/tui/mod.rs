@@ -1,6 +1,6 @@
 //! The terminal dashboard for watching, breaking and repairing a cluster.
 //!
-//! The event loop ([`run`]) passes keys, cluster views and timer ticks to
+//! The event loop (`run`) passes keys, cluster views and timer ticks to
 //! [`update`](fn@update::update), performs the returned effects, and calls [`view::draw`] if the
 //! state has changed. Updating and drawing are pure: they use no clock, terminal or channel. Each
 //! panel keeps its state, key handling and drawing in one module of [`panels`].

@@ -35,7 +35,7 @@ pub struct Position {
     /// The cluster time at the end of the recording, in microseconds.
     pub last_us: u64,
     pub is_playing: bool,
-    /// An index into [`SPEEDS`].
+    /// An index into `SPEEDS`.
     pub speed: usize,
     /// Whether the recording belongs to a live session.
     pub is_live: bool,

@@ -1,7 +1,7 @@
 //! Display names for the members of other Raft implementations.
 //!
 //! The console identifies every member by a `NodeId`, which prints as `n3`. Other engines have
-//! their own names, such as `cp-1`. Such a member gets an ID with [`LABELED`] set, and its name is
+//! their own names, such as `cp-1`. Such a member gets an ID with `LABELED` set, and its name is
 //! interned here, so that the ID prints as that name in every table, message and JSON document. IDs
 //! contain a hash of the member's identity, so one table serves all clusters and recordings that a
 //! process opens.

@@ -1,7 +1,7 @@
 //! Deliberate bugs that can be enabled by name at run time (cargo feature `mutants`).
 //!
 //! Each mutant is written next to the correct code, as `mutant!(name, correct, broken)`. Without
-//! the feature, [`on`] is constant and only the correct code is compiled in. The
+//! the feature, `on` is constant and only the correct code is compiled in. The
 //! simulator's mutant catalog lists what each one breaks and which property must detect it.
 //!
 //! At most one mutant is enabled at a time, and none by default.

@@ -1,14 +1,14 @@
 //! Escapes untrusted text for display on a terminal, and provides other text formatting helpers.
 //!
-//! Every string from the network, the disk, a key or a value is [`Untrusted`].
-//! [`Untrusted::display`] outputs only visible characters. It escapes control characters and
+//! Every string from the network, the disk, a key or a value is `Untrusted`.
+//! `Untrusted::display` outputs only visible characters. It escapes control characters and
 //! invalid bytes as `\x1b`, other invisible characters as `\u{202e}`, and a backslash as `\\`. The
 //! mapping is injective, so the input can be recovered and different keys never print the same.
 //! (Lookalike letters from different scripts, or the two encodings of `é`, still look the same.)
 //!
 //! Escaping is not idempotent, because a second pass escapes the backslashes of the first. So text
 //! is sanitized only once, just before it is displayed, and nodes and consoles exchange the
-//! original bytes. [`is_safe`] checks whether text can be displayed unchanged.
+//! original bytes. `is_safe` checks whether text can be displayed unchanged.
 //!
 //! The following are also escaped because they are invisible or render inconsistently: spaces other
 //! than U+0020, variation selectors, private use characters, fillers, and combining characters that

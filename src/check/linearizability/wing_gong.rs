@@ -9,7 +9,7 @@
 //!
 //! The search does not rely on any index, term or node reported by the cluster. It cannot handle
 //! multi-key operations, so LIST is only checked in simulations, by
-//! [`Checker`](crate::check::Checker).
+//! `Checker`.
 
 use std::collections::BTreeSet;
 

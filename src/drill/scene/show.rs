@@ -1,7 +1,7 @@
 //! The state machine that plays a list of scenes.
 //!
-//! The presenter advances the show with a key press, which [`Show::next`] handles. Between presses,
-//! [`Show::observe`] returns one operation at a time for the caller to send, and waits for the
+//! The presenter advances the show with a key press, which `Show::next` handles. Between presses,
+//! `Show::observe` returns one operation at a time for the caller to send, and waits for the
 //! step's conditions.
 //!
 //! Unless a scene continues the previous one, it starts with all nodes up, no faults and one

@@ -1,6 +1,6 @@
 //! The syntax of drill conditions, such as `leaders == 1 within 2s`.
 //!
-//! A condition compares a metric with an operand, and may have a time qualifier. [`METRICS`] lists
+//! A condition compares a metric with an operand, and may have a time qualifier. `METRICS` lists
 //! the available metrics, which are computed from node reports and from the drill's clients.
 
 use std::fmt;
@@ -30,7 +30,7 @@ pub(crate) enum MetricUnit {
     Node,
 }
 
-/// A metric that conditions can refer to. [`METRICS`] describes each variant.
+/// A metric that conditions can refer to. `METRICS` describes each variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Metric {
     Leaders,

@@ -1,6 +1,6 @@
 //! Formats cluster state as JSON documents and as a text table for the command line.
 //!
-//! Every JSON line and document includes [`VERSION`]. No text contains terminal control characters.
+//! Every JSON line and document includes `VERSION`. No text contains terminal control characters.
 
 mod deprecated;
 pub mod forecast;

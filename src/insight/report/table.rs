@@ -1,7 +1,7 @@
 //! Formats a cluster's status as a text table.
 //!
 //! Every member has a row, and an unreachable member also has a note with the reason. Lines exceed
-//! [`COLUMNS`] only if the member names are too long.
+//! `COLUMNS` only if the member names are too long.
 
 use super::status::run_state_reason;
 use crate::insight::maintenance::missing_sources;

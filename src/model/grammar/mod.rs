@@ -48,7 +48,7 @@ pub(crate) fn read_line(line: &str) -> Result<Option<Operation>, GrammarError> {
     Grammar::default().read_line(line)
 }
 
-/// Calls [`Grammar::parse`] for the default state machine.
+/// Calls `Grammar::parse` for the default state machine.
 pub fn parse(line: &str) -> Result<Operation, GrammarError> {
     Grammar::default().parse(line)
 }

@@ -2,7 +2,7 @@
 //! what happened before it connected.
 //!
 //! The journal consists of two files in the data directory, with one JSON object per line. When the
-//! newer file is full, it replaces the older one, so together they take at most [`BYTES_MAX`]
+//! newer file is full, it replaces the older one, so together they take at most `BYTES_MAX`
 //! bytes. Lines never contain keys or values, and a damaged line does not affect other lines.
 //!
 //! Callers never wait for the disk: reads and writes pass through a bounded queue to a dedicated
@@ -90,7 +90,7 @@ enum Task {
     Read(oneshot::Sender<JournalPart>),
 }
 
-/// An open journal. Call [`close`](Self::close) to wait until all queued events are written.
+/// An open journal. Call `close` to wait until all queued events are written.
 #[derive(Debug)]
 pub struct Journal {
     tasks: SyncSender<Task>,

@@ -1,7 +1,7 @@
 //! Leases on injected faults. This module performs no I/O.
 //!
 //! Each fault belongs to a console session. It ends when its TTL (at most [`TTL_MS_MAX`]) expires,
-//! or when the session has been silent for [`SILENCE_MS_MAX`]. The effective faults are the
+//! or when the session has been silent for `SILENCE_MS_MAX`. The effective faults are the
 //! combination of all live leases, with later leases overriding earlier ones. Leases are not
 //! persisted, so a restarted node has no faults.
 

@@ -1,6 +1,6 @@
 //! Delta encoding of a node's state, so that only changes are sent to consoles.
 //!
-//! A [`NodeState`] is split into [`PARTS`] parts, each holding a few fields that change together.
+//! A [`NodeState`] is split into `PARTS` parts, each holding a few fields that change together.
 //! Part numbers and field order belong to the protocol: a new field needs a new part, which is not
 //! sent to older consoles.
 //!

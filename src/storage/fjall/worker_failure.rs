@@ -1,7 +1,7 @@
 //! Captures the error that stopped fjall's background worker.
 //!
 //! fjall only logs that error, and then fails every write with `Poisoned`. The process's logger
-//! passes fjall's errors to [`record`], so that a store can report the cause. Without this, a store
+//! passes fjall's errors to `record`, so that a store can report the cause. Without this, a store
 //! can only check whether the disk is full.
 
 use std::io;

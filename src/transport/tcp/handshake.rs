@@ -12,7 +12,7 @@
 //! [`PeerHello`] until its own nonce is echoed, and both nonces seed the checksums of all later
 //! frames ([`Negotiated::seed`]). A side that refuses sends the reason before it closes.
 //!
-//! The encodings of [`PeerHello`], [`HelloReply`], [`NonceProof`], [`HandshakeEnd`] and
+//! The encodings of [`PeerHello`], `HelloReply`, `NonceProof`, `HandshakeEnd` and
 //! [`PeerRefusal`] must never change. New versions add data to [`PeerHello::metadata`] instead.
 
 use bytes::Bytes;
@@ -63,7 +63,7 @@ pub struct PeerHello {
     pub control: String,
     /// A random value for each connection, which the other side must echo.
     pub nonce: u128,
-    /// The sender's encoded [`NodeInfo`](super::node_info::NodeInfo). Readers skip unknown parts.
+    /// The sender's encoded `NodeInfo`. Readers skip unknown parts.
     #[serde(rename = "more")]
     pub metadata: Bytes,
 }

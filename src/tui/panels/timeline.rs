@@ -69,7 +69,7 @@ impl TimelinePanel {
 /// The zoom level and cursor of the timeline, while it is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeline {
-    /// The zoom level, as an index into [`SPANS`].
+    /// The zoom level, as an index into `SPANS`.
     pub span: usize,
     /// The time under the cursor, or `None` to follow the present.
     pub at_us: Option<i64>,

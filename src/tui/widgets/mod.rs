@@ -1,6 +1,6 @@
 //! The widgets and text helpers that panels share.
 //!
-//! [`TextView`], [`ListView`] and [`TableView`] wrap ratatui's `Paragraph`, `List` and `Table`.
+//! `TextView`, `ListView` and `TableView` wrap ratatui's `Paragraph`, `List` and `Table`.
 //! They add an ellipsis to truncated text and apply the ASCII fallback. The selection style goes
 //! beneath the text, because ratatui's highlight style would override the text's own colors.
 

@@ -1,7 +1,7 @@
 //! Chooses the operations that `raft-tui load` sends.
 //!
 //! No value is written twice in a run. When a history is recorded, the keys are unique to the run
-//! and are replaced after [`MAX_OPERATIONS_PER_KEY`] operations. A custom state machine generates
+//! and are replaced after `MAX_OPERATIONS_PER_KEY` operations. A custom state machine generates
 //! its own commands.
 
 use std::hash::{BuildHasher as _, RandomState};

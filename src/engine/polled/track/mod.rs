@@ -100,7 +100,7 @@ pub(crate) enum Contact {
     Lost(SourceError),
 }
 
-/// The settings of a [`MemberTracker`].
+/// The settings of a `MemberTracker`.
 #[derive(Clone, Debug)]
 pub struct TrackerConfig {
     /// The name of the engine.
