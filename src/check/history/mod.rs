@@ -7,7 +7,7 @@
 //! writer, an `invoke` is written before the request is sent, and a completion is written after the
 //! response has arrived.
 //!
-//! Fields are only ever added to the format, and `parse` reads everything that [`line()`] writes.
+//! Fields are only ever added to the format, and `parse` reads everything that `line` writes.
 //! The format does not support LIST.
 
 mod line;
