@@ -12,6 +12,7 @@ use crate::check::Property;
 
 /// A variant of the program with one deliberate bug.
 #[derive(Clone, Copy, Debug)]
+#[cfg_attr(not(feature = "mutants"), allow(dead_code, reason = "only builds with mutants can run them"))]
 pub(crate) struct Mutant {
     /// The short id that `sim --mutants` prints. `--mutants` selects a mutant by either its id or
     /// its name.
@@ -29,6 +30,7 @@ impl Mutant {
     /// Returns whether `property` is an acceptable first violation for this mutant. The per-node
     /// invariants are always acceptable, because they catch most bugs before the consequences
     /// appear.
+    #[cfg_attr(not(feature = "mutants"), allow(dead_code, reason = "only builds with mutants can run them"))]
     pub(crate) fn may_be_found_by(&self, property: Property) -> bool {
         self.found_by.contains(&property) || matches!(property, Protocol | Confirmation | Answers)
     }
