@@ -202,7 +202,7 @@ async fn next_command_waits_for_previous_answer_while_events_keep_printing() {
     settle().await;
     assert!(harness.request.try_recv().is_err(), "the second waits for the answer to the first");
     harness.send_event(leads()).await;
-    harness.answer(wait.id + 99, Answer::Done("somebody else's".into())).await;
+    harness.answer(wait.id + 99, Answer::Done("an unrelated answer".into())).await;
     settle().await;
     assert_eq!(harness.captured.lines().len(), 2, "events should print while a command is pending");
     harness.answer(wait.id, Answer::Done("n3 leads term 8".into())).await;
@@ -235,7 +235,7 @@ async fn failed_command_is_marked_and_sets_exit_code() {
     let read = harness.request().await;
     harness.answer(read.id, Answer::TimedOut { message: "nobody \u{1b}[31mleads".into() }).await;
     let stop = harness.request().await;
-    harness.answer(stop.id, Answer::Done("the clock stands still".into())).await;
+    harness.answer(stop.id, Answer::Done("the clock is stopped".into())).await;
     let (exit, lines) = harness.end().await;
     assert_eq!(exit, Exit::Failed);
     assert_eq!(
@@ -243,7 +243,7 @@ async fn failed_command_is_marked_and_sets_exit_code() {
         [
             "! crsh n2: `crsh` is not a command: did you mean `crash`?",
             "! read k: timed out: nobody \\x1b[31mleads",
-            "= stop: the clock stands still"
+            "= stop: the clock is stopped"
         ]
     );
 }
