@@ -13,6 +13,7 @@ use tracing_subscriber::filter::Targets;
 
 use super::drill::save_report;
 use super::errors::UsageError;
+use super::headless::LineOutputArguments;
 use super::shutdown::{RUNTIME_SHUTDOWN_TIMEOUT, termination_signal};
 use super::telemetry::{self, Telemetry};
 use super::{Exit, lines, plain, stdio};
@@ -95,13 +96,13 @@ impl AppearanceArguments {
 /// The flags that choose the front end and configure logging.
 #[derive(Clone, Debug, Args)]
 pub struct FrontendArguments {
-    /// Print lines instead of drawing a screen, and read commands from standard input [default without a terminal]
+    /// Print lines instead of drawing a screen, and read commands from standard input [default without a terminal,
+    /// or with -o json]
     #[arg(long)]
     pub plain: bool,
 
-    /// Like --plain, but print one JSON object per line
-    #[arg(long)]
-    pub json: bool,
+    #[command(flatten)]
+    pub output: LineOutputArguments,
 
     #[command(flatten)]
     pub look: AppearanceArguments,
@@ -111,7 +112,7 @@ pub struct FrontendArguments {
     pub tour: bool,
 
     /// Save a recording for `raft-tui replay` on exit [Ctrl-R saves at any time]
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["plain", "json"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["plain", "json", "output"])]
     pub record: Option<PathBuf>,
 
     /// The scenes selected with `--present`.
@@ -185,7 +186,7 @@ impl FrontendArguments {
     /// flag would have no effect in the chosen mode.
     fn dashboard(&self) -> anyhow::Result<Option<TuiOptions>> {
         let term = std::env::var("TERM").ok();
-        if !self.plain && !self.json && io::stdout().is_terminal() {
+        if !self.plain && !self.output.is_json() && io::stdout().is_terminal() {
             if tui::can_draw(term.as_deref()) {
                 let logs_to_screen =
                     self.log_file.as_deref().is_some_and(telemetry::is_stderr) && io::stderr().is_terminal();
@@ -251,7 +252,8 @@ impl FrontendArguments {
             if let Some(options) = screen {
                 return show(options, session, guard).await;
             }
-            let form = if self.json { lines::LineFormat::Json } else { lines::LineFormat::text_for_locale() };
+            let form =
+                if self.output.is_json() { lines::LineFormat::Json } else { lines::LineFormat::text_for_locale() };
             let plain_exit = print_lines(session, form, end).await;
             // Plain mode has already waited for the cluster to stop, so a short timeout is enough.
             let halt_reason = tokio::time::timeout(RUNTIME_SHUTDOWN_TIMEOUT, guard.join()).await.ok().flatten();

@@ -19,8 +19,19 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ("Customize", &["config", "theme", "completions", "man"]),
 ];
 
-const ENGINE_FLAGS: &str =
-    "preset tls-cert tls-key user password-file metrics-port http-port election-timeout key-prefix no-discover";
+/// The subcommands that `-h` omits.
+const SPECIALIST_COMMANDS: [&str; 5] = ["forecast", "client", "trace", "core", "man"];
+
+/// The flags that a subcommand's `-h` omits. Each entry is `(marker, flags)`, as in `TOPICS`.
+const SPECIALIST_FLAGS: &[(&str, &str)] = &[
+    ("preset", "name tls-server-name metrics-port http-port election-timeout key-prefix no-discover"),
+    ("shrink", "events shrink mutants only-faults clients operations trace-messages"),
+    ("listen", "id-map pace link-delay wire-version seed trace trace-messages"),
+    ("layout", "color columns no-motion no-mouse clipboard"),
+];
+
+const ENGINE_FLAGS: &str = "preset tls-cert tls-key tls-server-name group user password-file metrics-port http-port \
+                            election-timeout key-prefix no-discover";
 
 /// Groups the flags in `--help` under headings. Each entry is `(marker, heading, flags)`. `marker`
 /// is a flag that selects the commands to which the entry applies. Those commands list the
@@ -39,7 +50,7 @@ const TOPICS: &[(&str, &str, &str)] = &[
     ("preset", "Connection", "endpoints context token-file tls-ca access name timeout"),
     ("preset", "Other engines", ENGINE_FLAGS),
     ("layout", "Dashboard", "theme color ascii layout columns no-motion no-mouse clipboard tour present notes"),
-    ("log-file", "Output", "plain json record metrics log-file log-level trace trace-messages"),
+    ("log-file", "Output", "plain output record metrics log-file log-level trace trace-messages"),
 ];
 
 /// Help examples for the subcommands that do not define their own. A test runs each subcommand's
@@ -113,16 +124,20 @@ const MAIN_OPTIONS: &str = "Options:
       --engine <NAME>   Start real servers of another engine: etcd or nats
   -d, --data-dir <DIR>  Keep the cluster for the next run
 
-Use --help for all options, and `raft-tui <COMMAND> --help` for a command.";
+Use --help for all commands and options, or `raft-tui <COMMAND> -h` for one.";
 
 /// Adds help headings and examples to `command` and its subcommands. `path` contains the words
 /// between `raft-tui` and the command's arguments, such as `trace check`.
 fn arrange(mut command: Command, path: &str) -> Command {
     let has = |flag: &str| command.get_arguments().any(|arg| arg.get_long() == Some(flag));
     let topics: Vec<_> = TOPICS.iter().filter(|(marker, ..)| has(marker)).collect();
+    // The top-level `-h` has its own list, `MAIN_OPTIONS`.
+    let omitted: Vec<_> = SPECIALIST_FLAGS.iter().filter(|(marker, _)| !path.is_empty() && has(marker)).collect();
     command = command.mut_args(|arg| {
-        let topic = topics.iter().find(|(.., flags)| flags.split(' ').any(|flag| arg.get_long() == Some(flag)));
-        arg.help_heading(topic.map(|(_, heading, _)| *heading))
+        let is_among = |flags: &str| flags.split(' ').any(|flag| arg.get_long() == Some(flag));
+        let topic = topics.iter().find(|(.., flags)| is_among(flags));
+        let is_omitted = omitted.iter().any(|(_, flags)| is_among(flags));
+        arg.help_heading(topic.map(|(_, heading, _)| *heading)).hide_short_help(is_omitted)
     });
     if let Some((_, examples)) = EXAMPLES.iter().find(|(of, _)| *of == path) {
         let lines: Vec<_> =
@@ -151,6 +166,7 @@ pub fn overview(command: Command, is_long: bool) -> String {
                 let _ = writeln!(list, "  {:<15}{}", inner.get_name(), inner.get_about().unwrap_or_default());
             }
         } else {
+            let names: Vec<_> = names.iter().copied().filter(|name| !SPECIALIST_COMMANDS.contains(name)).collect();
             let _ = writeln!(list, "  {heading:<19}{}", names.join(", "));
         }
     }

@@ -25,7 +25,8 @@ fn flag<'a>(command: &'a Command, word: &str) -> Option<(&'a Arg, bool)> {
         // A word counts as a short flag with an attached value only if that value is valid. For
         // example, `-ojson` means `-o json`. `-old` is not a flag, because `ld` is not a valid
         // value for `-o`.
-        let value = name.strip_prefix('-')?.strip_prefix(arg.get_short()?)?;
+        let mut shorts = arg.get_short().into_iter().chain(arg.get_all_short_aliases().unwrap_or_default());
+        let value = shorts.find_map(|short| name.strip_prefix('-')?.strip_prefix(short))?;
         let choices = arg.get_possible_values();
         let fits = value.is_empty() || choices.is_empty() || choices.iter().any(|choice| choice.matches(value, true));
         fits.then_some((arg, has_value || !value.is_empty()))

@@ -139,7 +139,7 @@ pub struct Arguments {
     pub show: FrontendArguments,
 
     /// Present scenes to an audience, in large type: names from `raft-tui scene list`, or TOML files [default: all]
-    #[arg(long, value_name = "SCENE", num_args = 0.., conflicts_with_all = ["plain", "json", "tour"])]
+    #[arg(long, value_name = "SCENE", num_args = 0.., conflicts_with_all = ["plain", "json", "output", "tour"])]
     pub present: Option<Vec<String>>,
 
     /// Write speaker notes to this file; `raft-tui scene notes FILE` shows them in another terminal

@@ -15,6 +15,7 @@ use clap::{Args, ValueEnum};
 use serde_json::json;
 
 use super::frontend::{AppearanceArguments, FrontendArguments};
+use super::headless::LineOutputArguments;
 use super::{Exit, telemetry};
 use crate::check::history::{self, HistoryRecord};
 use crate::check::trace::TraceLine;
@@ -114,13 +115,12 @@ pub struct SimArguments {
     #[arg(long)]
     pub shrink: bool,
 
-    /// Print one JSON object per line
-    #[arg(long)]
-    pub json: bool,
+    #[command(flatten)]
+    pub output: LineOutputArguments,
 
     /// Open a simulated cluster in the dashboard (with --profile, the seed's run). Prints a `--replay` command on
     /// exit
-    #[arg(long, conflicts_with_all = ["seeds", "jobs", "trace", "history", "shrink", "json"])]
+    #[arg(long, conflicts_with_all = ["seeds", "jobs", "trace", "history", "shrink", "json", "output"])]
     pub screen: bool,
 
     /// Replay a --screen run up to its last operation, then continue
@@ -139,7 +139,7 @@ pub struct SimArguments {
     pub mutants: Option<Vec<String>>,
 
     /// Inject only the faults with these numbers (from --shrink)
-    #[arg(long, value_name = "LIST", value_delimiter = ',', num_args = 0.., value_parser = number)]
+    #[arg(long = "only-faults", alias = "keep", value_name = "LIST", value_delimiter = ',', num_args = 0.., value_parser = number)]
     pub keep: Option<Vec<usize>>,
 
     /// Maximum number of clients (from --shrink)
@@ -200,7 +200,7 @@ impl SimArguments {
         words.extend(numbers.iter().filter_map(|(name, number)| Some(format!("--{name} {}", number.as_ref()?))));
         if let Some(keep) = keep {
             let list: Vec<String> = keep.iter().map(ToString::to_string).collect();
-            words.push(format!("--keep {}", list.join(",")));
+            words.push(format!("--only-faults {}", list.join(",")));
         }
         words.join(" ")
     }
@@ -419,7 +419,7 @@ fn run_mutants(arguments: &SimArguments, names: &[String], out: &mut dyn Write) 
 
 fn batch(arguments: &SimArguments, out: &mut dyn Write, err: &mut dyn Write) -> io::Result<Exit> {
     let started = Instant::now();
-    let shows_progress = io::stderr().is_terminal() && !arguments.json;
+    let shows_progress = io::stderr().is_terminal() && !arguments.output.is_json();
     let next = AtomicU64::new(0);
     let limits = arguments.limits();
     let profile = arguments.profile().into();
@@ -511,7 +511,7 @@ fn print_failure(
     limits: &Limits,
 ) -> io::Result<()> {
     let replay = arguments.replay(report.seed, limits);
-    if arguments.json {
+    if arguments.output.is_json() {
         let line = json!({"e": "failed", "event": "failed", "version": VERSION, "seed": report.seed.to_string(), "violation": violation, "at_us": at_us,
             "events": report.events, "replay": replay});
         return writeln!(out, "{line}");
@@ -522,7 +522,7 @@ fn print_failure(
 
 fn print_shrunk(arguments: &SimArguments, out: &mut dyn Write, seed: u64, shrunk: &Shrunk) -> io::Result<()> {
     let replay = arguments.replay(seed, &shrunk.limits);
-    if arguments.json {
+    if arguments.output.is_json() {
         let line = json!({"e": "shrunk", "event": "shrunk", "version": VERSION, "seed": seed.to_string(), "faults": shrunk.faults, "runs": shrunk.runs,
             "events": shrunk.report.events, "replay": replay});
         return writeln!(out, "{line}");
@@ -545,7 +545,7 @@ fn print_totals(
 ) -> io::Result<()> {
     let met = Situation::ALL.iter().filter(|situation| totals.coverage.count(**situation) > 0).count();
     let names: Vec<&str> = missing.iter().map(|situation| situation.name()).collect();
-    if arguments.json {
+    if arguments.output.is_json() {
         let marks: serde_json::Map<String, serde_json::Value> = Situation::ALL
             .iter()
             .map(|situation| (situation.name().to_owned(), json!(totals.coverage.count(*situation))))
@@ -592,7 +592,7 @@ pub(crate) fn run_dashboard(arguments: &SimArguments) -> anyhow::Result<Exit> {
     let show = FrontendArguments {
         attachment: crate::tui::attachment::Attachment::default(),
         plain: false,
-        json: false,
+        output: LineOutputArguments::default(),
         look: arguments.look.clone(),
         tour: false,
         record: None,

@@ -18,8 +18,8 @@ use crate::util::units::{counted, latency};
 
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
-  raft-tui drill elections --timeout 300ms-600ms --trials 100
-  raft-tui drill elections --tick 1ms --timeout 150ms-155ms --prevote off";
+  raft-tui drill elections --election-timeout 300ms-600ms --trials 100
+  raft-tui drill elections --tick 1ms --election-timeout 150ms-155ms";
 
 /// The version of the JSON output format.
 const VERSION: u32 = 2;
@@ -43,7 +43,7 @@ pub struct ElectionsArguments {
     pub latency: (u64, u64),
 
     /// Election timeout range; the heartbeat interval is half the minimum
-    #[arg(long, value_name = "LO-HI", default_value = "150ms-300ms", value_parser = range)]
+    #[arg(long = "election-timeout", alias = "timeout", value_name = "LO-HI", default_value = "150ms-300ms", value_parser = range)]
     pub timeout: (u64, u64),
 
     /// Timer resolution

@@ -35,7 +35,7 @@ use crate::util::text::sanitize_str;
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Example:
   echo '{\"op\":1,\"f\":\"set\",\"k\":\"x\",\"a\":\"v\"}' |
-    raft-tui client --jsonl --endpoints 10.0.0.1:7101
+    raft-tui client --endpoints 10.0.0.1:7101
 
 Operations are set, get, del, cas and incr; the fields are op, f, k, a, via,
 level and timeout_ms. See docs/reference/formats.md.";
@@ -48,8 +48,12 @@ const LINES_AHEAD: usize = 64;
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct ClientArguments {
-    /// Use JSON lines (the only format)
-    #[arg(long)]
+    /// Output format; the output is always one JSON object per line
+    #[arg(long, short = 'o', value_name = "FORM", value_parser = ["json", "jsonl"])]
+    pub output: Option<String>,
+
+    /// Same as `-o jsonl`
+    #[arg(long, hide = true)]
     pub jsonl: bool,
 
     /// Reason to record in the nodes' audit logs

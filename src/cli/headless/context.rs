@@ -49,7 +49,7 @@ pub enum ContextCommand {
     Set {
         /// Context name
         name: String,
-        /// Node addresses. For etcd, prefix with `etcd://` or `etcd+tls://`
+        /// Node addresses. Other engines need a scheme, such as `etcd://` or `vault+tls://`
         #[arg(long, alias = "endpoint", value_name = "ADDR,…", value_delimiter = ',')]
         endpoints: Vec<String>,
         /// File with your token

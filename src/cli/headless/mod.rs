@@ -103,8 +103,8 @@ pub enum Headless {
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Connection")]
 pub struct Endpoints {
-    /// Node addresses; one is enough. For etcd, prefix with `etcd://` or `etcd+tls://`. `lab:3` starts a three-node
-    /// cluster in this process [env: `RAFT_TUI_ENDPOINTS`]
+    /// Node addresses; one is enough. Other engines need a scheme: `etcd://`, `nats://`, `vault://`, `nomad://` or
+    /// `consul://`, each also with `+tls`. `lab:3` starts a three-node cluster in this process [env: `RAFT_TUI_ENDPOINTS`]
     #[arg(long, alias = "endpoint", value_name = "ADDR,…", value_delimiter = ',')]
     pub endpoints: Vec<String>,
 
@@ -153,6 +153,24 @@ pub struct OutputArguments {
     /// Output format
     #[arg(long, short = 'o', value_enum, value_name = "FORM", default_value_t)]
     pub output: Output,
+}
+
+/// The output format of a command that prints the same lines for `json` and `jsonl`.
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub struct LineOutputArguments {
+    /// Output format; json and jsonl both print one object per line
+    #[arg(long, short = 'o', value_enum, value_name = "FORM", default_value_t, hide_possible_values = true)]
+    output: Output,
+
+    /// Same as `-o json`
+    #[arg(long, hide = true)]
+    json: bool,
+}
+
+impl LineOutputArguments {
+    pub(crate) fn is_json(self) -> bool {
+        self.json || self.output != Output::Table
+    }
 }
 
 /// Parses a duration such as `5s`.

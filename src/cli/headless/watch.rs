@@ -25,12 +25,12 @@ use crate::session::handle::is_reached;
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui watch --endpoints 10.0.0.1:7101
-  raft-tui watch --jsonl --for 10s | jq 'select(.e == \"status\")'";
+  raft-tui watch -o jsonl --for 10s | jq 'select(.e == \"status\")'";
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct WatchArguments {
-    /// Same as `-o jsonl`; see docs/reference/formats.md
-    #[arg(long)]
+    /// Same as `-o jsonl`
+    #[arg(long, hide = true)]
     pub jsonl: bool,
 
     /// Stop after this time [default: run until interrupted]

@@ -20,7 +20,8 @@ fn describe(path: &str, command: &clap::Command, lines: &mut BTreeSet<String>) {
     for argument in command.get_arguments() {
         let longs = argument.get_long().into_iter().chain(argument.get_all_aliases().unwrap_or_default());
         let mut names: Vec<_> = longs.map(|long| format!("--{long}")).collect();
-        names.extend(argument.get_short().map(|short| format!("-{short}")));
+        let shorts = argument.get_short().into_iter().chain(argument.get_all_short_aliases().unwrap_or_default());
+        names.extend(shorts.map(|short| format!("-{short}")));
         names.extend(argument.get_index().map(|index| format!("<{index}>")));
         let takes_value = argument.get_action().takes_values();
         for name in &names {

@@ -32,7 +32,8 @@ fn command_reference_matches_help() {
             .or_else(|| command.get_about())
             .cloned()
             .expect("the command should have a summary");
-        let help = command.about(about).term_width(100).render_help().to_string();
+        let help =
+            command.mut_args(|arg| arg.hide_short_help(false)).about(about).term_width(100).render_help().to_string();
         let shorten = |section: &str| match section.split_once(":\n") {
             Some((heading, _)) if SHARED.contains(&heading) && name != "raft-tui status" => {
                 format!("{heading}: see `{}`", if heading == "Dashboard" { "raft-tui" } else { "raft-tui status" })
@@ -87,5 +88,33 @@ fn short_help_fits_80x24_and_unknown_commands_get_hints() {
         ("host:7101", "attach host:7101"),
     ] {
         shell.expect(&format!("raft-tui {tried}"), 64, &[&format!("try `raft-tui {hint}")]);
+    }
+}
+
+#[test]
+fn only_short_help_omits_specialist_commands_and_flags() {
+    let shell = Shell::new();
+    let completions = shell.ok("raft-tui completions bash");
+    for (command, word) in [("", "forecast"), ("", "--no-mouse"), ("sim", "--shrink"), ("why", "--http-port")] {
+        assert!(!shell.ok(&format!("raft-tui {command} -h")).contains(word), "{word}");
+        assert!(shell.ok(&format!("raft-tui {command} --help")).contains(word), "{word}");
+        assert!(completions.contains(word), "{word}");
+    }
+}
+
+#[test]
+fn output_flag_replaces_json_flags() {
+    for (name, command) in subcommands() {
+        let flag = |long| command.get_arguments().find(|arg| arg.get_long() == Some(long));
+        if let Some(old) = flag("json").or_else(|| flag("jsonl")) {
+            assert!(old.is_hide_set() && flag("output").is_some(), "{name}");
+        }
+    }
+    let shell = Shell::new();
+    for command in ["sim --events 100", "load --endpoints lab:1 --duration 50ms", "--memory -n 1 <<< status"] {
+        for flag in ["-o json", "-o jsonl", "--json"] {
+            let output = shell.run(&format!("raft-tui {command} {flag} | tail -1"));
+            assert!(output.json().is_object(), "{command} {flag}");
+        }
     }
 }

@@ -19,7 +19,7 @@ use clap::Args;
 use tokio::time::Instant;
 
 use super::outcome::OperationOutcome;
-use super::{Endpoints, ShutdownSignal, arming_error, time};
+use super::{Endpoints, LineOutputArguments, ShutdownSignal, arming_error, time};
 use crate::check::history::VALUE_MAX;
 use crate::cli::Exit;
 use crate::cli::errors::UnreachableError;
@@ -38,7 +38,7 @@ use tally::Tally;
 pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui load --clients 64 --duration 30s
   raft-tui load --rate 500/s --mix set=20,get=80 --history history.jsonl
-  raft-tui load --endpoints lab:5 --json
+  raft-tui load --endpoints lab:5 -o json
 
 Latency is measured from each operation's scheduled start. Ctrl-C stops early.";
 
@@ -78,9 +78,8 @@ pub struct LoadArguments {
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
 
-    /// Print the summary as one JSON object
-    #[arg(long)]
-    pub json: bool,
+    #[command(flatten)]
+    pub output: LineOutputArguments,
 
     /// Reason to record in the nodes' audit logs
     #[arg(long, value_name = "REASON", default_value = "raft-tui load")]
@@ -228,7 +227,7 @@ pub async fn run(
     workload.history.as_ref().map_or(Ok(()), |history| lock(history).close())?;
     let mut tally = lock(&workload.tally);
     tally.close(workload.sent.load(Ordering::Relaxed));
-    let text = if arguments.json {
+    let text = if arguments.output.is_json() {
         tally.json(arguments.clients, elapsed, end.is_requested()).to_string()
     } else {
         tally.table(arguments.clients, elapsed, end.is_requested())
