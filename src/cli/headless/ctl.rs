@@ -14,7 +14,7 @@ use clap::Args;
 use super::plan::{Approval, planner};
 use super::{Endpoints, Output, OutputArguments, ShutdownSignal, arming_error, time};
 use crate::cli::Exit;
-use crate::cli::errors::{NotAllowed, UsageError};
+use crate::cli::errors::{NotAllowed, UnreachableError, UsageError};
 use crate::cli::lines::{InputLine, LineFormat};
 use crate::engine::plan::{PlanRequest, PlannedOperation};
 use crate::insight;
@@ -22,8 +22,10 @@ use crate::insight::report::forecast::ForecastDocument;
 use crate::machine::{self, CommandSet, PlainText};
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::impact::{self, Impact};
-use crate::model::{Access, Answer, ClusterView, Hosting, MemberPlan, Operation, policy};
+use crate::model::{Access, Answer, Capabilities, ClusterView, Hosting, MemberPlan, Operation, RefusalCode, policy};
 use crate::server::control::leases::TTL_MS_MAX;
+use crate::session::handle::is_reached;
+use crate::session::hub::dry_run::DryRun;
 use crate::session::{FaultDuration, NoReply, Reply, Session};
 use crate::util::input;
 use crate::util::text::sanitize_str;
@@ -31,6 +33,7 @@ use crate::util::text::sanitize_str;
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui ctl status
+  raft-tui ctl crash leader --dry-run
   raft-tui ctl crash leader --yes --arm 'failover test'
   raft-tui ctl 'cut n3>n2' --yes --arm 'drill' --hold 30s
   raft-tui ctl --script drill.txt --yes --arm 'drill'
@@ -61,7 +64,7 @@ pub struct CtlArguments {
     #[arg(long)]
     pub yes: bool,
 
-    /// Print the plan without running it
+    /// Predict the effect, or print the plan, and change nothing
     #[arg(long)]
     pub dry_run: bool,
 
@@ -287,22 +290,45 @@ fn needs_whole_view(operation: &Operation) -> bool {
         || matches!(operation, Operation::Members(_) | Operation::Transfer(_))
 }
 
-/// Prints a forecast for each operation. All forecasts start from the current cluster state.
-fn print_forecasts(plan: &Plan, view: &ClusterView, output: Output, out: &mut dyn Write) -> anyhow::Result<Exit> {
+/// Prints a forecast for each operation, up to the first that would be refused. All forecasts start
+/// from the current cluster state.
+fn print_forecasts(
+    plan: &Plan,
+    view: &ClusterView,
+    capabilities: Capabilities,
+    output: Output,
+    out: &mut dyn Write,
+) -> anyhow::Result<Exit> {
+    if !is_reached(view) {
+        return Err(UnreachableError::timed_out().into());
+    }
+    let mut dry_run = DryRun::new(view, capabilities);
     for (input_line, operation) in plan {
         let command = sanitize_str(input_line.text.trim());
+        let refused = dry_run.advance(operation);
+        // A fault that the console cannot inject can still happen, so its forecast is of interest.
+        let can_happen = refused.as_ref().is_none_or(|refused| refused.code == RefusalCode::Unsupported);
+        let forecast = insight::forecast(view, operation).filter(|_| can_happen);
         if output == Output::Table {
-            writeln!(
-                out,
-                "{}",
-                format!("would run `{command}`. {}", insight::describe_expected_effect(view, operation)).trim_end()
-            )?;
+            let verdict = match &refused {
+                Some(refused) => format!("cannot run `{command}`: {}", refused.message),
+                None => format!("would run `{command}`"),
+            };
+            let effect = forecast.map(|forecast| format!("\n{}", insight::describe_forecast(view, &forecast)));
+            writeln!(out, "{}", LineFormat::text_for_locale().transliterate(&(verdict + &effect.unwrap_or_default())))?;
         } else {
-            writeln!(
-                out,
-                "{}",
-                serde_json::json!({"dry_run": true, "command": command, "forecast": forecast_document(view, operation)})
-            )?;
+            let line = serde_json::json!({
+                "dry_run": true,
+                "command": command,
+                "ok": refused.is_none(),
+                "code": refused.as_ref().map(|refused| refused.code.name()),
+                "text": refused.as_ref().map(|refused| &refused.message),
+                "forecast": forecast.map(|forecast| ForecastDocument::of(view, &forecast)),
+            });
+            writeln!(out, "{line}")?;
+        }
+        if refused.is_some() {
+            return Ok(Exit::Failed);
         }
     }
     Ok(Exit::Success)
@@ -319,10 +345,10 @@ pub async fn run(
 ) -> anyhow::Result<Exit> {
     let timeout = arguments.endpoints.timeout_or_default();
     let plan = script.parse_for(&session, timeout).await?;
-    let needs_view = plan.iter().any(|(_, operation)| needs_whole_view(operation));
+    let needs_view = arguments.dry_run || plan.iter().any(|(_, operation)| needs_whole_view(operation));
     let view = if needs_view { session.settled_with_leader(timeout).await } else { session.latest() };
     if arguments.dry_run {
-        return print_forecasts(&plan, &view, arguments.output.output, out);
+        return print_forecasts(&plan, &view, session.capabilities, arguments.output.output, out);
     }
     check(&plan, &view, arguments)?;
     if let Some(reason) = &arguments.arm {

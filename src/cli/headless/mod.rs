@@ -55,7 +55,7 @@ pub enum Headless {
     /// Explain stalled writes, lag or an uncommitted entry
     #[command(after_help = why::EXAMPLE)]
     Why(why::WhyArguments),
-    /// Predict the effect of an operation without running it
+    /// Predict the effect of an operation, like `ctl --dry-run`
     #[command(after_help = forecast::EXAMPLE)]
     Forecast(forecast::ForecastArguments),
     /// Stream cluster events, one per line
@@ -203,8 +203,8 @@ pub struct SessionOptions {
     pub masking: Masking,
     /// Whether to fail immediately if no node is listening, instead of waiting for nodes to start.
     pub fail_fast: bool,
-    /// Whether the command reads stored values. All endpoints must then belong to one cluster.
-    pub reads_values: bool,
+    /// Whether all endpoints must belong to one cluster, even for a viewer.
+    pub requires_one_cluster: bool,
     /// Whether to read the nodes' journals for events from before the command started.
     pub reads_journals: bool,
     /// How long faults last.
@@ -233,7 +233,7 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOption
         reads_journals: needs.reads_journals,
         mask_values: needs.masking.mask_values,
         fault_duration: needs.faults_last,
-        requires_one_cluster: access > Access::Viewer || needs.reads_values,
+        requires_one_cluster: access > Access::Viewer || needs.requires_one_cluster,
         ..target.spec(TokenChoice::For(access))?
     };
     // Resolve host names before the default timeout starts. If a name server is down, the lookup
@@ -319,12 +319,14 @@ impl Headless {
             Self::Watch(arguments) => {
                 SessionOptions { follow_events: true, masking: arguments.masking, ..SessionOptions::default() }
             }
-            Self::Read(_) => SessionOptions { reads_values: true, ..SessionOptions::default() },
+            Self::Read(_) => SessionOptions { requires_one_cluster: true, ..SessionOptions::default() },
             Self::Check(_) => SessionOptions { fail_fast: true, reads_journals: true, ..SessionOptions::default() },
             Self::Why(_) => SessionOptions { reads_journals: true, ..SessionOptions::default() },
-            Self::Ctl(arguments) => {
-                SessionOptions { faults_last: arguments.fault_lifetime(), ..SessionOptions::default() }
-            }
+            Self::Ctl(arguments) => SessionOptions {
+                faults_last: arguments.fault_lifetime(),
+                requires_one_cluster: arguments.dry_run,
+                ..SessionOptions::default()
+            },
             _ => SessionOptions::default(),
         }
     }
@@ -348,7 +350,10 @@ impl Headless {
         let exit = runtime.block_on(async {
             let end = shutdown_on_signal(SIGNAL_GRACE, Exit::Io)?;
             let (endpoints, access) = self.endpoints();
-            let access = script.as_ref().map_or(access, ctl::Script::access);
+            let access = match (self, &script) {
+                (Self::Ctl(arguments), Some(script)) if !arguments.dry_run => script.access(),
+                _ => access,
+            };
             if let Self::Client(arguments) = self {
                 return run_client(arguments, access, out, &end).await;
             }

@@ -229,3 +229,48 @@ fn invalid_script_is_rejected_with_line_number() {
     assert!(error.to_string().starts_with("line 2: `frobnicate`"), "{error}");
     assert_eq!(Exit::from_error(&error), Exit::Usage);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dry_run_refuses_what_a_real_run_refuses() {
+    let (session, guard) = started(3, &["wait leader", "crash n3", "wait leader"]).await;
+    let run = async |script: &str, dry_run: bool| {
+        let output = OutputArguments { output: Output::Jsonl };
+        let arguments = CtlArguments { dry_run, yes: true, output, ..CtlArguments::default() };
+        let script = Script::Lines(script.to_owned());
+        let mut out = Vec::new();
+        let exit = ctl::run(session.clone(), &arguments, &script, &mut out, &mut Vec::new(), &ShutdownSignal::never())
+            .await
+            .expect("the command should run");
+        let last = serde_json::Deserializer::from_slice(&out).into_iter::<serde_json::Value>().flatten().last();
+        (exit, last.expect("there should be a JSON line"))
+    };
+    for line in [
+        "crash n9",
+        "crash n3",
+        "restart n1",
+        "pause n1",
+        "isolate n9",
+        "cut n1>n9",
+        "partition 1/9",
+        "transfer n9",
+        "slow-disk n9 1ms",
+        "submit via n9 SET a 1",
+        "wait down n9",
+        "member promote n9",
+        "member remove n1",
+        "member move n1 host:7001",
+        "campaign n1",
+    ] {
+        let (exit, predicted) = run(line, true).await;
+        assert_eq!(exit, Exit::Failed, "{predicted}");
+        assert_eq!(predicted["code"], run(line, false).await.1["code"], "{line}");
+    }
+    for script in ["crash n1\nrestart n1", "member add n4\ntransfer n4", "restart n3\ncrash leader\ncrash leader"] {
+        assert_eq!(run(script, true).await.0, Exit::Success, "{script}");
+    }
+    assert_eq!(run("member remove n3\nrestart n3", true).await.0, Exit::Failed);
+    assert!(run("crash n1", true).await.1["forecast"].is_object());
+    assert_eq!(session.latest().nodes.iter().filter(|node| node.is_running()).count(), 2);
+    drop(session);
+    guard.join().await;
+}

@@ -14,7 +14,9 @@ use tokio::time::Instant;
 use super::Hub;
 use super::clients::Clients;
 use super::operations::{Progress, StartResult};
-use crate::model::{Answer, ClusterView, MemberOperation, MemberPlan, OperationId, RefusalCode, Refused, narrate};
+use crate::model::{
+    Answer, Capabilities, ClusterView, MemberOperation, MemberPlan, OperationId, RefusalCode, Refused, narrate,
+};
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::{ChangeRefusal, Configuration, Index, MemberChange, NodeId};
 use crate::session::clock::SessionClock;
@@ -37,24 +39,7 @@ const IN_PROGRESS_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 impl Hub {
     pub(super) fn change_members(&mut self, id: OperationId, operation: &MemberOperation) -> StartResult {
-        if self.publisher.latest().is_polled() {
-            let reason = if self.capabilities.owns_cluster {
-                "the members of this cluster are fixed: choose their number with --nodes"
-            } else {
-                crate::session::member::USE_CTL_MEMBER
-            };
-            return Err(Refused::new(RefusalCode::Unsupported, reason));
-        }
-        let moves = |operation: &MemberOperation| matches!(operation, MemberOperation::Move { .. });
-        let is_move = moves(operation) || matches!(operation, MemberOperation::Forced(forced) if moves(forced));
-        if is_move && self.capabilities.owns_cluster {
-            let reason = "this console starts the nodes and assigns their addresses, so you cannot set one";
-            return Err(Refused::new(RefusalCode::Unsupported, reason));
-        }
-        let mut plan = MemberPlan::of(&self.publisher.latest(), operation)?;
-        if !self.capabilities.owns_cluster {
-            self.check_address(operation, &plan.before)?;
-        }
+        let mut plan = plan_change(&self.publisher.latest(), &self.capabilities, operation)?;
         if let (Some(new), [first, ..]) = (plan.added, plan.steps.as_mut_slice()) {
             self.start_new(new, first)?;
         }
@@ -75,36 +60,6 @@ impl Hub {
         Ok(Progress::Pending)
     }
 
-    /// Rejects an address that belongs to another member, and an attempt to add an existing member
-    /// with a different address.
-    fn check_address(&self, operation: &MemberOperation, members: &Configuration) -> Result<(), Refused> {
-        let (node, address, leaving) = match operation {
-            MemberOperation::Add { node, address: Some(address), .. } | MemberOperation::Move { node, address } => {
-                (*node, address, None)
-            }
-            MemberOperation::Replace { old, new, address: Some(address) } => (*new, address, Some(*old)),
-            _ => return Ok(()),
-        };
-        let address_of =
-            |member| members.addresses().get(&member).map(String::as_str).or_else(|| self.nodes.peer_address(member));
-        let has_address = |member: &NodeId| address_of(*member).is_some_and(|known| is_same(known, address));
-        let others = members.members().into_iter().filter(|member| *member != node && Some(*member) != leaving);
-        if let Some(owner) = others.into_iter().find(has_address) {
-            let reason = format!("{address} is the address of {owner}: each member needs its own");
-            return Err(Refused::new(RefusalCode::Invalid, reason));
-        }
-        let is_new = !matches!(operation, MemberOperation::Move { .. });
-        match address_of(node).filter(|known| is_new && members.is_member(node) && !is_same(known, address)) {
-            Some(known) => {
-                let next = members.next_id();
-                let reason =
-                    format!("{node} is already a member, at {known}: use `member move`, or {next} for a new node");
-                Err(Refused::new(RefusalCode::Invalid, reason))
-            }
-            None => Ok(()),
-        }
-    }
-
     /// Starts the node `new` if the console manages the nodes. Stores its address in the
     /// `MemberChange::Add` at the start of `first`.
     fn start_new(&mut self, new: NodeId, first: &mut [MemberChange]) -> Result<(), Refused> {
@@ -114,22 +69,80 @@ impl Hub {
             .map(|membership| membership.add(new))
             .transpose()
             .map_err(|reason| Refused::new(RefusalCode::Unsupported, reason))?;
-        let Some(MemberChange::Add { address, .. }) = first.first_mut() else { return Ok(()) };
-        match started {
-            // The launcher started the node, so use the address that it chose instead of any that
-            // the user typed.
-            Some(known) => *address = known,
-            None if address.is_empty() => {
-                let reason = format!(
-                    "specify the new node's peer address, for example `member add {new} 10.0.0.{}:7001`, and start \
-                     it on that host with `raft-tui node --join`",
-                    new.0
-                );
-                return Err(Refused::new(RefusalCode::Invalid, reason));
-            }
-            None => {}
+        // The address that the launcher chose replaces any that the user typed.
+        if let (Some(known), Some(MemberChange::Add { address, .. })) = (started, first.first_mut()) {
+            *address = known;
         }
         Ok(())
+    }
+}
+
+/// Plans a membership change, and checks that this session can make it.
+pub(super) fn plan_change(
+    view: &ClusterView,
+    capabilities: &Capabilities,
+    operation: &MemberOperation,
+) -> Result<MemberPlan, Refused> {
+    if view.is_polled() {
+        let reason = if capabilities.owns_cluster {
+            "the members of this cluster are fixed: choose their number with --nodes"
+        } else {
+            crate::session::member::USE_CTL_MEMBER
+        };
+        return Err(Refused::new(RefusalCode::Unsupported, reason));
+    }
+    let moves = |operation: &MemberOperation| matches!(operation, MemberOperation::Move { .. });
+    let is_move = moves(operation) || matches!(operation, MemberOperation::Forced(forced) if moves(forced));
+    if is_move && capabilities.owns_cluster {
+        let reason = "this console starts the nodes and assigns their addresses, so you cannot set one";
+        return Err(Refused::new(RefusalCode::Unsupported, reason));
+    }
+    let plan = MemberPlan::of(view, operation)?;
+    if !capabilities.owns_cluster {
+        check_address(view, operation)?;
+        if let Some(MemberChange::Add { node, address }) = plan.steps.iter().flatten().next()
+            && address.is_empty()
+        {
+            let reason = format!(
+                "specify the new node's peer address, for example `member add {node} 10.0.0.{}:7001`, and start \
+                 it on that host with `raft-tui node --join`",
+                node.0
+            );
+            return Err(Refused::new(RefusalCode::Invalid, reason));
+        }
+    }
+    Ok(plan)
+}
+
+/// Rejects an address that belongs to another member, and an attempt to add an existing member
+/// with a different address.
+fn check_address(view: &ClusterView, operation: &MemberOperation) -> Result<(), Refused> {
+    let (node, address, leaving) = match operation {
+        MemberOperation::Add { node, address: Some(address), .. } | MemberOperation::Move { node, address } => {
+            (*node, address, None)
+        }
+        MemberOperation::Replace { old, new, address: Some(address) } => (*new, address, Some(*old)),
+        _ => return Ok(()),
+    };
+    let members = &view.members;
+    let reported = |member: NodeId| {
+        Some(view.node(member)?.connection.as_ref()?.peer_address.as_str()).filter(|known| !known.is_empty())
+    };
+    let address_of = |member| members.addresses().get(&member).map(String::as_str).or_else(|| reported(member));
+    let has_address = |member: &NodeId| address_of(*member).is_some_and(|known| is_same(known, address));
+    let others = members.members().into_iter().filter(|member| *member != node && Some(*member) != leaving);
+    if let Some(owner) = others.into_iter().find(has_address) {
+        let reason = format!("{address} is the address of {owner}: each member needs its own");
+        return Err(Refused::new(RefusalCode::Invalid, reason));
+    }
+    let is_new = !matches!(operation, MemberOperation::Move { .. });
+    match address_of(node).filter(|known| is_new && members.is_member(node) && !is_same(known, address)) {
+        Some(known) => {
+            let next = members.next_id();
+            let reason = format!("{node} is already a member, at {known}: use `member move`, or {next} for a new node");
+            Err(Refused::new(RefusalCode::Invalid, reason))
+        }
+        None => Ok(()),
     }
 }
 

@@ -16,6 +16,7 @@ pub(crate) mod clients;
 mod conditions;
 mod connect;
 mod divergence;
+pub(crate) mod dry_run;
 mod endpoints;
 mod events;
 mod faults;

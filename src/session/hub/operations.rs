@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::conditions::{self, Wait};
 use super::pending::Goal;
 use super::requests::{AddressedRequest, Replies, combine_errors, refusals};
-use super::targets::Members;
+use super::targets::{Members, already_running, not_running};
 use super::{Hub, REQUEST_TIMEOUT, availability};
 use crate::model::exchange::{ControlReply, Precondition};
 use crate::model::grammar::Grammar;
@@ -165,7 +165,7 @@ impl Hub {
         let mut nodes = self.members().targets(target)?;
         nodes.retain(|node| !self.is_down(*node));
         if nodes.is_empty() {
-            return Err(Refused::new(RefusalCode::NotRunning, format!("{target} is not running; restart it first")));
+            return Err(not_running(target));
         }
         let preconditions = self.preconditions(target, &nodes);
         if let Some(processes) = self.launcher.process_control() {
@@ -210,9 +210,7 @@ impl Hub {
         if nodes.is_empty() {
             return match target {
                 Target::All => Ok(Progress::Done("all nodes are already running".into())),
-                Target::Node(_) | Target::Leader => {
-                    Err(Refused::new(RefusalCode::AlreadyRunning, format!("{target} is running; crash it first")))
-                }
+                Target::Node(_) | Target::Leader => Err(already_running(target)),
             };
         }
         self.complete_crashes(&nodes);
@@ -232,7 +230,7 @@ impl Hub {
         let mut nodes = self.members().targets(target)?;
         nodes.retain(|node| self.launcher.is_alive(*node));
         if nodes.is_empty() {
-            return Err(Refused::new(RefusalCode::NotRunning, format!("{target} is not running; restart it first")));
+            return Err(not_running(target));
         }
         if let Some(processes) = self.launcher.process_control() {
             for node in &nodes {

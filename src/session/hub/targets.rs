@@ -90,3 +90,11 @@ impl Members {
         Ok(PartitionGroups { groups, summary })
     }
 }
+
+pub(super) fn not_running(target: Target) -> Refused {
+    Refused::new(RefusalCode::NotRunning, format!("{target} is not running; restart it first"))
+}
+
+pub(super) fn already_running(target: Target) -> Refused {
+    Refused::new(RefusalCode::AlreadyRunning, format!("{target} is running; crash it first"))
+}
