@@ -323,8 +323,7 @@ pub fn definition() -> clap::Command {
 /// Prints the top-level help, or a hint for an unknown subcommand. Returns `None` for other errors.
 fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsString]) -> Option<Exit> {
     let words: Vec<_> = line.iter().skip(1).filter_map(|word| word.to_str()).collect();
-    let is_member_change = words.first() == Some(&"member") && error.kind() == ErrorKind::InvalidSubcommand;
-    let first = words.first().filter(|word| is_member_change || command.find_subcommand(word).is_none())?;
+    let first = words.first().filter(|word| command.find_subcommand(word).is_none())?;
     if error.kind() == ErrorKind::DisplayHelp {
         let text = help::overview(definition(), !words.contains(&"-h"));
         return write!(Printer::Stdout, "{}", LineFormat::text_for_locale().transliterate(&text))
@@ -332,7 +331,7 @@ fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsStrin
             .map(|()| Exit::Success);
     }
     let hint = help::hint(&words).filter(|_| !first.starts_with('-'))?;
-    stdio::report(&format!("`{}` is not a command; try `{hint}`", words[..=usize::from(is_member_change)].join(" ")));
+    stdio::report(&format!("`{first}` is not a command; try `{hint}`"));
     Some(Exit::Usage)
 }
 

@@ -1,12 +1,13 @@
-//! `raft-tui member list`: the members of a cluster with their addresses.
+//! `raft-tui member` lists the members of a cluster, and passes changes on to `ctl`.
 
 use std::io::Write;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
-use super::Output;
+use super::ctl::CtlArguments;
 use super::status::StatusArguments;
+use super::{Endpoints, Output, OutputArguments};
 use crate::cli::Exit;
 use crate::cli::errors::UnreachableError;
 use crate::insight::report::VERSION;
@@ -26,12 +27,83 @@ enum MemberAction {
     /// List the members with their roles, addresses and versions
     #[command(visible_alias = "ls")]
     List(StatusArguments),
+    /// Add a member
+    #[command(override_usage = "raft-tui member add [OPTIONS] <NODE> [ADDRESS] [learner]")]
+    Add(ChangeArguments),
+    /// Make a learner a voter
+    #[command(override_usage = "raft-tui member promote [OPTIONS] <NODE>")]
+    Promote(ChangeArguments),
+    /// Make a voter a learner
+    #[command(override_usage = "raft-tui member demote [OPTIONS] <NODE>")]
+    Demote(ChangeArguments),
+    /// Remove a member permanently
+    #[command(override_usage = "raft-tui member remove [OPTIONS] <NODE>")]
+    Remove(ChangeArguments),
+    /// Replace a member with a new one
+    #[command(override_usage = "raft-tui member replace [OPTIONS] <OLD> <NEW> [ADDRESS]")]
+    Replace(ChangeArguments),
+    /// Change a member's peer address
+    #[command(override_usage = "raft-tui member move [OPTIONS] <NODE> <ADDRESS>")]
+    Move(ChangeArguments),
+    /// Make a change even if too few voters seem to be running
+    #[command(override_usage = "raft-tui member force [OPTIONS] <CHANGE>...")]
+    Force(ChangeArguments),
+}
+
+#[derive(Clone, Debug, Args)]
+struct ChangeArguments {
+    /// The rest of the operation, which the cluster's engine parses
+    #[arg(value_name = "NODE", required = true, hide = true)]
+    operands: Vec<String>,
+
+    /// Reason for the audit log; required to change a running cluster
+    #[arg(long, value_name = "REASON")]
+    arm: Option<String>,
+
+    /// Predict the effect, or print the plan, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+
+    /// etcd: allow removing a member
+    #[arg(long)]
+    yes: bool,
+
+    /// Cluster name; required if too few voters would be running and, on etcd, in production
+    #[arg(long, value_name = "NAME")]
+    confirm: Option<String>,
+
+    #[command(flatten)]
+    endpoints: Endpoints,
+    #[command(flatten)]
+    output: OutputArguments,
 }
 
 impl MemberArguments {
-    pub(super) const fn list(&self) -> &StatusArguments {
-        let MemberAction::List(arguments) = &self.action;
-        arguments
+    /// Returns the equivalent arguments of `ctl`. For `member list`, they have no operation.
+    pub(super) fn to_ctl(&self) -> CtlArguments {
+        let (verb, change) = match &self.action {
+            MemberAction::List(list) => {
+                return CtlArguments {
+                    endpoints: list.endpoints.clone(),
+                    output: list.output,
+                    ..CtlArguments::default()
+                };
+            }
+            MemberAction::Add(change) => ("add", change),
+            MemberAction::Promote(change) => ("promote", change),
+            MemberAction::Demote(change) => ("demote", change),
+            MemberAction::Remove(change) => ("remove", change),
+            MemberAction::Replace(change) => ("replace", change),
+            MemberAction::Move(change) => ("move", change),
+            MemberAction::Force(change) => ("force", change),
+        };
+        let ChangeArguments { operands, arm, dry_run, yes, confirm, endpoints, output } = change.clone();
+        let operation = ["member", verb].map(String::from).into_iter().chain(operands).collect();
+        CtlArguments { operation, script: None, arm, yes, dry_run, confirm, hold: None, endpoints, output }
+    }
+
+    pub(super) const fn is_change(&self) -> bool {
+        !matches!(self.action, MemberAction::List(_))
     }
 }
 
@@ -77,7 +149,7 @@ impl Row {
     }
 }
 
-pub(crate) async fn run(session: Session, arguments: &StatusArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+pub(crate) async fn list(session: Session, arguments: &CtlArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let view = session.status(arguments.endpoints.timeout_or_default()).await;
     if !is_reached(&view) {
         return Err(UnreachableError::timed_out().into());

@@ -48,7 +48,7 @@ pub enum Headless {
     /// Show the leader, replication lag and write health
     #[command(after_help = status::EXAMPLE)]
     Status(status::StatusArguments),
-    /// List the members; `ctl member` changes them
+    /// List, add, remove and replace members
     Member(member::MemberArguments),
     /// List the Raft groups of a NATS cluster, the worst first
     Groups(status::StatusArguments),
@@ -270,6 +270,7 @@ impl Headless {
     pub(crate) fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> anyhow::Result<Exit> {
         match self {
             Self::Groups(arguments) => groups::run(arguments, out),
+            Self::Member(arguments) if arguments.is_change() => Self::Ctl(arguments.to_ctl()).run(out, err),
             Self::Context(arguments) => context::run(arguments, &ContextsFile::path()?, out),
             Self::Completions(arguments) => manual::completions(*arguments, out),
             Self::Man(arguments) => manual::man(arguments, out),
@@ -296,7 +297,7 @@ impl Headless {
     fn endpoints(&self) -> (Endpoints, Access) {
         match self {
             Self::Status(arguments) | Self::Groups(arguments) => (arguments.endpoints.clone(), Access::Viewer),
-            Self::Member(arguments) => (arguments.list().endpoints.clone(), Access::Viewer),
+            Self::Member(arguments) => (arguments.to_ctl().endpoints, Access::Viewer),
             Self::Why(arguments) => (arguments.endpoints.clone(), Access::Viewer),
             Self::Forecast(arguments) => (arguments.endpoints.clone(), Access::Viewer),
             Self::Watch(arguments) => (arguments.endpoints.clone(), Access::Viewer),
@@ -370,7 +371,7 @@ impl Headless {
             };
             let result = match self {
                 Self::Status(arguments) => status::run(session, arguments, out).await,
-                Self::Member(arguments) => member::run(session, arguments.list(), out).await,
+                Self::Member(arguments) => member::list(session, &arguments.to_ctl(), out).await,
                 Self::Why(arguments) => why::run(session, endpoints.groups()?, arguments, out, err).await,
                 Self::Forecast(arguments) => forecast::run(session, arguments, out, err).await,
                 Self::Watch(arguments) => {

@@ -27,7 +27,10 @@ fn subcommands_show_database_size_unreachable_member_and_audit_journal() {
     nodes.terminate(3);
     let lost = format!("n3 yes unreachable - {} {}", nodes.peer_address(3), nodes.control(3));
     shell.expect("raft-tui member list", 0, &["n1 yes running", &nodes.peer_address(1), &lost]);
-    shell.expect("raft-tui member remove n3", 64, &["raft-tui ctl member remove n3"]);
+    shell.expect("raft-tui member remove n3", 77, &["--arm REASON"]);
+    shell.expect("raft-tui member add n4 --dry-run", 1, &["cannot run", "peer address"]);
+    shell.expect("raft-tui member remove n3 --dry-run --access viewer", 0, &["would run"]);
+    shell.expect("raft-tui member remove n3 --arm test", 0, &["n3 is removed"]);
 
     let all = format!("for n in {}?; do raft-tui journal -d $n; done", nodes.path("n").display());
     until("both logs", || {
