@@ -1,5 +1,7 @@
 //! Exports the screen, cell by cell, as plain text, ANSI text or a self-contained SVG image.
 
+mod shapes;
+
 use std::sync::Arc;
 
 use ratatui::backend::{Backend as _, CrosstermBackend};
@@ -17,6 +19,7 @@ use super::update::update;
 use super::{TuiError, TuiOptions, layout, terminal, view};
 use crate::recording::RecordedLayout;
 use crate::util::text::{escape_markup, width};
+use shapes::Shape;
 
 /// The width and height of a cell in SVG units, chosen so that box lines of adjacent rows join.
 const CELL: (f64, f64) = (8.4, 16.0);
@@ -37,6 +40,8 @@ struct Run {
     text: String,
     colors: (Color, Color),
     modifier: Modifier,
+    /// How an image draws the cells, if not as text.
+    shape: Option<Shape>,
 }
 
 fn runs(buffer: &Buffer, row: u16) -> Vec<Run> {
@@ -48,12 +53,13 @@ fn runs(buffer: &Buffer, row: u16) -> Vec<Run> {
         let cells = u16::try_from(width(cell.symbol())).unwrap_or(1).max(1);
         let colors = (cell.fg, cell.bg);
         let modifier = cell.modifier;
-        match runs.last_mut().filter(|run| run.colors == colors && run.modifier == modifier) {
+        let shape = Shape::of(cell.symbol());
+        match runs.last_mut().filter(|run| (run.colors, run.modifier, run.shape) == (colors, modifier, shape)) {
             Some(run) => {
                 run.text.push_str(cell.symbol());
                 run.cells += cells;
             }
-            None => runs.push(Run { column, cells, text: cell.symbol().to_owned(), colors, modifier }),
+            None => runs.push(Run { column, cells, text: cell.symbol().to_owned(), colors, modifier, shape }),
         }
         column += cells;
     }
@@ -151,6 +157,10 @@ pub(super) fn svg_elements(buffer: &Buffer) -> [Vec<String>; 2] {
             }
         }
         texts.extend(runs.iter().filter(|run| !run.text.trim().is_empty()).map(|run| {
+            if let Some(shape) = run.shape {
+                let opacity = if run.modifier.contains(Modifier::DIM) { 0.65 } else { 1.0 };
+                return shape.svg(&run.text, (size(run.column - buffer.area.x), y), &colors(run).0, opacity);
+            }
             format!(
                 "<text x=\"{:.1}\" y=\"{:.1}\" textLength=\"{:.1}\" lengthAdjust=\"spacingAndGlyphs\" \
                  xml:space=\"preserve\" fill=\"{}\"{}>{}</text>\n",
