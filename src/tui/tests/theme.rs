@@ -13,11 +13,13 @@ fn parse_error(text: &str) -> String {
 }
 
 #[test]
-fn built_in_themes_parse_without_warnings() {
-    for (name, text) in BUILT_IN {
-        let file = ThemeFile::parse(name, text).unwrap_or_else(|error| panic!("{error}"));
-        assert_eq!(file.name, *name);
-        assert_eq!(file.warnings, Vec::<String>::new());
+fn built_in_themes_load_without_warnings_at_every_depth() {
+    for (name, _) in BUILT_IN {
+        for depth in [Depth::True, Depth::Indexed, Depth::Sixteen, Depth::Mono] {
+            let theme = Theme::load(name, &[], depth).unwrap_or_else(|error| panic!("{error}"));
+            assert_eq!(theme.name, *name);
+            assert_eq!(theme.warnings, Vec::<String>::new(), "{name} at {depth:?}");
+        }
     }
 }
 
