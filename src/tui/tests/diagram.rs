@@ -7,7 +7,8 @@ use crate::model::{ClusterView, LinkRule, LinkState, Links, Pace, RunState, Sent
 use crate::raft::{Index, MessageKind, NodeId};
 use crate::support::screen::Screen;
 use crate::support::views;
-use crate::tui::panels::diagram::placement::{Placement, path, place_nodes};
+use crate::tui::panels::diagram::link::Link;
+use crate::tui::panels::diagram::placement::{Placement, node_area, place_nodes};
 use crate::tui::theme::Depth;
 use crate::tui::view;
 
@@ -59,7 +60,7 @@ fn path_between_cards_is_continuous() {
     let Placement::Ring(cards) = place_nodes(Rect::new(0, 0, 118, 17), 5) else { panic!("five fit") };
     for from in &cards {
         for to in cards.iter().filter(|to| *to != from) {
-            let path = path(*from, *to);
+            let path = Link::between(*from, *to).path();
             assert!(path.len() >= 3, "{from:?} {to:?}");
             assert!(path.windows(2).all(|two| two[0].x.abs_diff(two[1].x) <= 1 && two[0].y.abs_diff(two[1].y) <= 1));
             let near = |card: &Rect, at: usize| {
@@ -271,5 +272,23 @@ fn message_dropped_by_partition_is_drawn_as_a_cross_on_the_boundary() {
         let after = screen.text();
         let mut cells = before.lines().zip(after.lines()).flat_map(|(before, after)| before.chars().zip(after.chars()));
         assert!(cells.any(|cell| cell == ('░', '✗')), "to n{to}:\n{after}");
+    }
+}
+
+#[test]
+fn lines_touch_the_cards_of_the_leader_and_each_follower() {
+    for (width, height, count) in [(80, 24, 3), (80, 24, 5), (120, 40, 4), (120, 40, 7), (160, 50, 9)] {
+        let mut screen = Screen::new(width, height, slowed(count));
+        let buffer = screen.keys("gc").buffer();
+        let areas = screen.state.areas();
+        let places = place_nodes(node_area(areas.inner(areas.diagram)), count as usize);
+        let leader = places.all()[leader(&screen.state.view).0 as usize - 1];
+        for follower in places.all().iter().filter(|card| **card != leader) {
+            let path = Link::between(leader, *follower).path();
+            for end in [path[0], path[path.len() - 1]] {
+                assert!(("⠁"..="⣿").contains(&buffer[end].symbol()), "{end}:\n{}", screen.text());
+            }
+        }
+        assert!(screen.keys("og").text().is_ascii());
     }
 }

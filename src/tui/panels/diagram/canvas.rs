@@ -1,15 +1,16 @@
-//! Draws everything between the node cards. Links are solid lines, a partition is a wall, and
+//! Draws everything between the node cards. Links are straight lines, a partition is a wall, and
 //! messages are labels that move along the links.
 //!
 //! A label may cover a link, but never a card, the wall or another label.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::{Position, Rect};
 use ratatui::style::Style;
 
-use super::{placement, reset_weight};
+use super::link::{Link, overlay};
+use super::reset_weight;
 use crate::insight::{self, Reachability};
 use crate::model::{ClusterView, LinkRule, NodeView};
 use crate::raft::{MessageKind, NodeId, Role};
@@ -19,16 +20,6 @@ use crate::tui::panels::presentation::active_show;
 use crate::tui::theme::Slot;
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::text::width;
-
-/// Bit flags for the sides of a cell through which a line passes.
-const LEFT: usize = 1;
-const RIGHT: usize = 2;
-const UP: usize = 4;
-const DOWN: usize = 8;
-
-/// The line-drawing symbols, indexed by a combination of `LEFT`, `RIGHT`, `UP` and `DOWN`.
-const LINES: [char; 16] = [' ', '─', '─', '─', '│', '╯', '╰', '┴', '│', '╮', '╭', '┬', '│', '┤', '├', '┼'];
-const ASCII_LINES: [char; 16] = [' ', '-', '-', '-', '|', '+', '+', '+', '|', '+', '+', '+', '|', '+', '+', '+'];
 
 struct Canvas<'a> {
     context: &'a DrawContext<'a>,
@@ -102,7 +93,7 @@ impl Canvas<'_> {
         let mut territory: Vec<_> = cards.iter().map(|(card, group)| (*card, group)).collect();
         for (at, (card, group)) in cards.iter().enumerate() {
             let next = cards[at + 1..].iter().chain(&cards[..at]).find(|(_, other)| other == group);
-            let path = next.map(|(next, _)| placement::path(*card, *next)).unwrap_or_default();
+            let path = next.map(|(next, _)| Link::between(*card, *next).path()).unwrap_or_default();
             for row in path.chunk_by(|one, other| one.y == other.y) {
                 let cells = row.iter().map(|cell| Rect::new(cell.x, cell.y, 1, 1));
                 territory.extend(cells.reduce(Rect::union).map(|part| (part, group)));
@@ -139,7 +130,6 @@ impl Canvas<'_> {
         let running: Vec<_> = self.cards.iter().filter(|(node, _)| node.is_running()).collect();
         let pairs =
             running.iter().enumerate().flat_map(|(at, one)| running[at + 1..].iter().map(move |other| (one, other)));
-        let mut sides = BTreeMap::new();
         let mut labels = Vec::new();
         for ((one, from), (other, to)) in pairs {
             if context.group(one.id) != context.group(other.id) && !self.walls.is_empty() {
@@ -152,8 +142,9 @@ impl Canvas<'_> {
             if !(is_used(view, [one.id, other.id]) || there || back || rule.is_some()) {
                 continue;
             }
-            let path = placement::path(*from, *to);
-            trace(&placement::route(*from, *to), &mut sides);
+            let link = Link::between(*from, *to);
+            self.draw_line(link, buf);
+            let path = link.path();
             // Mark a blocked link with a cross. Put it near the receiver if one direction is
             // blocked, and in the middle if both are.
             let at = |quarters: usize| path.get(path.len() * quarters / 4).copied();
@@ -161,13 +152,19 @@ impl Canvas<'_> {
             labels.extend(cross.map(|cell| (cell, context.glyphs.bad.to_owned(), Slot::Bad)));
             labels.extend(at(2).zip(rule).map(|(cell, rule)| (cell, describe_rule(rule), Slot::Warn)));
         }
-        let symbols = if context.state.display.is_ascii() { ASCII_LINES } else { LINES };
-        for (cell, sides) in sides.into_iter().filter(|(cell, _)| !self.is_on_card(*cell)) {
-            buf[cell].set_char(symbols[sides]).set_style(reset_weight(context.theme.style(Slot::Border)));
-        }
         for (cell, text, slot) in labels {
             self.put(buf, cell, &format!(" {text} "), context.theme.style(slot));
         }
+    }
+
+    fn draw_line(&self, link: Link, buf: &mut Buffer) {
+        let style = reset_weight(self.context.theme.style(Slot::Muted));
+        let cells = if self.context.state.display.is_ascii() { link.ascii() } else { link.braille() };
+        for (cell, symbol) in cells.into_iter().filter(|(cell, _)| !self.is_on_card(*cell)) {
+            let symbol = overlay(buf[cell].symbol(), symbol);
+            buf[cell].set_char(symbol).set_style(style);
+        }
+        link.join_cards(buf);
     }
 
     /// Draws one message per link and direction, preferring the newest that is not a heartbeat.
@@ -186,8 +183,9 @@ impl Canvas<'_> {
         flights.sort_by_key(|flight| flight.is_heartbeat);
         let mut used = BTreeSet::new();
         for flight in flights.into_iter().filter(|flight| used.insert((flight.from, flight.message.to))) {
-            let (Some(from), Some(to)) = (self.card(flight.from), self.card(flight.message.to)) else { continue };
-            let path = placement::path(from, to);
+            let cards = self.card(flight.from).zip(self.card(flight.message.to));
+            let Some((from, to)) = cards.filter(|(from, to)| from != to) else { continue };
+            let path = Link::between(from, to).path();
             let wall = path.iter().position(|cell| self.walls.contains(cell));
             if wall.is_some() && !flight.is_lost() && self.context.view.is_cut(flight.from, flight.message.to) {
                 continue;
@@ -198,7 +196,7 @@ impl Canvas<'_> {
                 wall.filter(|_| flight.is_lost()).map_or_else(|| path.len().saturating_sub(1), |wall| 2 * wall);
             let part = if state.display.is_animated() { flight.progress() } else { 0.5 };
             let Some(cell) = path.get((part * length as f64).round() as usize).copied() else { continue };
-            if flight.has_vanished() && wall.is_some() {
+            if flight.has_vanished() && wall.is_some() && !self.is_on_card(cell) {
                 buf[cell].set_symbol(glyphs.bad);
             } else if flight.has_vanished() {
                 self.put(buf, cell, glyphs.bad, theme.style(Slot::Bad));
@@ -216,16 +214,6 @@ impl Canvas<'_> {
                 self.put(buf, cell, &text, theme.style(slot));
             }
         }
-    }
-}
-
-/// Records in `sides` where `path` enters and leaves each of its cells.
-fn trace(path: &[Position], sides: &mut BTreeMap<Position, usize>) {
-    for pair in path.windows(2) {
-        let (first, second) = (pair[0].min(pair[1]), pair[0].max(pair[1]));
-        let (leaves, enters) = if first.y == second.y { (RIGHT, LEFT) } else { (DOWN, UP) };
-        *sides.entry(first).or_default() |= leaves;
-        *sides.entry(second).or_default() |= enters;
     }
 }
 

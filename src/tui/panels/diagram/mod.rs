@@ -4,6 +4,7 @@
 mod canvas;
 mod cards;
 mod heat;
+pub mod link;
 pub mod placement;
 
 use ratatui::buffer::Buffer;
@@ -114,17 +115,17 @@ impl Widget for Diagram<'_> {
         let nodes = state.panels.diagram.ring_order().order(&state.view);
         let places = placement::place_nodes(content_area, nodes.len());
         let placed: Vec<_> = nodes.into_iter().zip(places.all().iter().copied()).collect();
-        match &places {
-            Placement::Heat(cells) => heat::draw(&context, cells, content_area, buf),
-            Placement::Ring(_) => canvas::draw(&context, &placed, content_area, buf),
-            Placement::Grid(_) | Placement::Tiles(_) => {}
-        }
-        for (node, place) in placed {
+        for &(node, place) in &placed {
             match places {
                 Placement::Ring(_) | Placement::Grid(_) => cards::draw_card(&context, node, place, has_table, buf),
                 Placement::Tiles(_) => cards::draw_tile(&context, node, place, buf),
                 Placement::Heat(_) => {}
             }
+        }
+        match &places {
+            Placement::Heat(cells) => heat::draw(&context, cells, content_area, buf),
+            Placement::Ring(_) => canvas::draw(&context, &placed, content_area, buf),
+            Placement::Grid(_) | Placement::Tiles(_) => {}
         }
         if content_area != area {
             let writer = &mut LineWriter::new(buf, area, area.height - 1, state);

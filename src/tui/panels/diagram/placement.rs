@@ -5,13 +5,17 @@
 
 use std::f64::consts::TAU;
 
-use ratatui::layout::{Position, Rect};
+use ratatui::layout::Rect;
 
+use super::link::Link;
 use crate::model::{ClusterView, NodeView, RunState};
 use crate::raft::NodeId;
 
 /// The possible card sizes, including the frame, largest first.
 const CARDS: [(u16, u16); 4] = [(28, 7), (24, 4), (23, 3), (17, 3)];
+
+/// The minimum height of the area for the largest cards, which show the name in large letters.
+const LARGE_CARDS_MIN_HEIGHT: u16 = 21;
 
 /// The maximum percentage of the area that cards may cover. The rest is for links and messages.
 const MAX_COVERAGE_PERCENT: u32 = 33;
@@ -84,8 +88,9 @@ pub(crate) fn place_nodes(area: Rect, count: usize) -> Placement {
     if count > TILES_MAX {
         return Placement::Heat(heat(area, count));
     }
-    let ring = CARDS.iter().find_map(|size| ring(area, count, *size)).map(Placement::Ring);
-    let grid = || CARDS.iter().find_map(|size| grid(area, count, *size)).map(Placement::Grid);
+    let sizes = &CARDS[usize::from(area.height < LARGE_CARDS_MIN_HEIGHT)..];
+    let ring = sizes.iter().find_map(|size| ring(area, count, *size)).map(Placement::Ring);
+    let grid = || sizes.iter().find_map(|size| grid(area, count, *size)).map(Placement::Grid);
     ring.or_else(grid).unwrap_or_else(|| Placement::Tiles(tiles(area, count)))
 }
 
@@ -119,8 +124,9 @@ fn ring(area: Rect, count: usize, (width, height): (u16, u16)) -> Option<Vec<Rec
     };
     let cards: Vec<Rect> = (0..count).map(place).collect();
     let apart = |one: &Rect, other: &Rect| {
-        let wider = Rect { x: one.x.saturating_sub(3), width: one.width + 6, ..*one };
-        !wider.intersects(*other) && path(*one, *other).len() >= MIN_LINK_LENGTH
+        let margin =
+            Rect::new(one.x.saturating_sub(3), one.y.saturating_sub(1), one.width + 6, one.height + 1 + one.y.min(1));
+        !margin.intersects(*other) && Link::between(*one, *other).path().len() >= MIN_LINK_LENGTH
     };
     let all_apart = cards.iter().enumerate().all(|(at, one)| cards[at + 1..].iter().all(|other| apart(one, other)));
     all_apart.then_some(cards)
@@ -152,30 +158,4 @@ fn in_rows(area: Rect, count: usize, width: u16, columns: usize) -> Vec<Rect> {
         height: 1,
     };
     (0..count.min(columns * rows)).map(place).collect()
-}
-
-/// Returns the cells of the link from one card to another, outside both.
-pub(crate) fn path(from: Rect, to: Rect) -> Vec<Position> {
-    route(from, to).into_iter().filter(|cell| !from.contains(*cell) && !to.contains(*cell)).collect()
-}
-
-/// Returns a path of cells from the center of one card to the center of another. Each step is
-/// horizontal or vertical. Both directions use the same cells.
-pub(crate) fn route(from: Rect, to: Rect) -> Vec<Position> {
-    if (to.x, to.y) < (from.x, from.y) {
-        return route(to, from).into_iter().rev().collect();
-    }
-    let middle = |card: Rect| Position { x: card.x + card.width / 2, y: card.y + card.height / 2 };
-    let (start, end) = (middle(from), middle(to));
-    let (across, down) = (u32::from(end.x.abs_diff(start.x)), u32::from(end.y.abs_diff(start.y)));
-    let step = |cell: &Position| {
-        let (x, y) = (u32::from(cell.x - start.x), u32::from(cell.y.abs_diff(start.y)));
-        let is_across = (2 * x + 1) * down < (2 * y + 1) * across;
-        (x + y < across + down).then(|| match (is_across, end.y > start.y) {
-            (true, _) => Position { x: cell.x + 1, ..*cell },
-            (false, true) => Position { y: cell.y + 1, ..*cell },
-            (false, false) => Position { y: cell.y - 1, ..*cell },
-        })
-    };
-    std::iter::successors(Some(start), step).collect()
 }
