@@ -18,7 +18,7 @@ use super::view;
 use crate::drill::scene::Scene;
 use crate::session::Session;
 
-const SCREEN: Rect = Rect { x: 0, y: 0, width: 104, height: 32 };
+const SCREEN: Rect = Rect { x: 0, y: 0, width: 104, height: 35 };
 /// The number of rows at the bottom that hold notices and key hints. The image leaves them out.
 const KEY_ROWS: u16 = 2;
 

@@ -7,7 +7,8 @@ use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::{Constraint, Layout, Rect};
 
 use super::elements::Pane;
-use super::state::State;
+use super::panels::presentation::active_show;
+use super::state::{InputMode, State};
 use crate::model::{Hosting, NodeView};
 
 /// This constant and the next four are minimum terminal sizes, as `(width, height)`. They enable a
@@ -27,7 +28,13 @@ const HEADLINE: u16 = 7;
 /// The height at which most of a node's details fit.
 const DETAIL_FULL: u16 = 14;
 /// The minimum and maximum height of the diagram when another pane is below it.
-const DIAGRAM_ROWS: (u16, u16) = (14, 32);
+const DIAGRAM_ROWS: (u16, u16) = (14, 23);
+/// Above a pop-up, the node table is shown only if the diagram keeps this height.
+const DIAGRAM_ROWS_ABOVE_POPUP: u16 = 17;
+/// The height that a docked pop-up may always take, even from the diagram.
+const POPUP_ROWS: u16 = 21;
+/// The width of the list of entries beside the events.
+const ENTRIES_COLUMNS: u16 = 60;
 /// The minimum and preferred height of the events pane below the diagram, including its frame.
 const EVENTS_ROWS: (u16, u16) = (5, 8);
 /// The width of the node table's main columns, assuming short names and numbers.
@@ -120,7 +127,7 @@ pub(crate) struct Areas {
     /// The cluster diagram, which is above the node table or replaces it.
     pub diagram: Rect,
     pub log: Rect,
-    /// The list of entries below the zoomed log.
+    /// The list of entries below the zoomed log, or beside the events on a large screen.
     pub contents: Rect,
     /// The leader's name in large letters, below the zoomed node table.
     pub headline: Rect,
@@ -138,6 +145,11 @@ pub(crate) struct Areas {
 
 /// Computes the panel areas for a screen of the given size.
 pub(crate) fn areas(width: u16, height: u16, state: &State) -> Areas {
+    areas_above_popup(width, height, 0, state)
+}
+
+/// Computes the panel areas when a pop-up takes the last `popup_rows` rows of the body.
+pub(crate) fn areas_above_popup(width: u16, height: u16, popup_rows: u16, state: &State) -> Areas {
     let none = Rect::ZERO;
     let class = match (width, height) {
         (w, h) if w < SINGLE.0 || h < SINGLE.1 => SizeClass::Line,
@@ -175,12 +187,45 @@ pub(crate) fn areas(width: u16, height: u16, state: &State) -> Areas {
     areas.verdict = if verdict.is_empty() { none } else { verdict };
     areas.notice = notice;
     areas.hints = hints;
-    let tour = if state.tour.is_some() { TOUR_ROWS.min(body.height - 2) } else { 0 };
-    areas.body = Rect { height: body.height - tour, ..body };
-    areas.place_panes(state, height);
+    let rows = body.height.saturating_sub(popup_rows);
+    let tour = if state.tour.is_some() { TOUR_ROWS.min(rows.saturating_sub(2)) } else { 0 };
+    areas.body = Rect { height: rows - tour, ..body };
+    areas.place_panes(state, height, popup_rows > 0);
+    if popup_rows > 0 && areas.event_rows() == 0 {
+        areas.events = none;
+    }
     areas.insert_tour(tour);
     areas.body = body;
     areas
+}
+
+/// Returns whether a pop-up is open below the panes instead of on top of them. This keeps the
+/// cluster visible in the diagram and during a drill.
+pub(crate) fn is_popup_docked(state: &State) -> bool {
+    match state.mode {
+        InputMode::Browse
+        | InputMode::Prompt(_)
+        | InputMode::Help(_)
+        | InputMode::Groups(_)
+        | InputMode::Timeline(_) => false,
+        InputMode::Drills(_) if state.drill.is_some() => true,
+        InputMode::Drills(_)
+        | InputMode::Partition(_)
+        | InputMode::Members(_)
+        | InputMode::Dialog(_)
+        | InputMode::Detail { .. } => active_show(state).is_some() || !state.areas().diagram.is_empty(),
+    }
+}
+
+/// Returns the area in `body` for a pop-up of the given preferred size.
+pub(crate) fn popup(state: &State, body: Rect, columns: u16, rows: u16) -> Rect {
+    if !is_popup_docked(state) {
+        return centered(body, columns, rows);
+    }
+    let height = rows.min(body.height.saturating_sub(DIAGRAM_ROWS.0).max(POPUP_ROWS));
+    // Also take the remaining rows if a pane could show nothing in them.
+    let height = if height + 3 > body.height { body.height } else { height };
+    Rect { y: body.bottom() - height, height, ..body }
 }
 
 fn header_rows(state: &State) -> u16 {
@@ -211,12 +256,12 @@ fn fits_diagram_and_table(width: u16, height: u16, state: &State) -> bool {
 }
 
 /// Returns the heights of the node table and the log pane, leaving enough rows for events.
-fn upper_rows(state: &State, body: u16, frame: u16) -> (u16, u16) {
+fn upper_rows(state: &State, body: u16, frame: u16, has_popup: bool) -> (u16, u16) {
     let count = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX);
     let nodes_full = if state.layout.shows_diagram { DIAGRAM_ROWS.0 } else { count.saturating_add(1 + frame) };
     let log_full = count.saturating_add(1 + frame);
     let events_least = match body {
-        _ if state.tour.is_some() => 0,
+        _ if state.tour.is_some() || has_popup => 0,
         0..16 => 3 + frame,
         16..30 => 4 + frame,
         _ => 7 + frame,
@@ -239,8 +284,8 @@ fn upper_rows(state: &State, body: u16, frame: u16) -> (u16, u16) {
 }
 
 impl Areas {
-    /// Divides the body among the panes.
-    fn place_panes(&mut self, state: &State, height: u16) {
+    /// Divides the body among the panes. A docked pop-up takes the place of the events.
+    fn place_panes(&mut self, state: &State, height: u16, has_popup: bool) {
         let body = self.body;
         let width = self.body.width;
         if self.class == SizeClass::Single || state.layout.is_zoomed {
@@ -251,10 +296,17 @@ impl Areas {
             }
             return;
         }
-        if state.layout.shows_diagram && fits_diagram_and_table(width, height, state) {
-            return self.place_below_diagram(state);
+        if state.layout.shows_diagram {
+            let is_cramped = has_popup && body.height.saturating_sub(table_rows(state)) < DIAGRAM_ROWS_ABOVE_POPUP;
+            if fits_diagram_and_table(width, height, state) && !is_cramped {
+                return self.place_below_diagram(state, has_popup);
+            }
+            if has_popup {
+                self.diagram = body;
+                return;
+            }
         }
-        let (nodes, log) = upper_rows(state, body.height, if self.boxed { 2 } else { 1 });
+        let (nodes, log) = upper_rows(state, body.height, if self.boxed { 2 } else { 1 }, has_popup);
         [self.nodes, self.log, self.events] = split_rows(body, [Length(nodes), Length(log), Fill(1)]);
         let bottom = self.events;
         if state.layout.shows_diagram {
@@ -309,10 +361,14 @@ impl Areas {
     }
 
     /// Stacks the diagram, the node table with the log beside it, and the events.
-    fn place_below_diagram(&mut self, state: &State) {
+    fn place_below_diagram(&mut self, state: &State, has_popup: bool) {
         let body = self.body;
         let table = table_rows(state);
-        let diagram = (body.height - table).saturating_sub(EVENTS_ROWS.1).clamp(DIAGRAM_ROWS.0, DIAGRAM_ROWS.1);
+        let rest = body.height - table;
+        let usual =
+            rest.saturating_sub(if has_popup { 0 } else { EVENTS_ROWS.1 }).clamp(DIAGRAM_ROWS.0, DIAGRAM_ROWS.1);
+        // The diagram also takes rows that are too few to show an event.
+        let diagram = if rest < usual + 3 { rest } else { usual };
         let index = digits(log_end(state));
         let wider = [3, 6, 7].iter().map(|heading| index.saturating_sub(*heading)).sum::<u16>();
         let needed = TABLE_COLUMNS + name_width(state).saturating_sub(2) + wider;
@@ -321,6 +377,9 @@ impl Areas {
         self.is_joined = !state.view.is_polled();
         [self.diagram, self.nodes, self.events] = split_rows(body, [Length(diagram), Length(table), Fill(1)]);
         [self.nodes, self.log] = split_columns(self.nodes, [Length(left), Fill(1)]);
+        if self.is_joined && body.width >= SIDE.0 && self.events.height >= DETAIL_ROWS {
+            [self.events, self.contents] = split_columns(self.events, [Fill(1), Length(ENTRIES_COLUMNS)]);
+        }
     }
 
     /// Places a row of panels above the events, for large screens.

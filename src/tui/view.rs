@@ -16,7 +16,7 @@ use super::state::{InputMode, State};
 use super::theme::{Slot, Theme};
 use super::widgets::writer;
 
-/// Draws the whole screen.
+/// Draws the whole screen into a blank buffer.
 pub fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let area = area.intersection(buf.area);
     if area.is_empty() {
@@ -28,26 +28,46 @@ pub fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         header::draw_one_line(state, theme, areas.header, buf);
         return;
     }
-    match active_show(state).filter(|_| areas.class == SizeClass::Full) {
-        // Leave the last two rows for the notice line and the key hints.
-        Some(show) => presentation::draw(state, show, theme, Rect { height: area.height - 2, ..area }, buf),
-        None => draw_panels(state, theme, &areas, buf),
-    }
-    match &state.mode {
-        InputMode::Browse | InputMode::Prompt(_) => {}
-        InputMode::Partition(draft) => partition::draw(state, draft, theme, areas.body, buf),
-        InputMode::Members(draft) => members::draw(state, draft, theme, areas.body, buf),
-        InputMode::Drills(open) => drills::draw(state, open, theme, areas.body, buf),
-        InputMode::Timeline(open) => timeline::draw(state, open, theme, areas.body, buf),
-        InputMode::Groups(list) => groups::draw(state, list, theme, areas.body, buf),
-        InputMode::Help(help) => help::draw(state, help, theme, areas.body, buf),
-        InputMode::Dialog(dialog) => dialog::draw(state, dialog, theme, areas.body, buf),
-        InputMode::Detail { of, scroll } => page::draw(state, *of, *scroll, theme, areas.body, buf),
+    if layout::is_popup_docked(state) {
+        // A pop-up's height depends on its contents, so draw it first. The panes get the rows that
+        // it leaves blank.
+        draw_popup(state, theme, areas.body, buf);
+        let popup_rows = areas.body.rows().skip_while(|row| buf[row.as_position()].symbol() == " ").count();
+        draw_main(state, theme, area, popup_rows as u16, buf);
+    } else {
+        draw_main(state, theme, area, 0, buf);
+        draw_popup(state, theme, areas.body, buf);
     }
     notice::draw(state, theme, &areas, buf);
     hints::draw(state, theme, areas.hints, buf);
     if let Some(open) = &state.menu {
         menu::draw(state, open, theme, areas.body, buf);
+    }
+}
+
+/// Draws the scene or the panels, above a pop-up of `popup_rows` rows.
+fn draw_main(state: &State, theme: &Theme, screen: Rect, popup_rows: u16, buf: &mut Buffer) {
+    let areas = layout::areas_above_popup(screen.width, screen.height, popup_rows, state);
+    match active_show(state).filter(|_| areas.class == SizeClass::Full) {
+        Some(show) => {
+            presentation::draw(state, show, theme, Rect { height: areas.body.bottom() - popup_rows, ..screen }, buf)
+        }
+        None => draw_panels(state, theme, &areas, buf),
+    }
+}
+
+/// Draws the open editor, list, dialog or page.
+fn draw_popup(state: &State, theme: &Theme, body: Rect, buf: &mut Buffer) {
+    match &state.mode {
+        InputMode::Browse | InputMode::Prompt(_) => {}
+        InputMode::Partition(draft) => partition::draw(state, draft, theme, body, buf),
+        InputMode::Members(draft) => members::draw(state, draft, theme, body, buf),
+        InputMode::Drills(open) => drills::draw(state, open, theme, body, buf),
+        InputMode::Timeline(open) => timeline::draw(state, open, theme, body, buf),
+        InputMode::Groups(list) => groups::draw(state, list, theme, body, buf),
+        InputMode::Help(help) => help::draw(state, help, theme, body, buf),
+        InputMode::Dialog(dialog) => dialog::draw(state, dialog, theme, body, buf),
+        InputMode::Detail { of, scroll } => page::draw(state, *of, *scroll, theme, body, buf),
     }
 }
 

@@ -21,7 +21,7 @@ use crate::tui::action::DialogAction;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::event::{Key, KeyCode};
-use crate::tui::layout::{centered, split_rows};
+use crate::tui::layout::{popup, split_rows};
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{send, toast};
@@ -554,7 +554,7 @@ fn draw_body(
     kept: u16,
 ) -> Rect {
     let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_add(kept + 2);
-    let popup_area = centered(area, WIDTH, rows);
+    let popup_area = popup(state, area, WIDTH, rows);
     let inner = inset(draw_popup(state, theme, title, &[], popup_area, buf));
     // Truncate the text if necessary, so that the input rows always fit.
     let [text_area, input_area] = split_rows(inner, [Fill(1), Length(kept.min(inner.height))]);

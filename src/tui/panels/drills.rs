@@ -21,7 +21,7 @@ use crate::tui::action::DrillsAction;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::filters::matches_filter;
-use crate::tui::layout::centered;
+use crate::tui::layout::popup;
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{send, toast, warn};
@@ -323,7 +323,7 @@ pub(crate) fn draw(state: &State, drills: &DrillsPanel, theme: &Theme, area: Rec
         }
     };
     let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX);
-    let mut popup_area = centered(area, WIDTH, rows.saturating_add(2));
+    let mut popup_area = popup(state, area, WIDTH, rows.saturating_add(2));
     if state.drill.is_some() {
         // Dock the panel at the bottom, so that the cluster stays visible during the drill.
         popup_area = Rect { y: area.bottom() - popup_area.height, height: popup_area.height, ..area };

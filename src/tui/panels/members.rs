@@ -21,7 +21,7 @@ use crate::tui::command;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::event::{Key, KeyCode};
-use crate::tui::layout::{self, centered, split_rows};
+use crate::tui::layout::{self, popup, split_rows};
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{request_typed, toast};
@@ -233,7 +233,7 @@ pub(crate) fn draw(state: &State, draft: &MembersDraft, theme: &Theme, area: Rec
     let context = DrawContext::new(state, theme);
     let nodes = draft.rows(context.view);
     let count = u16::try_from(nodes.len()).unwrap_or(u16::MAX);
-    let place = centered(area, 84, count.saturating_add(SUMMARY_HEIGHT + 3));
+    let place = popup(state, area, 84, count.saturating_add(SUMMARY_HEIGHT + 3));
     let muted = theme.style(Slot::Muted);
     let note = [span("a draft: nothing changes until Enter", muted)];
     let inner = draw_popup(state, theme, "Members", &note, place, buf);

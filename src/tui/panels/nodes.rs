@@ -534,8 +534,11 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         shown = format!("pinned {}  {shown}", crate::raft::format_node_ids(&state.panels.nodes.pins));
     }
     let mut note = vec![span(shown, muted)];
-    let (title, whole) =
-        if areas.is_joined { ("Nodes and their logs", area.union(areas.log)) } else { ("Nodes", area) };
+    let (title, whole) = if areas.is_joined {
+        ("Nodes and their logs", Rect { width: area.width + areas.log.width, ..area })
+    } else {
+        ("Nodes", area)
+    };
     if areas.is_joined {
         note.extend((!note[0].content.is_empty()).then(|| span("   ", muted)));
         note.extend(log::legend(state, theme, whole.width.saturating_sub(width(title) + spans_width(&note) + 8)));

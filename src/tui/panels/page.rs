@@ -13,7 +13,7 @@ use crate::tui::effect::{ClipboardContent, Effect};
 use crate::tui::elements::Detail;
 use crate::tui::event::{Key, KeyCode};
 use crate::tui::filters::matches_filter;
-use crate::tui::layout::centered;
+use crate::tui::layout::popup;
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{self, close_and_forward, handle_overlay_action};
@@ -112,7 +112,7 @@ pub(crate) fn draw(state: &State, of: Detail, scroll: u16, theme: &Theme, area: 
     let (title, lines) = contents(state, of, theme, columns);
     let lines = filter_lines(state, of, theme, lines);
     let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_add(2);
-    let popup_area = centered(area, columns, rows);
+    let popup_area = popup(state, area, columns, rows);
     let below = lines.len().saturating_sub(usize::from(scroll) + usize::from(popup_area.height.saturating_sub(2)));
     let note = if below > 0 { format!("{below} more: PgDn  Esc closes") } else { String::from("Esc closes") };
     let note = [span(note, theme.style(Slot::Muted))];

@@ -214,15 +214,16 @@ impl EditorLayout {
     /// The width of a group's column.
     pub(crate) const GROUP: u16 = 4;
 
-    /// Lays out the editor within `body`. `names` is the width of the longest node name.
-    pub(crate) fn new(draft: &PartitionDraft, body: Rect, names: u16) -> Self {
+    /// Lays out the editor within `body`.
+    pub(crate) fn new(state: &State, draft: &PartitionDraft, body: Rect) -> Self {
+        let names = layout::name_width(state);
         let count = u16::try_from(draft.assignments.len()).unwrap_or(u16::MAX);
         let below = u16::try_from(draft.sides().len()).unwrap_or(0) + 4;
-        // Position the editor as if the partition had two groups. Further groups extend the editor
-        // downward, so that its rows do not move under the mouse.
-        let usual = layout::centered(body, 84, count.saturating_add(9));
-        let area = Rect { height: count.saturating_add(below + 3), ..usual }.clamp(body);
-        let rows = usize::from(area.height.saturating_sub(below + 2).max(1)).min(draft.assignments.len());
+        // Leave room for three groups, so that the rows do not move under the mouse. Further groups
+        // extend the editor downward if they can.
+        let usual = layout::popup(state, body, 84, count.saturating_add(10));
+        let area = Rect { height: count.saturating_add(below + 3).max(usual.height), ..usual }.clamp(body);
+        let rows = usize::from(area.height.saturating_sub(below + 3).max(1)).min(draft.assignments.len());
         Self { area, label: 2 + names + 1 + 15, first: (draft.cursor + 1).saturating_sub(rows.max(1)), rows }
     }
 
@@ -293,10 +294,9 @@ pub(crate) fn handle_action(state: &mut State, action: PartitionAction, key: Key
 /// Handles the mouse. A click picks a node, and dragging moves the node to the group under the
 /// pointer.
 pub(crate) fn on_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
-    let body = state.areas().body;
-    let names = layout::name_width(state);
+    let InputMode::Partition(draft) = &state.mode else { return Vec::new() };
+    let editor = EditorLayout::new(state, draft, state.areas().body);
     let InputMode::Partition(draft) = &mut state.mode else { return Vec::new() };
-    let editor = EditorLayout::new(draft, body, names);
     match mouse.action {
         MouseAction::Up => return handle_action(state, PartitionAction::Up, Key::plain(KeyCode::Other)),
         MouseAction::Down => return handle_action(state, PartitionAction::Down, Key::plain(KeyCode::Other)),
@@ -339,8 +339,7 @@ fn shift(draft: &mut PartitionDraft, right: bool) {
 
 pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let context = DrawContext::new(state, theme);
-    let EditorLayout { area: place, label, rows: visible, .. } =
-        EditorLayout::new(draft, area, layout::name_width(state));
+    let EditorLayout { area: place, label, rows: visible, .. } = EditorLayout::new(state, draft, area);
     let muted = theme.style(Slot::Muted);
     let note = [span("a draft: nothing changes until Enter", muted)];
     let inner = draw_popup(state, theme, "Partition", &note, place, buf);

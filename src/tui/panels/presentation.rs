@@ -16,7 +16,7 @@ use crate::tui::action::{BrowseAction, PresentationAction};
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::event::{Key, KeyCode};
-use crate::tui::layout::{Areas, split_rows};
+use crate::tui::layout::{self, Areas, split_rows};
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{browse, request, send, toast, warn};
@@ -148,9 +148,16 @@ pub(crate) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &
         taken
     };
     draw_title(state, show, theme, take(1), buf);
+    let mut areas = Areas { log: Rect::ZERO, nodes: Rect::ZERO, is_joined: false, ..state.areas() };
+    if layout::is_popup_docked(state) {
+        areas.diagram = take(area.height);
+        return diagram::draw(state, theme, &areas, buf);
+    }
     take(u16::from(is_tall));
-    // On a small screen, a scene that shows logs has no space for the headline.
-    if is_tall || show.scenes.get(show.scene).is_none_or(|scene| !scene.shows_logs) {
+    // Omit the headline only if it would hide logs that the scene is about.
+    let left = area.height.saturating_sub(1 + NARRATION_HEIGHT + pixel_size.rows());
+    let shows_logs = show.scenes.get(show.scene).is_some_and(|scene| scene.shows_logs);
+    if !shows_logs || log_rows(state, show, left) == log_rows(state, show, area.height) {
         draw_headline(state, theme, take(pixel_size.rows()), pixel_size, buf);
     }
     take(u16::from(is_tall));
@@ -158,8 +165,7 @@ pub(crate) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &
     let index = take(NARRATION_HEIGHT.max(words.len() as u16));
     let lines: Vec<_> = words.into_iter().map(|(line, slot)| vec![spacer(2), span(line, theme.style(slot))]).collect();
     TextView::new(state, &lines).render(index, buf);
-    let [diagram_area, log_area] = split_rows(below, [Fill(1), Length(log_rows(state, show, below.height))]);
-    let areas = Areas { diagram: diagram_area, log: log_area, nodes: Rect::ZERO, is_joined: false, ..state.areas() };
+    [areas.diagram, areas.log] = split_rows(below, [Fill(1), Length(log_rows(state, show, below.height))]);
     diagram::draw(state, theme, &areas, buf);
     log::draw(state, theme, &areas, buf);
 }

@@ -8,6 +8,7 @@ mod first_screen;
 mod forecasts;
 mod input;
 mod keys;
+mod lecture;
 mod members;
 mod menus;
 mod mouse;

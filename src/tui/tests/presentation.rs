@@ -144,13 +144,14 @@ fn presentation_draws_at_every_size() {
 }
 
 #[test]
-fn log_scene_shows_all_logs_on_small_screens() {
+fn log_scene_shows_headline_and_all_logs_on_small_screens() {
     let scene = file::parse(&SCENE.replace("[scene]", "[scene]\nlogs = true")).expect("the scene should parse");
     for (width, height) in [(80, 24), (100, 30), (120, 36), (200, 60)] {
         let mut screen = Screen::new(width, height, healthy_cluster());
         screen.state.presentation = Presentation::begin(vec![scene.clone()]);
         screen.view(healthy_cluster());
         assert!(["n1", "n5"].iter().all(|node| screen.shows(&[node, "[7]"])), "{}", screen.text());
+        assert!(screen.shows(&["█"]), "{}", screen.text());
         assert!(screen.keys("gc").shows(&["press Esc"]), "{}", screen.text());
     }
 }

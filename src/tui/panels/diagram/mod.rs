@@ -20,7 +20,7 @@ use crate::raft::{NodeId, Role, format_node_ids};
 use crate::tui::action::BrowseAction;
 use crate::tui::elements::{Pane, Tone};
 use crate::tui::flights::Flights;
-use crate::tui::layout::Areas;
+use crate::tui::layout::{self, Areas};
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::toast;
@@ -89,10 +89,8 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     let frame =
         PaneFrame { title: "Cluster", note: if is_presenting { &[] } else { &note }, focused, boxed: areas.boxed };
     let inner = draw_frame(state, theme, areas.diagram, buf, &frame);
-    // Leave the diagram empty while a pop-up is open, because the pop-up would cut the node cards
-    // in half.
-    let is_below = matches!(state.mode, InputMode::Drills(_)) && state.drill.is_some() && has_table;
-    if !is_below && !matches!(state.mode, InputMode::Browse | InputMode::Prompt(_)) {
+    // Leave the diagram empty behind a pop-up, which would cut the node cards in half.
+    if !layout::is_popup_docked(state) && !matches!(state.mode, InputMode::Browse | InputMode::Prompt(_)) {
         return;
     }
     Diagram { context: DrawContext::new(state, theme), has_table }.render(inner, buf);

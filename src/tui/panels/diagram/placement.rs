@@ -15,7 +15,7 @@ use crate::raft::NodeId;
 const CARDS: [(u16, u16); 4] = [(28, 7), (24, 4), (23, 3), (17, 3)];
 
 /// The minimum height of the area for the largest cards, which show the name in large letters.
-const LARGE_CARDS_MIN_HEIGHT: u16 = 21;
+const LARGE_CARDS_MIN_HEIGHT: u16 = 23;
 
 /// The maximum percentage of the area that cards may cover. The rest is for links and messages.
 const MAX_COVERAGE_PERCENT: u32 = 33;
