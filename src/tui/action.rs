@@ -546,8 +546,8 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Timeline / Timeline::Events, "timeline-events", ["enter"], "Enter", Nothing, Some("events"), "show this moment's events on the main screen";
     Timeline / Timeline::Close, "timeline-close", ["esc", "q"], "Esc", Nothing, Some("close"), "close the timeline";
     Browse / Browse::Groups, "groups", ["g r"], "g r", Nothing, None, "list Raft groups, the least healthy first";
-    Browse / Browse::Forecasts, "forecasts", ["g f"], "g f", Nothing, None, "show each fault's forecast and whether it was correct";
-    Browse / Browse::Faults, "faults", ["g F"], "g F", Nothing, None, "show alarms, active faults and time left";
+    Browse / Browse::Forecasts, "forecasts", ["g f"], "g f", Nothing, None, "open the faults page, which includes the forecasts";
+    Browse / Browse::Faults, "faults", ["g F"], "g F", Nothing, None, "show active faults, alarms, and how forecasts turned out";
     Partition / Partition::Apply, "partition-apply", ["enter"], "Enter", Nothing, Some("apply"), "apply";
     Partition / Partition::Up, "partition-up", ["k", "up"], "k ↑", Nothing, None, "previous node";
     Partition / Partition::Down, "partition-down", ["j", "down", "tab"], "j ↓", Nothing, None, "next node";

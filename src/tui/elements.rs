@@ -35,10 +35,8 @@ pub enum Detail {
     Clients,
     /// Messages between nodes, as arrows.
     Messages,
-    /// The list of forecasts, or the forecast with the given number.
-    Forecasts(Option<u64>),
-    /// All faults and alarms, and the nodes that do not run.
-    Faults,
+    /// All faults, alarms and forecasts, or only the forecast with the given number.
+    Faults(Option<u64>),
     /// Two branches of a simulation, side by side.
     Comparison,
 }

@@ -26,12 +26,12 @@ use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{send, toast, warn};
 use crate::tui::widgets::frame::{draw_popup, inset};
-use crate::tui::widgets::text::{Span, sanitize, span, wrap};
+use crate::tui::widgets::text::{Span, sanitize, span, wrap, wrap_lines};
 use crate::tui::widgets::{ListView, TextView, labeled_lines};
 use crate::util::units::{duration, exact_duration};
 
 /// The maximum width of the panel.
-const WIDTH: u16 = 116;
+const WIDTH: u16 = 130;
 /// The width of the name column.
 const NAME_WIDTH: u16 = 18;
 /// The width of the label column.
@@ -168,14 +168,17 @@ pub(crate) fn open(state: &mut State) {
 }
 
 pub(crate) fn handle_action(state: &mut State, action: DrillsAction) -> Vec<Effect> {
+    let InputMode::Drills(drills) = &state.mode else { return Vec::new() };
+    let (.., lines, area) = lay_out(state, drills, &Theme::plain(), state.areas().body);
+    let max_scroll = (lines.len() as u16).saturating_sub(area.height.saturating_sub(2));
     let InputMode::Drills(drills) = &mut state.mode else { return Vec::new() };
     let last = drills.all.len().saturating_sub(1);
     let is_list = state.drill.is_none() && !drills.shows_plan;
     match action {
         DrillsAction::Up if is_list => drills.selected = drills.selected.saturating_sub(1),
         DrillsAction::Down if is_list => drills.selected = (drills.selected + 1).min(last),
-        DrillsAction::Up => drills.scroll = drills.scroll.saturating_sub(1),
-        DrillsAction::Down => drills.scroll = drills.scroll.saturating_add(1).min(200),
+        DrillsAction::Up => drills.scroll = drills.scroll.min(max_scroll).saturating_sub(1),
+        DrillsAction::Down => drills.scroll = drills.scroll.saturating_add(1).min(max_scroll),
         DrillsAction::Pauses => drills.pauses = !drills.pauses,
         DrillsAction::Abort => return stop_all(state),
         DrillsAction::Go => return on_enter(state),
@@ -302,39 +305,38 @@ pub(crate) fn on_update(state: &mut State, update: DrillUpdate) {
 
 type Lines = Vec<Vec<Span>>;
 
-pub(crate) fn draw(state: &State, drills: &DrillsPanel, theme: &Theme, area: Rect, buf: &mut Buffer) {
-    let muted = theme.style(Slot::Muted);
-    let columns = WIDTH.min(area.width).saturating_sub(4);
-    let (title, note, lines, scroll) = match (&state.drill, drills.selected_drill()) {
+/// Returns the panel's title, note and lines, and its area within `body`.
+fn lay_out<'a>(
+    state: &'a State,
+    drills: &'a DrillsPanel,
+    theme: &Theme,
+    body: Rect,
+) -> (&'a str, &'static str, Lines, Rect) {
+    let columns = popup(state, body, WIDTH, 0).width.saturating_sub(4);
+    let (title, note, lines) = match (&state.drill, drills.selected_drill()) {
         (Some(run), _) => match &run.end {
-            Some(end) => (run.title.clone(), "Enter: go back", report_lines(end, theme, columns), drills.scroll),
-            None => (
-                run.title.clone(),
-                "Esc hides; the drill continues",
-                progress_lines(run, theme, columns),
-                drills.scroll,
-            ),
+            Some(end) => (run.title.as_str(), "Enter: go back", report_lines(end, theme, columns)),
+            None => (run.title.as_str(), "Esc hides; the drill continues", progress_lines(run, theme, columns)),
         },
         (None, Some((_, drill))) if drills.shows_plan => {
-            (drill.name.clone(), "not started", plan_lines(state, drills, theme, columns), drills.scroll)
+            (drill.name.as_str(), "not started", plan_lines(state, drills, theme, columns))
         }
-        (None, _) => {
-            (String::from("Drills"), "/ searches  Enter shows what it does", list_lines(drills, theme, columns), 0)
-        }
+        (None, None) => ("Drills", "/ searches", vec![vec![span("no matching drills", theme.style(Slot::Muted))]]),
+        (None, Some(_)) => ("Drills", "/ searches  Enter shows what it does", list_lines(&drills.all, theme, columns)),
     };
-    let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX);
-    let mut popup_area = popup(state, area, WIDTH, rows.saturating_add(2));
-    if state.drill.is_some() {
-        // Dock the panel at the bottom, so that the cluster stays visible during the drill.
-        popup_area = Rect { y: area.bottom() - popup_area.height, height: popup_area.height, ..area };
-    }
-    let inner = inset(draw_popup(state, theme, &sanitize(&title), &[span(note, muted)], popup_area, buf));
-    if state.drill.is_none() && !drills.shows_plan {
-        // Only the selected drill takes more than one line, so all extra lines belong to it.
-        let end = drills.selected + 1 + lines.len().saturating_sub(drills.all.len().max(1));
-        ListView::new(state, theme, lines).highlight(drills.selected..end).scroll_to(end - 1).render(inner, buf);
+    let rows = u16::try_from(lines.len() + 2).unwrap_or(u16::MAX);
+    (title, note, lines, popup(state, body, WIDTH, rows))
+}
+
+pub(crate) fn draw(state: &State, drills: &DrillsPanel, theme: &Theme, body: Rect, buf: &mut Buffer) {
+    let (title, note, lines, area) = lay_out(state, drills, theme, body);
+    let inner = inset(draw_popup(state, theme, &sanitize(title), &[span(note, theme.style(Slot::Muted))], area, buf));
+    if state.drill.is_none() && !drills.shows_plan && drills.selected_drill().is_some() {
+        let [start, end] = [drills.selected, drills.selected + 1]
+            .map(|count| list_lines(&drills.all[..count], theme, inner.width).len());
+        ListView::new(state, theme, lines).highlight(start..end).scroll_to(end - 1).render(inner, buf);
     } else {
-        TextView::new(state, &lines).scroll(scroll).render(inner, buf);
+        TextView::new(state, &lines).scroll(drills.scroll).render(inner, buf);
     }
 }
 
@@ -343,15 +345,11 @@ fn push_labeled(lines: &mut Lines, theme: &Theme, columns: u16, word: &str, valu
     lines.extend(labeled_lines(theme, word, LABEL_WIDTH, &sanitize(value), style, columns));
 }
 
-/// Returns one line per drill. The selected drill's hypothesis is wrapped over further lines.
-fn list_lines(drills: &DrillsPanel, theme: &Theme, columns: u16) -> Lines {
-    if drills.all.is_empty() {
-        return vec![vec![span("no matching drills", theme.style(Slot::Muted))]];
-    }
+/// Returns the name and the wrapped hypothesis of each drill.
+fn list_lines(drills: &[(&str, Drill)], theme: &Theme, columns: u16) -> Lines {
     let mut lines = Lines::new();
-    for (at, (name, drill)) in drills.all.iter().enumerate() {
-        let columns = if at == drills.selected { columns.saturating_sub(NAME_WIDTH) } else { u16::MAX };
-        for (row, part) in wrap(&drill.hypothesis, columns).into_iter().enumerate() {
+    for (name, drill) in drills {
+        for (row, part) in wrap(&drill.hypothesis, columns.saturating_sub(NAME_WIDTH)).into_iter().enumerate() {
             let name = format!("{:<width$}", if row == 0 { name } else { "" }, width = usize::from(NAME_WIDTH));
             lines.push(vec![span(name, theme.style(Slot::Key)), span(part, theme.style(Slot::Text))]);
         }
@@ -452,12 +450,14 @@ fn progress_lines(run: &DrillRun, theme: &Theme, columns: u16) -> Lines {
             theme.style(Slot::Warn),
         );
     }
-    lines.extend(progress.conditions.iter().map(|condition| condition_line(condition, theme)));
+    lines.extend(wrap_lines(
+        progress.conditions.iter().map(|condition| condition_line(condition, theme)).collect(),
+        columns,
+    ));
     if let Some(question) = &progress.question {
         lines.push(Vec::new());
         push_labeled(&mut lines, theme, columns, "Enter", question, theme.style(Slot::Key));
     }
-    lines.push(Vec::new());
     push_labeled(&mut lines, theme, columns, "!", "heals its faults and stops the drill", theme.style(Slot::Muted));
     lines
 }

@@ -1,13 +1,14 @@
-//! The Forecasts page, which lists forecasts and their outcomes, newest first.
+//! The Faults page, which lists active faults and alarms, then forecasts and their outcomes.
 //!
 //! The page also shows an accuracy score, which includes older forecasts that are no longer listed.
 
 use super::page::labeled;
+use super::side;
 use crate::insight;
 use crate::model::{ClusterView, ForecastEvaluation, PastForecast, grammar};
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
-use crate::tui::widgets::text::{Span, sanitize, span};
+use crate::tui::widgets::text::{Span, sanitize, span, wrap_lines};
 use crate::util::units::clock;
 
 /// The maximum width of the page.
@@ -36,16 +37,20 @@ fn outcome_name(past: &PastForecast) -> &'static str {
     past.result.as_ref().map_or("open", ForecastEvaluation::name)
 }
 
-/// Returns the lines for the forecast numbered `shown`, or else for the list of forecasts.
+/// Returns the lines for the forecast numbered `shown`, or else for the whole page.
 pub(crate) fn lines(state: &State, theme: &Theme, columns: u16, shown: Option<u64>) -> Vec<Vec<Span>> {
     let forecasts = &state.view.forecast_log.forecasts;
     let muted = theme.style(Slot::Muted);
-    let text = theme.style(Slot::Text);
     if let Some(past) = forecasts.iter().find(|past| Some(past.number) == shown) {
         return forecast_lines(state, past, theme, columns);
     }
-    let score = state.view.forecast_log.score;
-    let mut lines = vec![vec![span(insight::describe_score(&score), text)], Vec::new()];
+    let mut lines = wrap_lines(side::fault_lines(state, theme, columns, u16::MAX), columns);
+    if forecasts.is_empty() {
+        return lines;
+    }
+    let score = insight::describe_score(&state.view.forecast_log.score);
+    lines.push(Vec::new());
+    lines.extend(labeled("forecasts", &score, Slot::Title, theme, columns));
     for past in forecasts.iter().rev() {
         let mut entry = labeled(
             outcome_name(past),
@@ -56,9 +61,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16, shown: Option<u6
         );
         lines.append(&mut entry);
     }
-    if forecasts.is_empty() {
-        lines.push(vec![span("no forecasts yet: crash a node or cut a link to get one", muted)]);
-    } else if forecasts.iter().any(is_wrong) {
+    if forecasts.iter().any(is_wrong) {
         lines.extend([Vec::new(), vec![span("Enter opens the last one that was wrong", muted)]]);
     }
     lines

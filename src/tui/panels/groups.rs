@@ -39,7 +39,7 @@ pub(crate) fn open(state: &mut State) {
     if state.session.groups().is_some() {
         state.mode = InputMode::Groups(FilteredList::default());
     } else {
-        toast(state, Tone::Warn, "there is no list: attach to a cluster that has many Raft groups".to_owned());
+        toast(state, Tone::Warn, "this cluster has only one Raft group".to_owned());
     }
 }
 

@@ -8,7 +8,7 @@ use ratatui::widgets::Widget;
 
 use super::drills::stop_all;
 use super::prompt::{self, PromptKind};
-use crate::model::Supported;
+use crate::model::{Hosting, Supported};
 use crate::raft::NodeId;
 use crate::tui::action::{self, Action, Binding, BrowseAction, Context, GlobalAction, OverlayAction};
 use crate::tui::effect::Effect;
@@ -76,6 +76,8 @@ pub struct Menu {
     /// The title, which is the key that opened the menu or the name of the node that it acts on.
     pub title: String,
     pub items: Vec<MenuItem>,
+    /// The items that are not shown. Their keys still work, or say why they do not.
+    pub unlisted: Vec<MenuItem>,
     /// The text typed after `/`. While this is set, letters edit the filter instead of choosing
     /// items.
     pub filter: Option<String>,
@@ -111,14 +113,31 @@ impl MenuItem {
         let availability = row.requirement.check(state.session.capabilities(), &state.view.session.mode);
         Self { key, name: row.name, help: row.help, availability, choice: MenuChoice::Action(row.action) }
     }
+
+    /// Returns whether the item is a view or an option that applies to this cluster.
+    fn is_listed(&self, state: &State) -> bool {
+        let MenuChoice::Action(Action::Browse(action)) = self.choice else { return true };
+        match action {
+            BrowseAction::First | BrowseAction::Forecasts => false,
+            BrowseAction::Groups => state.session.groups().is_some(),
+            BrowseAction::Clients | BrowseAction::Messages => !state.view.is_polled(),
+            BrowseAction::Tour => {
+                !state.view.is_polled() && state.view.session.hosting != Hosting::Attached && state.replay.is_none()
+            }
+            _ => true,
+        }
+    }
 }
 
 impl Menu {
     /// Creates a menu of the keys that can follow `prefix`.
     pub(crate) fn for_prefix(state: &State, context: Context, prefix: Key) -> Self {
         let items = state.keymap.continuations(context, prefix);
-        let items = items.into_iter().map(|(key, row)| MenuItem::for_action(state, key, row)).collect();
-        Self { title: prefix.to_string(), items, filter: None, selected: 0, at: None }
+        let (items, unlisted) = items
+            .into_iter()
+            .map(|(key, row)| MenuItem::for_action(state, key, row))
+            .partition(|item| item.is_listed(state));
+        Self { title: prefix.to_string(), items, unlisted, filter: None, selected: 0, at: None }
     }
 
     /// Creates a menu of the actions for the selected node.
@@ -137,7 +156,14 @@ impl Menu {
             );
             Some(MenuItem { key: Key::char(key), name, help, availability, choice: MenuChoice::Line(line) })
         });
-        Self { title: node.to_string(), items: actions.chain(faults).collect(), filter: None, selected: 0, at }
+        Self {
+            title: node.to_string(),
+            items: actions.chain(faults).collect(),
+            unlisted: Vec::new(),
+            filter: None,
+            selected: 0,
+            at,
+        }
     }
 }
 
@@ -148,7 +174,7 @@ pub(crate) fn on_key(state: &mut State, mut menu: Menu, key: Key) -> Vec<Effect>
         state.menu = Some(Menu { selected: 0, ..menu });
         return Vec::new();
     }
-    if let Some(item) = menu.items.iter().find(|item| item.key == key) {
+    if let Some(item) = menu.items.iter().chain(&menu.unlisted).find(|item| item.key == key) {
         return choose(state, item);
     }
     match state.keymap.lookup(Context::Overlay, key) {

@@ -6,7 +6,7 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::widgets::Widget;
 
-use super::{clients, comparison, diagnosis, entry, forecasts, inspector, links, messages, safety, side};
+use super::{clients, comparison, diagnosis, entry, forecasts, inspector, links, messages, safety};
 use crate::model::Topic;
 use crate::tui::action::OverlayAction;
 use crate::tui::effect::{ClipboardContent, Effect};
@@ -19,7 +19,7 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{self, close_and_forward, handle_overlay_action};
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::frame::{draw_popup, inset};
-use crate::tui::widgets::text::{Span, span, tone_style, wrap};
+use crate::tui::widgets::text::{Span, span, tone_style, wrap, wrap_lines};
 use crate::tui::widgets::{TextView, labeled_lines};
 use crate::util::text::utc;
 use crate::util::units::{clock, duration};
@@ -48,8 +48,11 @@ pub(crate) fn on_unbound_key(state: &mut State, key: Key) -> Vec<Effect> {
     close_and_forward(state, key, about)
 }
 
-pub(crate) fn handle_action(state: &mut State, action: OverlayAction, page_size: u16) -> Vec<Effect> {
-    const MAX_SCROLL: usize = 200;
+pub(crate) fn handle_action(state: &mut State, action: OverlayAction) -> Vec<Effect> {
+    let InputMode::Detail { of, .. } = state.mode else { return Vec::new() };
+    let (_, lines, area) = lay_out(state, of, &Theme::plain(), state.areas().body);
+    let rows = usize::from(area.height.saturating_sub(2));
+    let last = lines.len().saturating_sub(rows);
     let InputMode::Detail { of: subject, scroll } = &mut state.mode else { return Vec::new() };
     match (action, subject) {
         (OverlayAction::Run, Detail::Why) => {
@@ -58,12 +61,12 @@ pub(crate) fn handle_action(state: &mut State, action: OverlayAction, page_size:
                 return update::request(state, operation);
             }
         }
-        (OverlayAction::Run, Detail::Forecasts(shown)) => {
+        (OverlayAction::Run, Detail::Faults(shown)) if forecasts::previous_wrong(&state.view, None).is_some() => {
             *shown = forecasts::previous_wrong(state.view.as_ref(), *shown);
             *scroll = 0;
         }
         (OverlayAction::Run | OverlayAction::Close, _) => state.mode = InputMode::Browse,
-        _ => *scroll = action.scroll(usize::from(*scroll), page_size.into(), MAX_SCROLL) as u16,
+        _ => *scroll = action.scroll(usize::from(*scroll).min(last), rows, last) as u16,
     }
     Vec::new()
 }
@@ -72,9 +75,9 @@ pub(crate) fn handle_action(state: &mut State, action: OverlayAction, page_size:
 const fn preferred_width(of: Detail) -> u16 {
     match of {
         Detail::Safety | Detail::Links | Detail::Clients | Detail::Messages => safety::WIDTH,
-        Detail::Forecasts(_) => forecasts::WIDTH,
+        Detail::Faults(_) => forecasts::WIDTH,
         Detail::Comparison => 140,
-        Detail::Node | Detail::Entry(_) | Detail::Event(_) | Detail::Why | Detail::Faults => 76,
+        Detail::Node | Detail::Entry(_) | Detail::Event(_) | Detail::Why => 76,
     }
 }
 
@@ -106,13 +109,18 @@ fn filter_lines(state: &State, of: Detail, theme: &Theme, mut lines: Vec<Vec<Spa
     lines
 }
 
-/// Draws a detail page as a pop-up.
-pub(crate) fn draw(state: &State, of: Detail, scroll: u16, theme: &Theme, area: Rect, buf: &mut Buffer) {
-    let columns = preferred_width(of).min(area.width);
+/// Returns a page's title, the lines that match the search, and the page's area within `body`.
+fn lay_out(state: &State, of: Detail, theme: &Theme, body: Rect) -> (String, Vec<Vec<Span>>, Rect) {
+    let columns = popup(state, body, preferred_width(of), 0).width;
     let (title, lines) = contents(state, of, theme, columns);
     let lines = filter_lines(state, of, theme, lines);
     let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_add(2);
-    let popup_area = popup(state, area, columns, rows);
+    (title, lines, popup(state, body, columns, rows))
+}
+
+/// Draws a detail page as a pop-up.
+pub(crate) fn draw(state: &State, of: Detail, scroll: u16, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let (title, lines, popup_area) = lay_out(state, of, theme, area);
     let below = lines.len().saturating_sub(usize::from(scroll) + usize::from(popup_area.height.saturating_sub(2)));
     let note = if below > 0 { format!("{below} more: PgDn  Esc closes") } else { String::from("Esc closes") };
     let note = [span(note, theme.style(Slot::Muted))];
@@ -129,26 +137,25 @@ fn contents(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, 
             Some(node) => {
                 let mut lines = inspector::node_lines(&context, node, text_width);
                 lines.extend(inspector::peer_lines(&context, node));
-                lines.extend(inspector::cluster_lines(&context));
+                lines.extend(wrap_lines(inspector::cluster_lines(&context), text_width));
                 let rest = |own| inspector::report_lines(&context, node, own, text_width);
                 lines.extend(node.native.as_deref().map(rest).unwrap_or_default());
                 (format!("Node {}", node.id), lines)
             }
             None => (String::from("Node"), Vec::new()),
         },
-        Detail::Entry(_) | Detail::Clients | Detail::Forecasts(_) if state.view.is_polled() => {
+        Detail::Entry(_) | Detail::Clients if state.view.is_polled() => {
             let reason = "this cluster is only monitored: the console reads no entries and sends no requests or faults";
             let lines = wrap(reason, text_width).into_iter();
             (String::from("Not available"), lines.map(|part| vec![span(part, theme.style(Slot::Muted))]).collect())
         }
         Detail::Why => (String::from("Why"), diagnosis::lines(state, theme, text_width)),
-        Detail::Forecasts(shown) => (String::from("Forecasts"), forecasts::lines(state, theme, text_width, shown)),
+        Detail::Faults(shown) => (String::from("Faults"), forecasts::lines(state, theme, text_width, shown)),
         Detail::Safety => (String::from("Safety"), safety::lines(state, theme, text_width)),
         Detail::Entry(index) => (format!("Entry {index}"), entry::lines(state, theme, index, text_width)),
         Detail::Comparison => {
             (String::from("Since the branch point"), comparison::lines(&state.panels.comparison, theme, text_width))
         }
-        Detail::Faults => (String::from("Faults"), side::fault_lines(state, theme, u16::MAX)),
         Detail::Clients => (String::from("Clients"), clients::lines(state, theme, text_width)),
         Detail::Messages => (String::from("Messages"), messages::lines(state, theme, text_width)),
         Detail::Links => (String::from("Links"), links::lines(state, theme, text_width)),

@@ -14,7 +14,7 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::TextView;
 use crate::tui::widgets::frame::{PaneFrame, draw_frame, inset};
-use crate::tui::widgets::text::{Span, sanitize, span};
+use crate::tui::widgets::text::{Span, sanitize, span, wrap_lines};
 use crate::tui::widgets::writer::LineWriter;
 use crate::util::units::{clock, duration, rate, size};
 
@@ -27,12 +27,19 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         return;
     }
     if !state.session.capabilities().clients.is_yes() && state.view.is_polled() {
-        return draw_lines(state, theme, &title(state, "Cluster"), &fault_lines(state, theme, area.height), area, buf);
+        return draw_lines(
+            state,
+            theme,
+            &title(state, "Cluster"),
+            &fault_lines(state, theme, area.width, area.height),
+            area,
+            buf,
+        );
     }
     // In a short area, show the load and the faults instead of the client statistics.
     if area.height < CLIENTS_HEIGHT + 4 {
         let mut lines = vec![load(state, theme)];
-        lines.extend(fault_lines(state, theme, area.height.saturating_sub(3)));
+        lines.extend(fault_lines(state, theme, area.width, area.height.saturating_sub(3)));
         draw_lines(state, theme, &title(state, "Load and faults"), &lines, area, buf);
         return;
     }
@@ -42,7 +49,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         split_rows(area, [Length(CLIENTS_HEIGHT), Fill(1)])
     };
     draw_lines(state, theme, "Clients of this console", &client_lines(state, theme), clients_area, buf);
-    let lines = fault_lines(state, theme, faults_area.height.saturating_sub(2));
+    let lines = fault_lines(state, theme, faults_area.width, faults_area.height.saturating_sub(2));
     draw_lines(state, theme, &title(state, "Faults"), &lines, faults_area, buf);
 }
 
@@ -52,6 +59,7 @@ fn draw_lines(state: &State, theme: &Theme, title: &str, lines: &[Vec<Span>], ar
     }
     let inner = draw_frame(state, theme, area, buf, &PaneFrame { title, note: &[], focused: false, boxed: true });
     let content_area = inset(inner);
+    let lines = wrap_lines(lines.to_vec(), content_area.width);
     let height = usize::from(content_area.height);
     let fits = if lines.len() > height { height.saturating_sub(1) } else { height };
     TextView::new(state, &lines[..fits.min(lines.len())]).render(content_area, buf);
@@ -67,7 +75,7 @@ fn load(state: &State, theme: &Theme) -> Vec<Span> {
     let text = state.view.load.map_or_else(
         || {
             let may = state.view.session.mode.allows(Access::Operator);
-            String::from(if may { "off, a starts it" } else { "off" })
+            if may { format!("none (press {})", state.keymap.key_of(BrowseAction::Load)) } else { String::from("none") }
         },
         |load| {
             format!(
@@ -140,11 +148,11 @@ pub(crate) fn problem_lines(state: &State, theme: &Theme, with_description: bool
 }
 
 /// Returns the lines of the faults panel. Fault descriptions are omitted if they do not fit in
-/// `rows`.
-pub(crate) fn fault_lines(state: &State, theme: &Theme, rows: u16) -> Vec<Vec<Span>> {
+/// `rows` of a panel that is `columns` wide, including its frame.
+pub(crate) fn fault_lines(state: &State, theme: &Theme, columns: u16, rows: u16) -> Vec<Vec<Span>> {
     let muted = theme.style(Slot::Muted);
     let mut lines = problem_lines(state, theme, true);
-    if lines.len() > usize::from(rows) {
+    if wrap_lines(lines.clone(), columns.saturating_sub(4)).len() > usize::from(rows) {
         lines = problem_lines(state, theme, false);
     }
     let is_allowed = state.view.session.mode.allows(Access::Chaos);

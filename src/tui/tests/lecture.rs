@@ -33,3 +33,39 @@ fn large_screen_gives_its_extra_rows_to_events_and_entries() {
     let areas = Screen::new(160, 50, views::healthy(5)).keys("gc").state.areas();
     assert!(areas.event_rows() >= 14 && areas.contents.height == areas.events.height, "{areas:?}");
 }
+
+#[test]
+fn faults_and_drill_summaries_are_wrapped() {
+    for (width, height, keys) in [(80, 24, "D"), (160, 50, "D"), (60, 24, "gf"), (120, 40, "")] {
+        let mut screen = Screen::new(width, height, views::partitioned());
+        let buffer = screen.keys(keys).buffer();
+        let areas = screen.state.areas();
+        if keys.is_empty() {
+            assert!(screen.shows(&["Load and faults"]), "{}", screen.text());
+            assert!(areas.side.positions().all(|at| buffer[at].symbol() != "…"), "{}", screen.text());
+        } else {
+            let text = screen.text();
+            assert!(!text.lines().filter_map(|row| row.split('┃').nth(1)).any(|row| row.contains('…')), "{text}");
+        }
+    }
+}
+
+#[test]
+fn scrolling_stops_at_the_end_of_a_page() {
+    for keys in ["<enter>", "D<enter>"] {
+        let mut screen = Screen::new(60, 16, views::busy());
+        let end = screen.keys(keys).keys(&"<down>".repeat(80)).text();
+        assert_ne!(screen.keys("<up>").text(), end);
+    }
+}
+
+#[test]
+fn views_menu_lists_only_views_that_apply_and_other_keys_still_work() {
+    let after = |keys| Screen::new(120, 40, views::partitioned()).keys(keys).text();
+    let menu = after("g");
+    assert!(menu.contains("h tour") && menu.contains("F faults"), "{menu}");
+    assert!(!["r groups", "g first", "f forecasts"].iter().any(|item| menu.contains(item)), "{menu}");
+    assert!(!Screen::new(120, 40, views::attached()).keys("g").shows(&["h tour"]));
+    assert_eq!(after("gf"), after("gF"));
+    assert!(after("gr").contains("only one Raft group"));
+}

@@ -329,6 +329,6 @@ pub(super) fn handle_overlay_action(state: &mut State, action: OverlayAction) ->
     } else if matches!(state.mode, InputMode::Help(_)) {
         help::handle_action(state, action, page_size.into())
     } else {
-        page::handle_action(state, action, page_size)
+        page::handle_action(state, action)
     }
 }

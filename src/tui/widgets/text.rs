@@ -103,6 +103,27 @@ pub(crate) fn wrap(text: &str, columns: u16) -> Vec<String> {
     lines
 }
 
+/// Wraps the styled lines that are wider than `columns` at spaces, and indents their continuations.
+pub(crate) fn wrap_lines(lines: Vec<Vec<Span>>, columns: u16) -> Vec<Vec<Span>> {
+    const INDENT: u16 = 3;
+    let mut wrapped = Vec::new();
+    for line in lines {
+        let mut row = Vec::new();
+        for part in line {
+            for word in part.content.split_inclusive(' ') {
+                let (used, needed) = (spans_width(&row), width(word.trim_end()));
+                if used > INDENT && needed > 0 && used.saturating_add(needed) > columns {
+                    wrapped.push(std::mem::replace(&mut row, vec![spacer(INDENT)]));
+                }
+                let fits = spans_width(&row).saturating_add(width(word)) <= columns;
+                row.push(span(if fits { word } else { word.trim_end() }.to_owned(), part.style));
+            }
+        }
+        wrapped.push(row);
+    }
+    wrapped
+}
+
 pub(crate) fn tone_style(theme: &Theme, tone: Tone) -> Style {
     theme.style(match tone {
         Tone::Plain => Slot::Text,
