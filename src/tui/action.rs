@@ -48,6 +48,7 @@ pub enum BrowseAction {
     NextPane,
     PreviousPane,
     Digit,
+    SelectLeader,
     Open,
     Zoom,
     Follow,
@@ -103,6 +104,7 @@ pub enum BrowseAction {
     Theme,
     Glyphs,
     Motion,
+    PauseAtTwoLeaders,
     Quit,
 }
 
@@ -128,6 +130,7 @@ pub enum PartitionAction {
     Group,
     Alone,
     Preset,
+    PauseAtTwoLeaders,
     Clear,
     Apply,
     Cancel,
@@ -491,6 +494,7 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Browse / Browse::PageUp, "page-up", ["pgup", "ctrl-u"], "PgUp", Nothing, None, "page up, or to older log entries";
     Browse / Browse::PageDown, "page-down", ["pgdn", "ctrl-d"], "PgDn", Nothing, None, "page down, or to newer log entries";
     Browse / Browse::Digit, "select", ["1", "2", "3", "4", "5", "6", "7", "8", "9", "0"], "1-9 0", Nothing, Some("node"), "select node 1 to 10";
+    Browse / Browse::SelectLeader, "select-leader", ["L"], "L", Nothing, Some("leader"), "select the leader";
     Browse / Browse::NextPane, "next-pane", ["tab"], "Tab", Nothing, Some("pane"), "next pane";
     Browse / Browse::PreviousPane, "previous-pane", ["shift-tab"], "Shift-Tab", Nothing, None, "previous pane";
     Browse / Browse::Open, "open", ["enter"], "Enter", Nothing, None, "inspect the selected node, entry or event";
@@ -508,13 +512,14 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Browse / Browse::Theme, "theme", ["o t"], "o t", Nothing, None, "next theme";
     Browse / Browse::Glyphs, "glyphs", ["o g"], "o g", Nothing, None, "toggle ASCII or Unicode";
     Browse / Browse::Motion, "motion", ["o m"], "o m", Nothing, None, "turn message animation in the diagram on or off";
+    Browse / Browse::PauseAtTwoLeaders, "two-leaders", ["o l"], "o l", Clock, None, "toggle pausing when two nodes both believe that they lead";
     Browse / Browse::Present, "present", ["f5"], "F5", Nothing, None, "resume the scenes of raft-tui --present";
     Browse / Browse::Back, "back", ["esc"], "Esc", Nothing, None, "close, unzoom or follow";
     Browse / Browse::Quit, "quit", ["q"], "q", Nothing, Some("quit"), "go back or quit; an attached cluster keeps running";
     Presentation / Presentation::Next, "stage-next", ["pgdn", "enter"], "PgDn", Nothing, Some("next"), "start this step, or go to the next one";
     Presentation / Presentation::Back, "stage-back", ["pgup"], "PgUp", Nothing, Some("back"), "restart the scene, or go to the previous scene";
     Presentation / Presentation::Guess, "stage-guess", ["1", "2", "3", "4", "5", "6", "7", "8", "9", "0"], "1-9 0", Nothing, Some("guess"), "enter the audience's guess; otherwise select a node";
-    Presentation / Presentation::Hold, "stage-hold", ["."], ".", Clock, Some("pause"), "pause or resume the cluster's clock";
+    Presentation / Presentation::Hold, "stage-hold", ["space"], "Space", Clock, Some("pause"), "pause or resume the cluster's clock";
     Presentation / Presentation::Leave, "stage-leave", ["esc", "f5"], "Esc", Nothing, Some("full dashboard"), "show the full dashboard; F5 resumes the scenes";
     Replay / Replay::Back, "replay-back", [","], ", .", Nothing, Some("step"), "step back to the previous event";
     Replay / Replay::Forward, "replay-forward", ["."], ".", Nothing, None, "step forward to the next event";
@@ -557,6 +562,7 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Partition / Partition::Group, "partition-group", ["a", "b", "c", "d", "e", "f"], "a-f", Nothing, Some("group"), "move the node to this group, and pick the next";
     Partition / Partition::Alone, "partition-alone", ["0"], "0", Nothing, Some("alone"), "isolate the node";
     Partition / Partition::Preset, "partition-preset", ["P", "p"], "p", Nothing, Some("preset"), "next preset: leader in the minority, in the majority, alone; three groups";
+    Partition / Partition::PauseAtTwoLeaders, "partition-two-leaders", ["t"], "t", Clock, None, "toggle pausing at two leaders; slows the clocks on the old leader's side";
     Partition / Partition::Clear, "partition-clear", ["x"], "x", Nothing, Some("clear"), "put all nodes in one group";
     Partition / Partition::Cancel, "partition-cancel", ["esc", "q"], "Esc", Nothing, Some("cancel"), "close without applying";
     Members / Members::Apply, "members-apply", ["enter"], "Enter", Nothing, Some("apply"), "apply the change; a remote cluster asks for the new node's address";

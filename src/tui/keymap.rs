@@ -8,6 +8,10 @@ use super::action::{Action, BINDINGS, Binding, BrowseAction, Context};
 use super::event::Key;
 use crate::util::text::{nearest, sanitize_str};
 
+/// The actions whose default keys were free in release 0.2.0. A settings file may use those keys for
+/// something else, so these actions give them up without a warning.
+const YIELDING: [&str; 4] = ["select-leader", "two-leaders", "partition-two-leaders", "stage-hold"];
+
 /// The result of looking up a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum KeyMatch {
@@ -31,6 +35,12 @@ impl Default for Keymap {
 
 fn share_context(one: &Binding, other: &Binding) -> bool {
     one.context == other.context || [one.context, other.context].contains(&Context::Everywhere)
+}
+
+/// Returns whether one binding is the first key of the other.
+fn overlaps(one: &str, other: &str) -> bool {
+    let continues = |long: &str, short: &str| long.strip_prefix(short).is_some_and(|rest| rest.starts_with(' '));
+    continues(one, other) || continues(other, one)
 }
 
 /// Normalizes a key sequence to the spelling of the action table.
@@ -74,7 +84,8 @@ impl Keymap {
         for (at, keys) in &changed {
             for (other, theirs) in map.0.iter_mut().enumerate() {
                 if share_context(&BINDINGS[*at], &BINDINGS[other]) {
-                    theirs.retain(|key| !keys.iter().any(|taken| taken == key));
+                    let yields = YIELDING.contains(&BINDINGS[other].name);
+                    theirs.retain(|key| !keys.iter().any(|taken| taken == key || (yields && overlaps(taken, key))));
                 }
             }
         }
@@ -88,7 +99,6 @@ impl Keymap {
     /// all the actions that the user has rebound.
     pub(crate) fn problem(&self, action: &str, changed: &[&str]) -> Option<String> {
         let (row, bindings) = self.rows().find(|(row, _)| row.name == action)?;
-        let continues = |long: &str, short: &str| long.strip_prefix(short).is_some_and(|rest| rest.starts_with(' '));
         bindings.iter().filter(|binding| !row.keys.contains(&binding.as_ref())).find_map(|binding| {
             let keys: Vec<Key> = binding.split(' ').filter_map(|key| key.parse().ok()).collect();
             if let Some(key) = keys.iter().find(|key| !key.is_distinguishable()) {
@@ -102,12 +112,16 @@ impl Keymap {
             }
             self.rows().filter(|(other, _)| share_context(row, other)).find_map(|(other, theirs)| {
                 let name = other.name;
-                if theirs.is_empty() && other.keys.contains(&binding.as_ref()) && !changed.contains(&name) {
+                if theirs.is_empty()
+                    && other.keys.contains(&binding.as_ref())
+                    && !changed.contains(&name)
+                    && !YIELDING.contains(&name)
+                {
                     return Some(format!(
                         "`{binding}` leaves {name} without a key: give it another, or write {name} = []"
                     ));
                 }
-                let overlap = theirs.iter().find(|their| continues(their, binding) || continues(binding, their))?;
+                let overlap = theirs.iter().find(|their| overlaps(their, binding))?;
                 Some(format!(
                     "`{binding}` overlaps `{overlap}`, which is bound to {name}, so one of them would never work: \
                  change one"

@@ -77,6 +77,8 @@ pub struct State {
     pub menu: Option<Menu>,
     pub search: Option<Search>,
     pub toast: Option<Toast>,
+    /// Whether the clock is paused as soon as two nodes both believe that they lead.
+    pub pauses_at_two_leaders: bool,
     /// The guided tour, while it is running.
     pub tour: Option<Tour>,
     /// The presentation, if the console was started with scenes.
@@ -107,6 +109,7 @@ impl State {
             menu: None,
             search: None,
             toast: None,
+            pauses_at_two_leaders: false,
             tour: None,
             presentation: None,
             drill: None,

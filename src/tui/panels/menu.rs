@@ -18,7 +18,7 @@ use crate::tui::keymap::KeyMatch;
 use crate::tui::layout;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
-use crate::tui::update::{perform, warn};
+use crate::tui::update::{perform, two_leaders, warn};
 use crate::tui::widgets::frame::draw_popup;
 use crate::tui::widgets::text::{sanitize, spacer, span, spans_width, truncate_at_word, width};
 use crate::tui::widgets::writer::LineWriter;
@@ -124,6 +124,7 @@ impl MenuItem {
             BrowseAction::Tour => {
                 !state.view.is_polled() && state.view.session.hosting != Hosting::Attached && state.replay.is_none()
             }
+            BrowseAction::PauseAtTwoLeaders => two_leaders::is_available(state),
             _ => true,
         }
     }

@@ -9,9 +9,9 @@ use ratatui::widgets::Widget;
 
 use super::nodes;
 use crate::insight;
-use crate::model::{ClusterView, ExpectedWrites, Operation};
-use crate::raft::NodeId;
-use crate::tui::action::PartitionAction;
+use crate::model::{ClusterView, ExpectedWrites, NodeView, Operation};
+use crate::raft::{NodeId, format_node_ids};
+use crate::tui::action::{self, Action, PartitionAction};
 use crate::tui::command;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
@@ -19,7 +19,7 @@ use crate::tui::event::{Key, KeyCode, Mouse, MouseAction};
 use crate::tui::layout::{self, split_rows};
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
-use crate::tui::update::{request_typed, toast};
+use crate::tui::update::{request_typed, send, toast, two_leaders};
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::frame::draw_popup;
 use crate::tui::widgets::text::{sanitize, spacer, span, width};
@@ -186,6 +186,16 @@ impl PartitionDraft {
             .any(|(_, side)| (*side == Side::Alone && self.assignments.len() > 1) || Some(*side) != first)
     }
 
+    /// Returns the running nodes on the leader's side, if another side can elect a new leader.
+    fn old_leaders_side(&self, view: &ClusterView) -> Vec<NodeId> {
+        let sides = self.sides().into_iter().map(|(_, members)| members);
+        let (own, others): (Vec<_>, Vec<_>) = sides.partition(|members| Self::strength(members, view).leads);
+        if !others.iter().any(|members| Self::strength(members, view).has_quorum()) {
+            return Vec::new();
+        }
+        own.into_iter().flatten().filter(|id| view.node(*id).is_some_and(NodeView::is_running)).collect()
+    }
+
     /// Returns the voting strength of `members` when cut off from the other nodes.
     fn strength(members: &[NodeId], view: &ClusterView) -> Strength {
         let available = |id: &&NodeId| view.node(**id).is_some_and(|node| node.is_running() && !node.is_quarantined());
@@ -276,6 +286,7 @@ pub(crate) fn handle_action(state: &mut State, action: PartitionAction, key: Key
         }
         PartitionAction::Alone => assign(draft, Side::Alone),
         PartitionAction::Preset => draft.next_preset(&state.view),
+        PartitionAction::PauseAtTwoLeaders => two_leaders::toggle(state),
         PartitionAction::Clear => draft.clear(),
         PartitionAction::Cancel => state.mode = InputMode::Browse,
         PartitionAction::Apply => {
@@ -284,8 +295,13 @@ pub(crate) fn handle_action(state: &mut State, action: PartitionAction, key: Key
                 return Vec::new();
             }
             let groups = draft.groups();
+            // At normal speed, the old leader often steps down before the new one is elected.
+            let slowed = if state.pauses_at_two_leaders { draft.old_leaders_side(&state.view) } else { Vec::new() };
             state.mode = InputMode::Browse;
-            return request_typed(state, Operation::Partition(groups));
+            let skews: Vec<_> =
+                two_leaders::slow_clocks(state, &slowed).into_iter().flat_map(|skew| send(state, skew)).collect();
+            // The event loop performs effects last to first, so the clocks slow down first.
+            return request_typed(state, Operation::Partition(groups)).into_iter().chain(skews).collect();
         }
     }
     Vec::new()
@@ -363,6 +379,7 @@ pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: R
         draw_side(&context, *side, members, inner, y, buf);
         y += 1;
     }
+    draw_pause_option(&context, draft, &mut LineWriter::new(buf, inner, y, state));
     y += 1;
     let mut writer = LineWriter::new(buf, inner, y, state);
     if let Some(error) = draft.error {
@@ -385,6 +402,23 @@ pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: R
     }
     if let Some(preset) = draft.preset {
         writer.write(&format!("   preset: {}", preset.name()), muted);
+    }
+}
+
+/// Offers to pause at two leaders, if the draft can lead to that.
+fn draw_pause_option(context: &DrawContext<'_>, draft: &PartitionDraft, writer: &mut LineWriter<'_>) {
+    let DrawContext { state, theme, .. } = context;
+    let Some(binding) = action::binding(Action::Partition(PartitionAction::PauseAtTwoLeaders)) else { return };
+    let side = draft.old_leaders_side(context.view);
+    if side.is_empty() || !two_leaders::is_available(state) {
+        return;
+    }
+    let mark = if state.pauses_at_two_leaders { 'x' } else { ' ' };
+    writer.skip(2).write(&state.keymap.key_label(binding), theme.style(Slot::Key));
+    writer.write(&format!(" [{mark}] pause at two leaders"), theme.style(Slot::Text));
+    if !two_leaders::slow_clocks(state, &side).is_empty() {
+        let text = format!("; runs {} at {} speed until healed", format_node_ids(&side), two_leaders::SLOW_RATE);
+        writer.write(&text, theme.style(Slot::Muted));
     }
 }
 

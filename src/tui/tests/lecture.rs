@@ -1,7 +1,9 @@
 //! Tests of what a live demonstration needs: a visible diagram, complete text and few keys.
 
+use crate::model::{Operation, grammar};
 use crate::support::screen::Screen;
 use crate::support::views;
+use crate::tui::keymap::Keymap;
 
 #[test]
 fn popups_leave_every_node_of_the_diagram_visible() {
@@ -68,4 +70,52 @@ fn views_menu_lists_only_views_that_apply_and_other_keys_still_work() {
     assert!(!Screen::new(120, 40, views::attached()).keys("g").shows(&["h tour"]));
     assert_eq!(after("gf"), after("gF"));
     assert!(after("gr").contains("only one Raft group"));
+}
+
+fn requests(screen: &mut Screen) -> Vec<String> {
+    screen.take_requests().iter().map(grammar::print).collect()
+}
+
+#[test]
+fn leader_key_selects_the_leader_or_says_that_there_is_none() {
+    assert_eq!(requests(Screen::new(80, 24, views::healthy(5)).keys("1Lc")), ["crash n3"]);
+    assert!(Screen::new(80, 24, views::election()).keys("L").shows(&["no node reports that it leads"]));
+}
+
+#[test]
+fn second_leader_pauses_the_clock_once_if_requested() {
+    for (keys, expected) in [("", vec![]), ("ol", vec![Operation::Stop]), ("olol", vec![])] {
+        let mut screen = Screen::new(80, 24, views::healthy(5));
+        screen.keys(keys).view(views::partitioned());
+        screen.view(views::partitioned());
+        assert_eq!(screen.take_requests(), expected, "{keys}");
+    }
+}
+
+#[test]
+fn pausing_at_two_leaders_slows_clocks_only_if_the_leader_will_be_replaced() {
+    for (keys, expected) in
+        [("ppt", &["n2", "n3"][..]), ("pp", &[]), ("pppt", &[]), ("ppppt", &["n3"]), ("pppppt", &[])]
+    {
+        let sent = requests(Screen::new(80, 24, views::healthy(5)).keys(keys).keys("<enter>"));
+        let slowed: Vec<_> =
+            sent.iter().filter_map(|line| line.strip_prefix("skew-clock ")?.split(' ').next()).collect();
+        assert_eq!(slowed, expected, "{keys}");
+        assert_eq!(sent.len(), slowed.len() + 1, "{keys}");
+    }
+}
+
+#[test]
+fn key_bindings_that_were_valid_in_earlier_releases_stay_valid() {
+    for (name, key) in [
+        ("load", "L"),
+        ("load", "L a"),
+        ("links", "o l"),
+        ("stage-next", "space"),
+        ("stage-hold", "."),
+        ("forecasts", "X"),
+    ] {
+        let keymap = Keymap::with_overrides(&[(name, vec![key.to_owned()])]).expect("the binding should be accepted");
+        assert_eq!(keymap.problem(name, &[name]), None);
+    }
 }

@@ -155,3 +155,9 @@ fn log_scene_shows_headline_and_all_logs_on_small_screens() {
         assert!(screen.keys("gc").shows(&["press Esc"]), "{}", screen.text());
     }
 }
+
+#[test]
+fn space_pauses_and_period_steps_as_on_the_dashboard() {
+    let step = Operation::Simulation(crate::model::SimulationOperation::Step);
+    assert_eq!(presenting(80, 24).keys("<space>.").take_requests(), [Operation::Stop, step]);
+}

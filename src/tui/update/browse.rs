@@ -1,6 +1,6 @@
 //! Handles the keys of the main screen: navigation, and actions on the selected node.
 
-use super::{request, toast, warn};
+use super::{request, toast, two_leaders, warn};
 use crate::model::{Links, Operation, Pace, RunState, SimulationOperation, Target};
 use crate::raft::NodeId;
 use crate::tui::action::BrowseAction;
@@ -30,6 +30,8 @@ pub(crate) fn handle_action(state: &mut State, action: BrowseAction, key: Key) -
         BrowseAction::NextPane => next_pane(state, 1),
         BrowseAction::PreviousPane => next_pane(state, Pane::ALL.len() - 1),
         BrowseAction::Digit => nodes::select_by_digit(state, key),
+        BrowseAction::SelectLeader => select_leader(state),
+        BrowseAction::PauseAtTwoLeaders => two_leaders::toggle(state),
         BrowseAction::Open if tour::confirm(state) => {}
         BrowseAction::AllEvents => events::toggle_all(state),
         BrowseAction::Open => open(state),
@@ -96,6 +98,16 @@ pub(crate) fn handle_action(state: &mut State, action: BrowseAction, key: Key) -
         BrowseAction::Quit => return quit(state),
     }
     Vec::new()
+}
+
+fn select_leader(state: &mut State) {
+    let Some(leader) = state.view.leader() else {
+        return toast(state, Tone::Warn, String::from("no node reports that it leads"));
+    };
+    state.panels.nodes.select(leader.id);
+    if let Some(presentation) = &mut state.presentation {
+        presentation.shows_selection = true;
+    }
 }
 
 fn follow(state: &mut State) {

@@ -7,6 +7,7 @@
 pub mod browse;
 mod cluster;
 mod mouse;
+pub mod two_leaders;
 
 use super::action::{self, Action, BrowseAction, Context, GlobalAction, OverlayAction, Requirement};
 use super::effect::Effect;
@@ -61,8 +62,10 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
             Vec::new()
         }
         UiEvent::View(view) => {
+            let before = state.view.clone();
             cluster::on_view(state, view);
             let mut effects = tour::step(state);
+            effects.extend(two_leaders::step(state, &before));
             effects.extend(presentation::step(state));
             effects
         }
