@@ -152,7 +152,7 @@ pub(crate) fn shows_values(view: &ClusterView) -> bool {
             && (view.pace.is_slow() || view.clients.applied_per_second < READABLE_PER_SECOND))
 }
 
-fn leader_of(view: &ClusterView, term: Term) -> Option<NodeId> {
+pub(crate) fn leader_of(view: &ClusterView, term: Term) -> Option<NodeId> {
     view.history.leaders.iter().rfind(|past| past.term == term).map(|past| past.leader)
 }
 

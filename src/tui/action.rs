@@ -467,7 +467,7 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Browse / Browse::Arm, "arm", ["A"], "A", Arm, Some("arm"), "arm the console to allow changes, or disarm it";
     Browse / Browse::Crash, "crash", ["c"], "c", Crash, Some("crash"), "crash the selected node, as if its process were killed";
     Browse / Browse::Restart, "restart", ["r"], "r", Restart, Some("restart"), "restart the selected node";
-    Browse / Browse::Pause, "pause", ["P"], "P", Pause, Some("freeze"), "freeze the selected node, or resume it";
+    Browse / Browse::Pause, "pause", ["P"], "P", Pause, Some("pause node"), "pause the selected node's process, or resume it";
     Browse / Browse::Isolate, "isolate", ["i"], "i", Links, Some("isolate"), "isolate the selected node, or reconnect it";
     Browse / Browse::Partition, "partition", ["p"], "p", Links, Some("partition"), "partition the cluster into groups";
     Browse / Browse::Menu, "menu", ["x"], "x", Nothing, Some("menu"), "open the action menu for the selected node (or right-click)";
@@ -479,7 +479,7 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Browse / Browse::SubmitAgain, "submit-again", ["S"], "S", Write, None, "submit the last command again";
     Browse / Browse::Read, "read", ["R"], "R", Read, Some("read"), "run a linearizable read";
     Browse / Browse::Load, "load", ["a"], "a", Write, Some("load"), "start or stop a steady load of writes";
-    Browse / Browse::Clock, "clock", ["space"], "Space", Clock, Some("pause"), "pause or resume the cluster's clock";
+    Browse / Browse::Clock, "clock", ["space"], "Space", Clock, Some("pause"), "pause or resume the cluster's clock (:stop, :resume)";
     Browse / Browse::Step, "step", ["."], ".", Clock, Some("step"), "run until the next message or event, then pause";
     Browse / Browse::Campaign, "campaign", ["t"], "t", Simulation, None, "simulated: expire the selected node's election timeout";
     Browse / Browse::Slower, "slower", ["<", "-"], "<", Pace, None, "slow the clock: 1/2 … 1/100";

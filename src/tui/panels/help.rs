@@ -105,7 +105,7 @@ fn symbols(glyphs: &Glyphs) -> [(&'static str, &'static str); 25] {
         (glyphs.follower, "node: follower"),
         (glyphs.learner, "node: learner, or starting"),
         (glyphs.candidate, "node: candidate, asks for votes"),
-        (glyphs.pre_candidate, "node: pre-candidate, asks whether it could win"),
+        (glyphs.pre_candidate, "node: pre-vote, asks whether it could win"),
         (glyphs.down, "node: down; link: blocked"),
         (glyphs.halted, "node: halted, it stopped itself"),
         (glyphs.paused, "node: paused"),
@@ -125,7 +125,7 @@ fn symbols(glyphs: &Glyphs) -> [(&'static str, &'static str); 25] {
         ("~", "link: open, with a fault"),
         (glyphs.to, "link: blocked in this direction only"),
         (glyphs.heartbeat, "a heartbeat"),
-        ("*", "entry: written by Raft itself, for an election, a new client or a change of members"),
+        ("*", "entry: internal, such as a new client session; *n4 starts the term of leader n4"),
     ]
 }
 

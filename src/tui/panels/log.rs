@@ -10,8 +10,9 @@ use ratatui::style::{Modifier, Style};
 use ratatui::widgets::Widget;
 
 use super::nodes;
+use crate::drill::verify::ledger;
 use crate::insight::logs::{self, Cell, LogAnomaly, cell, find_anomalies};
-use crate::model::{EntryContent, NodeView, RunState};
+use crate::model::{ClusterView, EntryContent, NodeView, RunState};
 use crate::raft::{Index, NodeId};
 use crate::tui::action::BrowseAction;
 use crate::tui::elements::{Pane, Tone};
@@ -79,6 +80,21 @@ pub(crate) struct LogColumn {
     pub width: u16,
 }
 
+/// Returns the text of an entry's cell. Internal entries, and the deletions with which a drill
+/// cleans up, are abbreviated so that the user's writes stand out.
+fn cell_label(view: &ClusterView, node: &NodeView, index: Index) -> Option<String> {
+    let is_cleanup = |text: &str| text.strip_prefix("DELETE ").is_some_and(|key| key.starts_with(ledger::PREFIX));
+    match node.content_at(index) {
+        Some(EntryContent::Elected) => {
+            let leader = logs::leader_of(view, node.term_at(index)?);
+            Some(leader.map_or_else(|| "*".into(), |id| format!("*{id}")))
+        }
+        Some(EntryContent::NewClient) => Some("*".into()),
+        Some(EntryContent::Command { text, .. }) if is_cleanup(text) => Some("*".into()),
+        _ => logs::label(view, node, index),
+    }
+}
+
 /// Returns columns for as many of `indexes` as fit in `available`.
 pub(crate) fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, mut available: u16) -> Vec<LogColumn> {
     let view = &state.view;
@@ -86,8 +102,7 @@ pub(crate) fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, mut
     let min = (digits(term) + 2).max(digits(layout::log_end(state)).min(4)) + 1;
     let shows_values = logs::shows_values(view);
     let column = |index: u64| {
-        let labels =
-            view.nodes.iter().filter(|_| shows_values).filter_map(|node| logs::label(view, node, Index(index)));
+        let labels = view.nodes.iter().filter(|_| shows_values).filter_map(|node| cell_label(view, node, Index(index)));
         let width = labels.map(|label| crate::util::text::width(&label) as u16 + 3).fold(min, u16::max);
         available = available.checked_sub(width)?;
         Some(LogColumn { index: Some(index), width })
@@ -348,7 +363,7 @@ impl LogMatrix<'_> {
                 writer.skip(column.width - 1).write(glyphs.ellipsis, theme.style(Slot::Muted));
                 continue;
             };
-            let label = shows_values.then(|| logs::label(context.view, node, index)).flatten();
+            let label = shows_values.then(|| cell_label(context.view, node, index)).flatten();
             let label = label.map(|label| label.replace('…', glyphs.ellipsis));
             let (text, style) = cell_text(theme, glyphs, cell(node, context.leader, index), label);
             let style = if is_old { style.remove_modifier(Modifier::BOLD).add_modifier(Modifier::DIM) } else { style };
@@ -407,7 +422,7 @@ fn draw_leader_line(context: &DrawContext<'_>, inner: Rect, buf: &mut Buffer) {
     }
 }
 
-/// Lists the contents of the visible entries below the zoomed log, newest first.
+/// Lists the contents of the visible entries, newest first.
 pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
     if areas.contents.is_empty() {
         return;

@@ -450,15 +450,12 @@ pub(crate) fn timer_spans(context: &DrawContext<'_>, node: &NodeView, columns: u
             // In a joint configuration, show the voter set that is furthest from a majority.
             let voters = context.view.members.weakest(|voter| status.votes.contains(&voter));
             let votes = voters.iter().filter(|voter| status.votes.contains(voter)).count();
-            let have = counted(votes, "vote", "votes");
             let needed = voters.len() / 2 + 1;
-            let long = if status.role == Role::Candidate {
-                format!("{have}, needs {needed}")
-            } else {
-                format!("{votes} yes, needs {needed}")
-            };
-            let forms = [long, format!("{votes} of {needed} votes")];
-            let text = forms.into_iter().find(|form| width(form) <= columns).unwrap_or(have);
+            let noun = if status.role == Role::Candidate { "vote" } else { "pre-vote" };
+            let have = counted(votes, noun, &format!("{noun}s"));
+            let forms = [format!("{have}, needs {needed}"), have];
+            let text =
+                forms.into_iter().find(|form| width(form) <= columns).unwrap_or_else(|| format!("{votes} of {needed}"));
             vec![span(text, theme.style(Slot::Candidate))]
         }
         Role::Leader => Vec::new(),

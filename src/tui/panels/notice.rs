@@ -78,7 +78,7 @@ fn tip(state: &State, view: &ClusterView) -> Option<String> {
     } else if view.clients.applied == 0 {
         format!("Try: {} submits a write, such as SET city Oslo.", key(BrowseAction::Submit))
     } else if !has_tried("partition") {
-        format!("Try: {}, P and Enter cut the leader off from the majority.", key(BrowseAction::Partition))
+        format!("Try: {}, p and Enter cut the leader off from the majority.", key(BrowseAction::Partition))
     } else if view.load.is_none() && view.clients.applied < 10 {
         format!("Try: {} and Enter start a steady load of writes.", key(BrowseAction::Load))
     } else {

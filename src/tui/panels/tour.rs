@@ -223,7 +223,7 @@ fn texts(state: &State, tour: &Tour) -> (String, String, Option<NodeId>) {
         }
         (TourStep::Partition, _) => (
             format!("The tour has paused the clock, to give you time. Now split the network, with the leader {id} on the smaller side."),
-            format!("Press {}, then P, then Enter.", key(BrowseAction::Partition)),
+            format!("Press {}, then p, then Enter.", key(BrowseAction::Partition)),
             Some(id),
         ),
         (TourStep::MinorityWrite, _) if view.stopped && id == old => {

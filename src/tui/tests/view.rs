@@ -253,7 +253,7 @@ fn unknown_values_are_drawn_as_dashes() {
 fn header_names_both_competing_leaders() {
     let screen = Screen::new(120, 40, views::partitioned());
     assert!(screen.shows(&["2 LEADERS: n3 in term 7, n1 in term 6"]), "{}", screen.text());
-    assert!(screen.shows(&["n1", "OLD LEADER"]));
+    assert!(screen.shows(&["n1", "EX-LEADER"]));
     assert!(screen.shows(&["none may fail"]), "the side that leads has three of five");
 }
 

@@ -105,9 +105,7 @@ impl<'a> DrawContext<'a> {
             (RunState::Running, _) if let Some(age) = self.state.stale_us(node) => {
                 return (format!("{glyph} stale {}", seconds(age)), self.theme.style(Slot::Stale));
             }
-            (RunState::Running, Some(Role::Leader)) if stale => {
-                (if short { "EX-LEADER" } else { "OLD LEADER" }, Slot::Bad)
-            }
+            (RunState::Running, Some(Role::Leader)) if stale => ("EX-LEADER", Slot::Bad),
             (RunState::Running, _) if node.is_quarantined() => ("QUARANTINE", Slot::Quarantined),
             (RunState::Running, Some(Role::Leader)) => ("LEADER", Slot::Leader),
             (RunState::Running, Some(Role::Follower)) if node.is_learner => {
@@ -117,9 +115,7 @@ impl<'a> DrawContext<'a> {
             }
             (RunState::Running, Some(Role::Follower)) => ("follower", Slot::Follower),
             (RunState::Running, Some(Role::Candidate)) => ("CANDIDATE", Slot::Candidate),
-            (RunState::Running, Some(Role::PreCandidate)) => {
-                (if short { "pre-vote" } else { "pre-candidate" }, Slot::PreCandidate)
-            }
+            (RunState::Running, Some(Role::PreCandidate)) => ("pre-vote", Slot::PreCandidate),
             (RunState::Running, None) => ("running", Slot::Muted),
         };
         (format!("{glyph} {word}"), self.theme.style(slot))

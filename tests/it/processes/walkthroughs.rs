@@ -116,7 +116,7 @@ fn tour_creates_and_resolves_log_conflict() {
         ("Your write is [committed]", "\r"),
         ("Press c to crash", "c"),
         ("Press r to restart", "r"),
-        ("Press p, then P, then Enter", "pP\r"),
+        ("Press p, then p, then Enter", "pp\r"),
         ("Press s, type SET city Rome", "sSET city Rome\r"),
         ("has !Rome! where", "H"),
         ("replaced Rome", "\r"),

@@ -228,8 +228,8 @@ fn label(flight: &Flight, view: &ClusterView) -> (String, Slot) {
         }
         MessageKind::AppendEntries | MessageKind::Heartbeat => ("entries", Slot::Leader),
         MessageKind::AppendEntriesReply if says_yes => ("ok", Slot::Ok),
-        MessageKind::PreVote => ("vote?", Slot::PreCandidate),
-        MessageKind::RequestVote | MessageKind::TransferVote => ("vote!", Slot::Candidate),
+        MessageKind::PreVote => ("pre-vote", Slot::PreCandidate),
+        MessageKind::RequestVote | MessageKind::TransferVote => ("vote", Slot::Candidate),
         MessageKind::PreVoteReply | MessageKind::RequestVoteReply if says_yes => ("yes", Slot::Ok),
         MessageKind::AppendEntriesReply | MessageKind::PreVoteReply | MessageKind::RequestVoteReply => {
             ("no", Slot::Warn)

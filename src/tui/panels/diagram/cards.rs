@@ -10,7 +10,6 @@ use crate::raft::Role;
 use crate::tui::glyphs::Glyphs;
 use crate::tui::layout;
 use crate::tui::panels::nodes::timer_spans;
-use crate::tui::panels::presentation::active_show;
 use crate::tui::theme::Slot;
 use crate::tui::widgets::big_text::{self, PixelSize};
 use crate::tui::widgets::context::DrawContext;
@@ -57,12 +56,7 @@ pub(crate) fn draw_card(context: &DrawContext<'_>, node: &NodeView, card: Rect, 
 
 /// Returns the node's name and role, in the longest form that fits.
 fn title(context: &DrawContext<'_>, node: &NodeView, available: u16) -> String {
-    let is_asking = node.is_running() && node.role == Some(Role::PreCandidate) && active_show(context.state).is_some();
-    let roles = if is_asking {
-        ["asks for votes", "asking"].map(|words| format!("{} {words}", context.glyphs.pre_candidate))
-    } else {
-        [false, true].map(|is_short| context.role(node, is_short).0)
-    };
+    let roles = [false, true].map(|is_short| context.role(node, is_short).0);
     let without_symbol = roles[1].split_once(' ').map(|(_, word)| word.to_owned());
     let mut titles = roles.into_iter().chain(without_symbol).map(|role| format!("{} {role}", node.id));
     titles
