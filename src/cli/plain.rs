@@ -30,6 +30,9 @@ use crate::session::{Channels, Session};
 use crate::util::input::{COMMAND_LINE, SKIP_BYTES_MAX, check_line};
 use crate::util::text::shell_word;
 
+/// The prefix of a command whose failure does not affect the exit code.
+pub(crate) const TRY: &str = "try ";
+
 /// The capacity of the output queue, in lines.
 const QUEUE_CAPACITY: usize = 4_096;
 /// The part of the output queue that is reserved for responses.
@@ -157,7 +160,7 @@ impl Plain {
             }
             return;
         }
-        let operation = match grammar.read_line(&input_line.text) {
+        let operation = match grammar.read_line(input_line.text.strip_prefix(TRY).unwrap_or(&input_line.text)) {
             Ok(Some(operation)) => operation,
             Ok(None) => return,
             Err(error) => return self.refuse(&input_line, &error.message),
@@ -227,7 +230,7 @@ impl Plain {
                 else {
                     return false;
                 };
-                self.failed |= !answer.is_success(self.commands);
+                self.failed |= !answer.is_success(self.commands) && !input_line.text.starts_with(TRY);
                 self.print(self.form.response(&input_line, &answer, self.commands));
                 is_quit && answer.is_ok()
             }

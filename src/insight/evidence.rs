@@ -197,6 +197,9 @@ impl<'a> Evidence<'a> {
         if self.has_not_joined(node) {
             return Presence::Down;
         }
+        if self.may_have_just_stopped(node) {
+            return Presence::NoData;
+        }
         match self.silence_us(node.id) {
             Some(for_us) if for_us > self.max_election_timeout_us => Presence::Silent { for_us },
             // The leader has heard from the node recently. Do not rely on this if the console polls
@@ -208,6 +211,27 @@ impl<'a> Evidence<'a> {
             }
             _ => Presence::NoData,
         }
+    }
+
+    /// Whether a leader has closed its port, and no follower has heard from it since. Followers go
+    /// on naming a dead leader until their election timeouts expire.
+    fn may_have_just_stopped(&self, node: &NodeView) -> bool {
+        let RunState::Unreachable { since_us, .. } = node.run_state else { return false };
+        let is_closed = matches!(node.failure(), Some(ConnectFailure::Refused | ConnectFailure::Other));
+        if !is_closed || node.indirect().is_out_of_reach || !self.is_followed(node.id) {
+            return false;
+        }
+        let lost_us = self.view.real_us.saturating_sub(since_us);
+        let timeout_us = self.max_election_timeout_us;
+        let has_heard = |follower: &NodeView| match follower.vitals.polling {
+            Some(_) => lost_us > timeout_us + age_us(follower).min(timeout_us / 4),
+            // A console that has just started must allow for the time between two heartbeats.
+            None => {
+                let limit_us = if node.role.is_some() { lost_us } else { lost_us.max(timeout_us / 4) };
+                follower.vitals.since_leader_us.is_some_and(|us| us.saturating_add(age_us(follower)) < limit_us)
+            }
+        };
+        !self.reporting().any(|other| other.id != node.id && other.leader == Some(node.id) && has_heard(other))
     }
 
     /// Whether a member was added to the configuration but has never made contact.
@@ -415,6 +439,50 @@ pub fn spare_voters(view: &ClusterView) -> usize {
     }
     let stops = |lost: &[NodeId]| !evidence.survives(leader, lost);
     (0..by_number).find(|spare| any_subset(voters, spare + 1, &mut Vec::new(), &stops)).unwrap_or(by_number)
+}
+
+/// How a set of voters compares with the majority that it needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct QuorumMargin {
+    /// The number of voters that can store entries together.
+    pub available: usize,
+    /// How many more voters can fail, or `None` while writes do not work.
+    pub spare: Option<usize>,
+}
+
+/// Evaluates the current voters or a planned set, in which `added` is assumed to work. Returns
+/// `None` if the reports are insufficient.
+pub(crate) fn quorum_margin(view: &ClusterView, voters: &[NodeId], added: Option<NodeId>) -> Option<QuorumMargin> {
+    let tolerated = tolerated_failures(view)?;
+    let evidence = Evidence::of(view);
+    let is_healthy = super::verdict(view).is_healthy();
+    let works = |node: &NodeView| match evidence.leader().filter(|_| is_healthy) {
+        Some(leader) => evidence.can_acknowledge(leader, node.id) && !evidence.has_diverged(node.id),
+        None => {
+            (evidence.is_reporting(node) || evidence.presence(node) == Presence::Up)
+                && !node.is_quarantined()
+                && !evidence.is_disk_stalled(node.id)
+        }
+    };
+    let is_able = |voter: &NodeId| added == Some(*voter) || view.node(*voter).is_some_and(works);
+    let able: Vec<_> = voters.iter().copied().filter(is_able).collect();
+    let largest_group = |lost: &[NodeId]| {
+        let rest = || able.iter().filter(|voter| !lost.contains(voter));
+        rest().map(|one| rest().filter(|other| evidence.are_connected(*one, **other)).count()).max().unwrap_or(0)
+    };
+    let available = largest_group(&[]);
+    let majority = voters.len() / 2 + 1;
+    let spare = available.checked_sub(majority).filter(|_| is_healthy).map(|by_number| {
+        if voters == view.members.voters() || voters == view.members.outgoing() {
+            return tolerated;
+        }
+        let stops = |lost: &[NodeId]| largest_group(lost) < majority;
+        let is_limit = |spare: &usize| {
+            able.len() <= EXHAUSTIVE_VOTERS_MAX && any_subset(&able, spare + 1, &mut Vec::new(), &stops)
+        };
+        (0..by_number).find(is_limit).unwrap_or(by_number)
+    });
+    Some(QuorumMargin { available, spare })
 }
 
 /// Tries each way to add `more` of the `nodes` to `chosen`. Returns whether any resulting set

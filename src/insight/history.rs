@@ -3,31 +3,22 @@
 //! The session passes in every view and event, and the history is attached to each view. All lists
 //! are bounded, and unobserved periods are left empty.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::diagnose::explain;
 use super::evidence::Evidence;
+use super::outages::OutageTracker;
 use super::verdict::{Verdict, as_running, verdict};
 use crate::model::journal::JournalPart;
 use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, EarlierEvent, Interruption, JournalHistory, Latency,
-    OutagePhases, PastFault, PastLeader, PeakLag, RunState, TimelineSample,
+    PastFault, PastLeader, PeakLag, RunState, TimelineSample, VerdictKind,
 };
-use crate::raft::{EventKind, Index, NodeId};
+use crate::raft::{EventKind, NodeId};
 
 const LEADERS_MAX: usize = 64;
 
-const INTERRUPTIONS_MAX: usize = 16;
-
-const MARKS_MAX: usize = 64;
-
-/// A commit's time is recorded only if nothing was committed for this long before it.
-const COMMIT_GAP_US: u64 = 100_000;
-
-/// The shortest write pause that is recorded as an outage. Even a healthy new leader can take this
-/// long to commit its first entry.
-const OUTAGE_MIN_US: u64 = 50_000;
+const INTERRUPTIONS_MAX: usize = 64;
 
 /// The cluster time covered by one timeline sample.
 const SAMPLE_INTERVAL_US: u64 = 1_000_000;
@@ -47,59 +38,61 @@ const EVENTS_MAX: usize = 2_000;
 /// Identical fault events within this interval count as one fault that reached several nodes.
 const DUPLICATE_WINDOW_US: u64 = 1_000_000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Mark {
-    Campaigned,
-    Elected,
-    /// A commit after at least `COMMIT_GAP_US` without any commits.
-    Committed,
-}
-
 /// Accumulates the history of a cluster during a session.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HistoryTracker {
     past: Arc<ClusterHistory>,
-    marks: VecDeque<(u64, Mark)>,
-    committed_us: u64,
+    outages: OutageTracker,
+    /// When each node last changed its run state, if that was after the previous view.
+    run_state_changes: BTreeMap<NodeId, u64>,
+    previous_view_us: u64,
+    keeps_all: bool,
 }
 
-fn push_bounded<T>(list: &mut Vec<T>, item: T, max: usize) {
-    if list.len() == max {
-        list.remove(0);
-    }
-    list.push(item);
+fn keep_newest<T>(list: &mut Vec<T>, max: usize) {
+    list.drain(..list.len().saturating_sub(max));
 }
 
 impl HistoryTracker {
-    /// Records the times of election and commit events.
+    /// Creates a tracker that keeps all leaders, outages and faults, since a recording is bounded.
+    pub(crate) fn for_replay() -> Self {
+        Self { keeps_all: true, ..Self::default() }
+    }
+
+    /// Records the times of elections, commits and crashes.
     pub(crate) fn record_event(&mut self, event: &ClusterEvent) {
-        let ClusterEventKind::Node { event: raft_event, .. } = &event.kind else { return };
-        let mark = match raft_event.kind {
-            EventKind::BecamePreCandidate { .. } | EventKind::BecameCandidate => Mark::Campaigned,
-            EventKind::BecameLeader => Mark::Elected,
-            EventKind::Committed { .. } => {
-                let before_us = std::mem::replace(&mut self.committed_us, event.at_us);
-                let is_elected = self.marks.back().is_some_and(|(_, mark)| *mark == Mark::Elected);
-                if !is_elected && event.at_us < before_us.saturating_add(COMMIT_GAP_US) {
-                    return;
+        self.outages.record_event(event);
+        match &event.kind {
+            ClusterEventKind::Node { node, event: won } if won.kind == EventKind::BecameLeader => {
+                let led = PastLeader { term: won.term, leader: *node, since_us: event.at_us };
+                let leaders = &mut Arc::make_mut(&mut self.past).leaders;
+                match leaders.binary_search_by_key(&led.term, |known| known.term) {
+                    Ok(position) => leaders[position] = led,
+                    Err(position) => leaders.insert(position, led),
                 }
-                Mark::Committed
             }
-            _ => return,
-        };
-        if self.marks.len() == MARKS_MAX {
-            self.marks.pop_front();
+            ClusterEventKind::RunState { node, .. } => {
+                self.run_state_changes.insert(*node, event.at_us);
+            }
+            _ => {}
         }
-        self.marks.push_back((event.at_us, mark));
     }
 
     /// Records a view and attaches the history to it. Returns the outage that just ended, if any.
-    pub(crate) fn record_view(&mut self, view: &mut ClusterView) -> Option<OutagePhases> {
+    pub(crate) fn record_view(&mut self, view: &mut ClusterView) -> Option<Interruption> {
+        // Outages store views, which must not retain earlier ones.
+        view.history = Arc::default();
         self.record_leader(view);
         self.record_lags(view);
-        let ended = self.record_writes(view);
         self.record_sample(view);
         self.record_faults(view);
+        let past = Arc::make_mut(&mut self.past);
+        let ended = self.outages.record_view(&as_running(view), past);
+        if !self.keeps_all {
+            keep_newest(&mut past.leaders, LEADERS_MAX);
+            keep_newest(&mut past.interruptions, INTERRUPTIONS_MAX);
+            keep_newest(&mut past.faults, FAULTS_MAX);
+        }
         view.history = Arc::clone(&self.past);
         ended
     }
@@ -108,7 +101,7 @@ impl HistoryTracker {
         let Some((leader, term)) = view.leader().and_then(|leader| Some((leader.id, leader.term?))) else { return };
         if self.past.leaders.last().is_none_or(|last| last.term < term) {
             let led = PastLeader { term, leader, since_us: view.now_us };
-            push_bounded(&mut Arc::make_mut(&mut self.past).leaders, led, LEADERS_MAX);
+            Arc::make_mut(&mut self.past).leaders.push(led);
         }
     }
 
@@ -130,67 +123,6 @@ impl HistoryTracker {
         }
     }
 
-    fn record_writes(&mut self, view: &ClusterView) -> Option<OutagePhases> {
-        let is_open = self.past.interruptions.last().is_some_and(|last| last.ended_us.is_none());
-        match verdict(view) {
-            // Neither a stopped clock nor the time before the first leader counts as an outage.
-            _ if view.stopped || self.past.leaders.is_empty() => {}
-            Verdict::Unknown { .. } => {}
-            Verdict::Idle | Verdict::Ok { .. } => {
-                if is_open {
-                    return self.close(view.now_us);
-                }
-            }
-            Verdict::Slow { .. } | Verdict::Stalled { .. } if is_open => self.update_outage_cause(view),
-            // The time before the cluster's first commit is not an outage.
-            Verdict::Slow { .. } | Verdict::Stalled { .. } if !has_committed(view) => {}
-            status @ (Verdict::Slow { .. } | Verdict::Stalled { .. }) => {
-                let began_us = view.now_us.saturating_sub(status.for_us().unwrap_or(0));
-                let opened = Interruption {
-                    began_us,
-                    noticed_us: None,
-                    elected_us: None,
-                    ended_us: None,
-                    view: without_history(view),
-                };
-                push_bounded(&mut Arc::make_mut(&mut self.past).interruptions, opened, INTERRUPTIONS_MAX);
-            }
-        }
-        None
-    }
-
-    /// Each outage stores a cluster view that explains it. Replaces the view of the current outage
-    /// if `view` shows a lasting cause and the stored view does not.
-    fn update_outage_cause(&mut self, view: &ClusterView) {
-        let has_cause =
-            |view: &ClusterView| explain(view).is_some_and(|explanation| !explanation.reason.is_transient());
-        if self.past.interruptions.last().is_some_and(|open| !has_cause(&open.view)) && has_cause(view) {
-            let interruptions = &mut Arc::make_mut(&mut self.past).interruptions;
-            if let Some(open) = interruptions.last_mut() {
-                open.view = without_history(view);
-            }
-        }
-    }
-
-    fn close(&mut self, now_us: u64) -> Option<OutagePhases> {
-        let marks = &self.marks;
-        let open = Arc::make_mut(&mut self.past).interruptions.last_mut()?;
-        let since = |from_us: u64, wanted: Mark| {
-            let found = marks.iter().filter(move |(at_us, mark)| *at_us >= from_us && *mark == wanted);
-            found.map(|(at_us, _)| *at_us)
-        };
-        open.noticed_us = since(open.began_us, Mark::Campaigned).next();
-        open.elected_us = since(open.began_us, Mark::Elected).next_back();
-        let from_us = open.elected_us.unwrap_or(open.began_us);
-        open.ended_us = Some(since(from_us, Mark::Committed).next().unwrap_or(now_us));
-        let outage = open.outage(now_us);
-        if outage.duration_us < OUTAGE_MIN_US {
-            Arc::make_mut(&mut self.past).interruptions.pop();
-            return None;
-        }
-        Some(outage)
-    }
-
     fn record_sample(&mut self, view: &ClusterView) {
         let now = sample(&as_running(view));
         let past = Arc::make_mut(&mut self.past);
@@ -210,16 +142,20 @@ impl HistoryTracker {
 
     /// Records when each injected fault and each node outage begins and ends.
     fn record_faults(&mut self, view: &ClusterView) {
-        let texts = view.faults.iter().map(|fault| fault.text.clone());
+        let changes = std::mem::take(&mut self.run_state_changes);
+        let since_previous = std::mem::replace(&mut self.previous_view_us, view.now_us)..=view.now_us;
+        let texts = view.faults.iter().map(|fault| (fault.text.clone(), Some(fault.since_us)));
         let gone = view.nodes.iter().filter_map(|node| match node.run_state {
             RunState::Crashed { .. }
             | RunState::Halted { .. }
             | RunState::Paused
             | RunState::Sealed
-            | RunState::Unreachable { .. } => Some(format!("{} {}", node.id, node.run_state.name())),
+            | RunState::Unreachable { .. } => {
+                Some((format!("{} {}", node.id, node.run_state.name()), changes.get(&node.id).copied()))
+            }
             RunState::Connecting | RunState::Starting | RunState::Running => None,
         });
-        let now: Vec<_> = texts.chain(gone).collect();
+        let (now, starts): (Vec<_>, Vec<_>) = texts.chain(gone).unzip();
         let is_open = |fault: &&PastFault| fault.ended_us.is_none();
         let open: Vec<_> = self.past.faults.iter().filter(is_open).map(|fault| fault.text.clone()).collect();
         if now.iter().all(|text| open.contains(text)) && open.iter().all(|text| now.contains(text)) {
@@ -229,8 +165,9 @@ impl HistoryTracker {
         for fault in faults.iter_mut().filter(|fault| fault.ended_us.is_none() && !now.contains(&fault.text)) {
             fault.ended_us = Some(view.now_us);
         }
-        for text in now.into_iter().filter(|text| !open.contains(text)) {
-            push_bounded(faults, PastFault { text, began_us: view.now_us, ended_us: None }, FAULTS_MAX);
+        for (text, start_us) in now.into_iter().zip(starts).filter(|(text, _)| !open.contains(text)) {
+            let began_us = start_us.filter(|us| since_previous.contains(us)).unwrap_or(view.now_us);
+            faults.push(PastFault { text, began_us, ended_us: None });
         }
     }
 
@@ -268,14 +205,43 @@ impl HistoryTracker {
     }
 }
 
-/// Whether any node has committed anything since it started.
-fn has_committed(view: &ClusterView) -> bool {
-    view.nodes.iter().any(|node| node.commit > Some(Index::ZERO))
-}
-
-/// Clones a view without its history, so that saved views do not retain earlier ones.
-fn without_history(view: &ClusterView) -> Arc<ClusterView> {
-    Arc::new(ClusterView { history: Arc::default(), ..view.clone() })
+/// Returns the term, leader and write status from `from_us` to `to_us`. `sample` covers that time,
+/// but holds the worst status of a whole second, so the times of elections and outages correct it.
+pub(crate) fn state_during(view: &ClusterView, sample: TimelineSample, from_us: u64, to_us: u64) -> TimelineSample {
+    let past = &view.history;
+    let at_us = from_us.midpoint(to_us);
+    let is_dropped = (past.leaders.len() >= LEADERS_MAX && at_us < past.leaders[0].since_us)
+        || (past.interruptions.len() >= INTERRUPTIONS_MAX && at_us < past.interruptions[0].began_us);
+    if is_dropped || sample.writes == VerdictKind::Unknown {
+        return sample;
+    }
+    let (earlier, later) = past.leaders.split_at(past.leaders.partition_point(|led| led.since_us <= at_us));
+    let Some(led) = earlier.last() else {
+        let Some(first) = later.first() else { return sample };
+        return TimelineSample { leader: None, term: sample.term.filter(|term| *term < first.term), ..sample };
+    };
+    let outage = past.interruptions.iter().rfind(|outage| {
+        let ended_us = outage.ended_us.unwrap_or(u64::MAX);
+        // An outage that is shorter than the period must not disappear.
+        let is_brief = ended_us.saturating_sub(outage.began_us) <= to_us.saturating_sub(from_us);
+        (outage.began_us..ended_us).contains(&at_us) || (is_brief && (from_us..to_us).contains(&outage.began_us))
+    });
+    let is_replaced = outage.is_some_and(|outage| {
+        let is_during = |next: &PastLeader| outage.ended_us.is_none_or(|us| next.since_us <= us);
+        later.first().map_or(outage.ended_us.is_none() && view.known_leader().is_none(), is_during)
+    });
+    let has_committed = view.nodes.iter().any(|node| node.commit.is_some_and(|commit| commit.0 > 0));
+    let writes = match outage {
+        Some(_) => sample.writes.max(VerdictKind::Slow),
+        None if sample.writes <= VerdictKind::Idle || !has_committed => sample.writes,
+        None if sample.per_second.is_some_and(|per_second| per_second > 0.0) => VerdictKind::Ok,
+        None => VerdictKind::Idle,
+    };
+    // The leader of a newer term may be one that this console cannot reach.
+    if later.is_empty() && sample.term > Some(led.term) {
+        return TimelineSample { writes, leader: None, ..sample };
+    }
+    TimelineSample { writes, term: Some(led.term), leader: (!is_replaced).then_some(led.leader), ..sample }
 }
 
 impl Evidence<'_> {

@@ -10,6 +10,7 @@ pub mod group_list;
 mod history;
 pub mod logs;
 mod maintenance;
+mod outages;
 mod problem_tracker;
 pub mod report;
 #[cfg(test)]
@@ -26,16 +27,17 @@ pub use diagnose::reason::{NodeProblem, Reason, VoterSet};
 pub(crate) use diagnose::watch_time::{time_to_count_members, time_to_diagnose};
 pub use diagnose::{Explanation, diagnose_topic, explain};
 pub use evidence::{Presence, count_up, presence, spare_voters};
-pub(crate) use evidence::{is_known, is_up_by_peers, tolerated_failures};
+pub(crate) use evidence::{is_known, is_up_by_peers, quorum_margin, tolerated_failures};
 pub(crate) use forecast::forecast;
 pub(crate) use forecast::score::ForecastTracker;
 #[cfg(test)]
 pub(crate) use forecast::score::evaluate_forecast;
-pub(crate) use history::{HistoryTracker, recent_write_stats};
+pub(crate) use history::{HistoryTracker, recent_write_stats, state_during};
 pub(crate) use maintenance::{
     MaintenanceLimits, MaintenanceMetrics, describe_database, engine_warnings, maintenance_metrics, missing_sources,
     mixed_versions, too_few_voters,
 };
+pub(crate) use outages::outage_cause;
 pub(crate) use problem_tracker::ProblemTracker;
 pub(crate) use text::forecast::{
     brief_forecast, describe_expected_effect, describe_forecast, describe_forecast_result, describe_past_forecast,

@@ -116,6 +116,17 @@ impl fmt::Display for Verdict {
 /// Decides whether the cluster accepts writes.
 #[must_use]
 pub fn verdict(view: &ClusterView) -> Verdict {
+    // The nodes' timers restart with each leader, so take the duration from the outage. Only the
+    // nodes know the length of an outage that began before the session.
+    let outage = view.history.ongoing_outage().filter(|outage| outage.began_us > 0);
+    match (verdict_from_reports(view), outage.map(|outage| view.now_us.saturating_sub(outage.began_us))) {
+        (Verdict::Slow { .. }, Some(for_us)) => Verdict::Slow { for_us },
+        (Verdict::Stalled { for_us: Some(_) }, for_us @ Some(_)) => Verdict::Stalled { for_us },
+        (verdict, _) => verdict,
+    }
+}
+
+fn verdict_from_reports(view: &ClusterView) -> Verdict {
     let evidence = Evidence::of(view);
     let since_us = evidence.since_leader_us();
     if evidence.is_known_stopped() {
@@ -184,7 +195,7 @@ pub(crate) fn as_running(view: &ClusterView) -> Cow<'_, ClusterView> {
 #[must_use]
 pub fn is_electing(view: &ClusterView) -> bool {
     let evidence = Evidence::of(view);
-    let is_in_time = match verdict(view) {
+    let is_in_time = match verdict_from_reports(view) {
         Verdict::Slow { .. } => true,
         // In a cluster that the console started, it knows all faults. It can therefore predict that
         // an election will succeed, even if writes have already stalled.
@@ -280,7 +291,7 @@ impl Evidence<'_> {
 /// Returns how long writes have been unhealthy, from node reports or else from the session history.
 pub(crate) fn waiting_us(view: &ClusterView) -> Option<u64> {
     let status = verdict(view);
-    let open = view.history.interruptions.last().filter(|last| last.ended_us.is_none() && !status.is_healthy());
+    let open = view.history.ongoing_outage().filter(|_| !status.is_healthy());
     status.for_us().or_else(|| open.map(|open| view.now_us.saturating_sub(open.began_us)))
 }
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::native_report::RunState;
 use crate::raft::{Event, Index, MessageKind, NodeId};
+use crate::util::units::duration;
 
 /// A numbered and timestamped event in a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,7 +64,7 @@ pub enum ClusterEventKind {
         #[serde(rename = "what")]
         message: String,
     },
-    /// A write outage has ended. The session generates this event, not a node.
+    /// A write outage ended at the time of this event. The session generates this event, not a node.
     Outage(OutagePhases),
     /// A forecast was compared with the operation's outcome.
     Forecast {
@@ -96,20 +97,15 @@ pub struct OutagePhases {
     pub commit_us: Option<u64>,
 }
 
-/// Formats the outage, as in `1.83s = detect 1.41 + elect 0.21 + first commit 0.21`.
+/// Formats the outage, as in `450ms (detect 280ms, elect 120ms, first commit 50ms)`.
 impl fmt::Display for OutagePhases {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let rounded = |us: u64| (us + 5_000) / 10_000;
-        let seconds = |hundredths: u64| format!("{}.{:02}", hundredths / 100, hundredths % 100);
-        let all = rounded(self.duration_us);
-        write!(f, "{}s", seconds(all))?;
-        let (Some(detect_us), Some(elect_us), Some(_)) = (self.detect_us, self.elect_us, self.commit_us) else {
+        f.write_str(&duration(self.duration_us))?;
+        let [Some(detect), Some(elect), Some(commit)] =
+            [self.detect_us, self.elect_us, self.commit_us].map(|us| us.map(duration))
+        else {
             return Ok(());
         };
-        let detect = rounded(detect_us);
-        let elect = rounded(elect_us);
-        // Derive the last phase by subtraction, so that the rounded phases add up to the total.
-        let commit = all.saturating_sub(detect + elect);
-        write!(f, " = detect {} + elect {} + first commit {}", seconds(detect), seconds(elect), seconds(commit))
+        write!(f, " (detect {detect}, elect {elect}, first commit {commit})")
     }
 }

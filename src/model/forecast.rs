@@ -66,7 +66,8 @@ pub struct ObservedOutcome {
     pub leader: Option<(NodeId, Term)>,
     /// Whether the cluster could commit entries at the end of the observation.
     pub commits: bool,
-    /// The time from the operation until writes resumed or the observation ended.
+    /// The length of the outage. If none was recorded, the time from the operation until writes
+    /// resumed or the observation ended.
     pub waited_us: u64,
 }
 
@@ -86,6 +87,8 @@ pub enum InconclusiveReason {
     NotObserved,
     /// The forecast made no definite prediction.
     Unsure,
+    /// The predicted election took place, but random timeouts let an unexpected node win it.
+    ChanceWinner(NodeId),
 }
 
 /// The result of comparing a forecast with the observed outcome.

@@ -112,7 +112,7 @@ pub struct EarlierEvent {
 pub struct PastLeader {
     pub term: Term,
     pub leader: NodeId,
-    /// The time at which the node was first seen as leader.
+    /// The time of the election, or else the time at which the node was first seen as leader.
     pub since_us: u64,
 }
 
@@ -145,6 +145,15 @@ pub struct ClusterHistory {
 }
 
 impl ClusterHistory {
+    pub(crate) fn ongoing_outage(&self) -> Option<&Interruption> {
+        self.interruptions.last().filter(|last| last.ended_us.is_none())
+    }
+
+    /// Returns the outages that were not over at `since_us`, oldest first.
+    pub(crate) fn outages_since(&self, since_us: u64) -> impl Iterator<Item = &Interruption> {
+        self.interruptions.iter().filter(move |outage| outage.ended_us.is_none_or(|us| us > since_us))
+    }
+
     /// Returns the history as it was known at `now_us`.
     pub(crate) fn until(&self, now_us: u64) -> Self {
         let is_over = |at_us: &u64| *at_us <= now_us;

@@ -62,6 +62,11 @@ pub enum Record {
     /// The `IndirectEvidence` for the nodes in the next `View` record. Serializing a view omits
     /// this data, so it is stored here and [`Block::records`] adds it back.
     Indirect(Vec<(NodeId, IndirectEvidence)>),
+    /// The user sent an operation, whose `Answer` may follow those of later operations.
+    Sent {
+        /// The operation as a sanitized command line.
+        line: String,
+    },
 }
 
 /// The dashboard's layout, recorded so that an export can reproduce it.

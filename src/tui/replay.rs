@@ -79,7 +79,7 @@ impl Replay {
         let mut state = State::new(Arc::default(), CAPABILITIES);
         state.session.set_grammar(grammar);
         state.events.keeps_all = true;
-        let mut history = HistoryTracker::default();
+        let mut history = HistoryTracker::for_replay();
         let mut layouts = Vec::new();
         let mut changes_ms = Vec::new();
         for recorded in recording.blocks.iter().flat_map(|block| block.records().unwrap_or_default()) {
@@ -193,15 +193,7 @@ impl Replay {
                 }
                 self.seek_to_ms(at_ms.saturating_add_signed(ms).clamp(first_ms, last_ms));
             }
-            Seek::At(us) => {
-                let blocks = &self.recording.blocks;
-                let block = blocks.partition_point(|block| block.last_us < us).min(blocks.len().saturating_sub(1));
-                self.open(block);
-                let is_played =
-                    |record: &TimedRecord| !matches!(&record.record, Record::View(view) if view.now_us > us);
-                self.played = self.records.iter().take_while(|record| is_played(record)).count();
-                self.sync_position();
-            }
+            Seek::At(us) => self.seek_to_cluster_time(us),
             Seek::First => self.seek_to_ms(first_ms),
             Seek::Last => self.seek_to_ms(last_ms),
             Seek::Play => {
@@ -226,6 +218,26 @@ impl Replay {
         self.seek_to_ms(to_ms.min(self.position.last_ms));
         self.position.is_playing = to_ms < self.position.last_ms;
         self.position.is_playing
+    }
+
+    /// Moves to the state after everything that is dated `at_us` or earlier.
+    fn seek_to_cluster_time(&mut self, at_us: u64) {
+        // Timestamps are displayed in whole milliseconds.
+        let until_us = (at_us - at_us % 1_000).saturating_add(999);
+        let blocks = &self.recording.blocks;
+        self.open(blocks.partition_point(|block| block.last_us <= until_us).min(blocks.len().saturating_sub(1)));
+        let is_later = |timed: &TimedRecord| matches!(&timed.record, Record::View(view) if view.now_us > until_us);
+        self.played = self.records.iter().position(is_later).unwrap_or(self.records.len());
+        // The effect of an event first appears in the view that follows it.
+        let shown_us = self.view().now_us;
+        let is_missing = |line: &EventLine| {
+            let is_relevant = !line.is_from_journal && (line.milestone.is_some() || line.at_us >= at_us);
+            is_relevant && shown_us < line.at_us && line.at_us <= until_us
+        };
+        if self.events.lines.iter().any(is_missing) {
+            self.played = self.records.len().min(self.played + 1);
+        }
+        self.sync_position();
     }
 
     fn seek_to_ms(&mut self, to_ms: u64) {
@@ -254,7 +266,7 @@ impl Replay {
             match recorded.record {
                 Record::Event(_) | Record::Answer { .. } => has_event = true,
                 Record::View(_) if std::mem::take(&mut has_event) => stops.push(index + 1),
-                Record::View(_) | Record::Layout(_) | Record::Indirect(_) => {}
+                Record::View(_) | Record::Layout(_) | Record::Indirect(_) | Record::Sent { .. } => {}
             }
         }
         stops
@@ -367,7 +379,7 @@ fn apply_record(state: &mut State, history: &mut HistoryTracker, record: Record)
             history.record_event(&event);
             update(state, UiEvent::Observed(Observation::Event(Arc::new(event))));
         }
-        Record::Layout(_) | Record::Indirect(_) => {}
+        Record::Layout(_) | Record::Indirect(_) | Record::Sent { .. } => {}
         Record::Answer { at_us, line, is_ok, is_milestone } => {
             let tone = if is_ok { Tone::Info } else { Tone::Bad };
             state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), line, tone, is_milestone));

@@ -127,7 +127,7 @@ pub(crate) fn run(arguments: &ExportArguments, out: &mut dyn Write) -> anyhow::R
         write(file, &asciicast(&mut canvas, replay(), arguments.size), out)?;
     }
     if let Some(file) = &arguments.script {
-        write(file, &script::script(recording.clone(), grammar), out)?;
+        write(file, &script::script(&recording, grammar), out)?;
     }
     Ok(Exit::Success)
 }

@@ -1,28 +1,25 @@
 //! Converts the operations in a recording to a script for `raft-tui --plain`.
 //!
-//! Elections can turn out differently when the script runs. It therefore says `leader` instead of
-//! naming a node, and waits for a leader wherever the recording had one. Timestamps, refused
-//! operations and unparsable lines become comments.
+//! Operations appear in the order in which they were sent. Elections can turn out differently when
+//! the script runs, so it transfers leadership to the recorded winner after each. Whatever a script
+//! cannot repeat is marked with a `# differs:` comment.
 
-use std::fmt::Write as _;
-
+use crate::cli::plain::TRY;
+use crate::insight;
 use crate::model::grammar::Grammar;
-use crate::model::{ClusterView, Operation, SimulationOperation, Target};
-use crate::recording::Recording;
-use crate::tui::elements::Tone;
-use crate::tui::replay::Replay;
-use crate::tui::seek::Seek;
+use crate::model::{ClusterView, Hosting, Operation, SimulationOperation, Target, impact};
+use crate::raft::{NodeId, Term};
+use crate::recording::{Record, Recording};
+use crate::util::text::sanitize_str;
 use crate::util::units::clock;
 
-/// Extracts the command from an event line such as `$ crash n3: n3 crashed`.
+/// Extracts the command from an answer such as `crash n3: n3 crashed`.
 fn extract_command(answer: &str, grammar: Grammar) -> Option<&str> {
-    let line = answer.strip_prefix("$ ")?;
-    line.match_indices(": ").filter_map(|(end, _)| line.get(..end)).find(|line| grammar.parse(line).is_ok())
+    answer.match_indices(": ").filter_map(|(end, _)| answer.get(..end)).find(|line| grammar.parse(line).is_ok())
 }
 
-/// Rewrites a command so that it does not depend on which node is the leader.
-fn generalize(line: &str, view: &ClusterView, grammar: Grammar) -> String {
-    let Ok(mut operation) = grammar.parse(line) else { return line.to_owned() };
+/// Rewrites an operation so that it still works if a transfer to the recorded leader fails.
+fn generalize(mut operation: Operation, view: &ClusterView) -> Operation {
     match &mut operation {
         Operation::Crash(node)
         | Operation::Pause(node)
@@ -31,51 +28,178 @@ fn generalize(line: &str, view: &ClusterView, grammar: Grammar) -> String {
         | Operation::FailDisk(node)
         | Operation::SlowDisk { node, .. }
         | Operation::SkewClock { node, .. }
-            if view.leader().is_some_and(|leader| *node == Target::Node(leader.id)) =>
+            if working_leader(view).is_some_and(|(leader, _)| *node == Target::Node(leader)) =>
         {
             *node = Target::Leader;
         }
-        // When the script is replayed, a different node may be the one that is stopped. Only one
-        // node is stopped, so targeting all nodes has the same effect.
+        // Only one node is stopped, so targeting all nodes has the same effect.
         Operation::Restart(node) | Operation::Unpause(node)
             if view.nodes.iter().filter(|node| !node.is_running()).count() == 1 =>
         {
             *node = Target::All;
         }
-        _ => return line.to_owned(),
+        _ => {}
     }
-    grammar.print(&operation)
+    operation
+}
+
+fn working_leader(view: &ClusterView) -> Option<(NodeId, Option<Term>)> {
+    view.known_leader().filter(|_| insight::verdict(&insight::as_running(view)).is_healthy())
+}
+
+const fn is_client(operation: &Operation) -> bool {
+    matches!(operation, Operation::Submit { .. } | Operation::Read { .. })
+}
+
+/// An operation that is in the script, but whose answer has not been read yet.
+struct Unanswered {
+    command: String,
+    operation: Operation,
+    /// The operation's index in `Script::lines`.
+    line: usize,
+    /// Whether a later operation was sent before the answer.
+    is_overtaken: bool,
+}
+
+struct Script {
+    grammar: Grammar,
+    lines: Vec<String>,
+    view: Box<ClusterView>,
+    /// The last leader under which writes worked since the previous operation.
+    leader: Option<(NodeId, Option<Term>)>,
+    /// The leader that the script has established so far.
+    established: Option<(NodeId, Option<Term>)>,
+    /// Whether all nodes had the same log in the last view since the previous operation.
+    is_converged: bool,
+    unanswered: Vec<Unanswered>,
+}
+
+impl Script {
+    fn read(&mut self, record: Record) {
+        match record {
+            Record::View(view) => {
+                if self.lines.is_empty() && !view.nodes.is_empty() {
+                    self.lines = preamble(&view);
+                }
+                self.leader = working_leader(&view).or(self.leader);
+                let last = view.leader().and_then(|leader| leader.last);
+                self.is_converged = last.is_some()
+                    && view.faults.is_empty()
+                    && view.load.is_none()
+                    && view.nodes.iter().all(|node| node.is_running() && node.last == last);
+                self.view = view;
+            }
+            Record::Sent { line } => self.send(&sanitize_str(&line)),
+            Record::Answer { line, is_ok, .. } => self.answer(&sanitize_str(line.trim_start_matches("$ ")), is_ok),
+            _ => {}
+        }
+    }
+
+    /// Adds the commands that bring the cluster to the state that the session had reached.
+    fn catch_up(&mut self) {
+        let is_converged = std::mem::take(&mut self.is_converged);
+        let Some(leader) = self.leader.take() else { return };
+        if self.established.replace(leader) != Some(leader) {
+            self.lines.push(if is_converged { "wait converged" } else { "wait leader" }.to_owned());
+            self.lines.push(format!("{TRY}{}", self.grammar.print(&Operation::Transfer(Some(leader.0)))));
+        } else if !is_converged {
+            return;
+        }
+        self.lines.push(if is_converged { "wait converged" } else { "wait leader" }.to_owned());
+    }
+
+    fn send(&mut self, command: &str) {
+        let Ok(operation) = self.grammar.parse(command) else { return };
+        let omitted = |reason: &str| format!("# differs: `{command}` is left out, because {reason}");
+        let text = match &operation {
+            Operation::Quit | Operation::Arm { .. } | Operation::Disarm => format!("# {command}"),
+            Operation::Stop | Operation::Resume | Operation::Simulation(SimulationOperation::Step) => {
+                omitted("a script needs a running clock")
+            }
+            Operation::Simulation(_) => omitted("it needs a simulated cluster"),
+            _ => {
+                self.catch_up();
+                for earlier in &mut self.unanswered {
+                    earlier.is_overtaken = true;
+                }
+                self.lines.push(format!("# {}", clock(self.view.now_us)));
+                if matches!(operation, Operation::Load { duration_us: None, .. }) {
+                    self.lines.push("# differs: the load runs for a shorter time, so it writes less".to_owned());
+                }
+                self.grammar.print(&generalize(operation.clone(), &self.view))
+            }
+        };
+        let line = self.lines.len();
+        self.unanswered.push(Unanswered { command: command.to_owned(), operation, line, is_overtaken: false });
+        self.lines.push(text);
+    }
+
+    fn answer(&mut self, answer: &str, is_ok: bool) {
+        let is_answered =
+            |sent: &Unanswered| answer.strip_prefix(&sent.command).is_some_and(|rest| rest.starts_with(": "));
+        // Drills and earlier releases record only the answers.
+        let was_sent = self.unanswered.iter().any(is_answered);
+        if !was_sent && let Some(command) = extract_command(answer, self.grammar) {
+            self.send(command);
+        }
+        let Some(position) = self.unanswered.iter().position(is_answered) else {
+            return self.lines.push(format!("# differs: `{answer}` is left out, because it is masked or incomplete"));
+        };
+        let sent = self.unanswered.remove(position);
+        if is_ok && impact::is_fault(&sent.operation) {
+            // Views from before the fault took effect do not show that the leader survived it.
+            self.leader = None;
+        }
+        let line = &mut self.lines[sent.line];
+        if !is_ok && !is_client(&sent.operation) {
+            *line = format!("# {answer}");
+        } else if !is_ok && !was_sent {
+            *line = format!("# differs: the recording does not show when this was sent: {answer}");
+        } else {
+            if !is_ok {
+                *line = format!("# failed in the session: {answer}\n{line}");
+            }
+            self.mark_overlap(&sent);
+        }
+    }
+
+    fn mark_overlap(&mut self, sent: &Unanswered) {
+        if sent.is_overtaken {
+            self.lines[sent.line].insert_str(0, "# differs: the session went on without waiting for this answer\n");
+        }
+    }
+}
+
+fn preamble(view: &ClusterView) -> Vec<String> {
+    let processes = if view.session.hosting == Hosting::Processes { " --processes" } else { "" };
+    let mut lines = vec![
+        format!("# raft-tui --nodes {} --seed {}{processes} --plain < THIS FILE", view.nodes.len(), view.seed),
+        "# Transfers restore the recorded leaders, so terms and log indexes can be higher.".to_owned(),
+        "# Idle time and the writes of other clients, such as those of a drill, are left out.".to_owned(),
+    ];
+    if view.session.hosting == Hosting::Attached || view.is_polled() {
+        lines.push("# differs: the script starts new raft-tui nodes, without the recorded cluster's data".to_owned());
+    }
+    lines
 }
 
 /// Renders the script.
-pub(crate) fn script(recording: Recording, grammar: Grammar) -> String {
-    let mut replay = Replay::from_recording(recording, grammar);
-    let lines: Vec<_> = replay.events().lines.iter().filter(|line| line.text.starts_with("$ ")).cloned().collect();
-    let nodes = replay.view().nodes.len();
-    let mut script = format!("# raft-tui --nodes {nodes} --plain < THIS FILE\n");
-    let mut is_stopped = false;
-    for line in lines {
-        // Seek to just before the command ran.
-        replay.seek(Seek::At(line.at_us.saturating_sub(1)));
-        let view = replay.view();
-        let at = clock(line.at_us);
-        // Writing to a string cannot fail.
-        let _ = match extract_command(&line.text, grammar).filter(|_| line.tone != Tone::Bad) {
-            Some(command) => {
-                // If there was a leader when the command ran, make the script wait for one. Skip
-                // this while the clock is stopped, because `wait` would be refused.
-                if view.leader().is_some() && !is_stopped {
-                    script.push_str("wait leader\n");
-                }
-                is_stopped = match grammar.parse(command) {
-                    Ok(Operation::Stop | Operation::Simulation(SimulationOperation::Step)) => true,
-                    Ok(Operation::Resume) => false,
-                    _ => is_stopped,
-                };
-                writeln!(script, "# {at}\n{}", generalize(command, &view, grammar))
-            }
-            None => writeln!(script, "# {at} {}", line.text),
-        };
+pub(crate) fn script(recording: &Recording, grammar: Grammar) -> String {
+    let mut script = Script {
+        grammar,
+        lines: Vec::new(),
+        view: Box::default(),
+        leader: None,
+        established: None,
+        is_converged: false,
+        unanswered: Vec::new(),
+    };
+    for timed in recording.blocks.iter().flat_map(|block| block.records().unwrap_or_default()) {
+        script.read(timed.record);
     }
-    script
+    script.catch_up();
+    for sent in std::mem::take(&mut script.unanswered) {
+        script.mark_overlap(&sent);
+    }
+    script.lines.join("\n") + "\n"
 }

@@ -160,7 +160,7 @@ fn log_rows(view: &ClusterView, strings: &mut StringTable) -> (Vec<u64>, Vec<usi
 fn cluster_frame(view: &ClusterView, strings: &mut StringTable) -> ClusterFrame {
     let ids = || view.nodes.iter().map(|node| node.id);
     let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
-    let cut = pairs.filter(|(from, to)| from != to && view.is_cut(*from, *to));
+    let cut = pairs.filter(|(from, to)| from != to && insight::link(view, *from, *to).reachability.is_blocked());
     ClusterFrame {
         headline: strings.intern(insight::summary(&insight::as_running(view))),
         logs: log_rows(view, strings),

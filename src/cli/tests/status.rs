@@ -244,9 +244,9 @@ fn check_is_critical_when_stalled_and_unknown_when_unreachable() {
     let verdict = run_check(&leader_without_contact(), |_| {});
     assert_eq!(verdict.exit, Exit::Critical);
     assert!(
-        verdict
-            .line
-            .contains("writes stalled for 5.0s: n3 leads but reaches 1 of 3 needed: n1 n2 n4 n5 silent for 5.0s"),
+        verdict.line.contains(
+            "writes stalled for 5.0s: leader n3 reaches only 1 node and needs 3: n1 n2 n4 n5 silent for 5.0s"
+        ),
         "{}",
         verdict.line
     );

@@ -183,7 +183,7 @@ fn step_advice(step: &StepReport, timeout_us: u64) -> Vec<Advice> {
 
 fn outage_advice(step: &StepReport, outage: &Outage, timeout_us: u64) -> Option<Advice> {
     let total_us = outage.detect_us + outage.elect_us + outage.first_commit_us;
-    let total = duration(total_us);
+    let total = duration(step.outage_us().unwrap_or(total_us));
     if outage.terms > 1 {
         let evidence = format!("`{}`: electing a leader took {} terms", step.note, outage.terms);
         let action = "raise --election-timeout: its random range must be much larger than the network latency";
@@ -202,9 +202,9 @@ fn outage_advice(step: &StepReport, outage: &Outage, timeout_us: u64) -> Option<
         ));
     }
     (outage.detect_us > total_us / 2 && timeout_us > LONG_ELECTION_TIMEOUT_US).then(|| {
-        let detect = duration(outage.detect_us);
+        let detect = duration(step.write_outage.and_then(|outage| outage.detect_us).unwrap_or(outage.detect_us));
         let evidence =
-            format!("`{}`: there was no leader for {total}, including {detect} before an election started", step.note);
+            format!("`{}`: nothing was written for {total}, including {detect} before an election started", step.note);
         let action = format!("lower --election-timeout (currently {}) if network latency is low", duration(timeout_us));
         advice("slow-detection", evidence, action)
     })

@@ -2,10 +2,11 @@
 
 use std::fmt::Write as _;
 
-use super::document::{Document, ListItem, Span, code, escape_html, plain, prose, spans};
+use super::document::{Document, ListItem, Span, escape_html, plain, prose, spans};
 use super::verdict::DrillVerdict;
-use super::{DrillReport, ForecastResult, Outage, StepReport, SuiteReport, chart, text};
+use super::{DrillReport, ForecastResult, StepReport, SuiteReport, chart, text};
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
+use crate::model::OutagePhases;
 use crate::util::units::{counted, duration, grouped, or_dash};
 
 /// The style sheet shared by drill reports and exported recordings.
@@ -15,8 +16,8 @@ pub(crate) const STYLE: &str = include_str!("page.css");
 
 fn conditions(results: &[ConditionResult]) -> impl Iterator<Item = ListItem> {
     results.iter().map(|result| {
-        let observed = Span::Muted(spans!["was ", plain(&result.observed)]);
-        ListItem::checked(result.status, spans![code(&result.condition), " ", observed])
+        let [name, observed] = text::condition(result);
+        ListItem::checked(result.status, spans![name, ": ", Span::Muted(vec![observed])])
     })
 }
 
@@ -54,18 +55,17 @@ fn stats(report: &DrillReport) -> String {
     html + "</dl>\n"
 }
 
-fn outage_bar(outage: &Outage) -> String {
-    let Outage { detect_us, elect_us, first_commit_us, .. } = outage;
-    let parts = [("detect", detect_us), ("elect", elect_us), ("first commit", first_commit_us)];
+fn outage_bar(outage: OutagePhases) -> Option<String> {
+    let parts = [("detect", outage.detect_us?), ("elect", outage.elect_us?), ("first commit", outage.commit_us?)];
     let mut page = String::from("<div class=\"parts\" aria-hidden=\"true\">");
     for (_, us) in parts {
         let _ = write!(page, "<span style=\"flex-grow:{us}\"></span>");
     }
     page.push_str("</div>\n<p class=\"key\">");
     for (name, us) in parts {
-        let _ = write!(page, "<span><i></i>{name} {}</span>", duration(*us));
+        let _ = write!(page, "<span><i></i>{name} {}</span>", duration(us));
     }
-    page + "</p>\n"
+    Some(page + "</p>\n")
 }
 
 fn step(page: &mut Document, step: &StepReport) {
@@ -88,12 +88,13 @@ fn step(page: &mut Document, step: &StepReport) {
         let actual = Span::Muted(spans![prose(&forecast.actual)]);
         items.push(ListItem::checked(status, spans!["Forecast: ", prose(&forecast.expected), " ", actual]));
     }
+    items.extend(text::outage(step).map(|outage| ListItem::new(spans!["Outage: ", plain(&outage)])));
     items.extend(text::observations(step));
 
     let mut body = Document::default();
     body.styled("quiet", text::faults(step));
-    if let Some(outage) = &step.outage {
-        body.html(outage_bar(outage));
+    if let Some(bar) = step.write_outage.and_then(outage_bar) {
+        body.html(bar);
     }
     body.list(items);
     page.section(spans![Span::Verdict(step.verdict), " ", plain(&step.note)], body);

@@ -8,8 +8,10 @@ use crate::util::units::{duration, or_dash};
 
 fn conditions(page: &mut Document, title: &'static str, results: &[ConditionResult]) {
     if !results.is_empty() {
-        let row =
-            |result: &ConditionResult| spans![code(&result.condition), result.status.label(), plain(&result.observed)];
+        let row = |result: &ConditionResult| {
+            let [name, observed] = text::condition(result);
+            spans![name, result.status.label(), observed]
+        };
         page.table(&[title, "", "observed"], results.iter().map(row));
     }
 }
@@ -26,10 +28,7 @@ fn step(page: &mut Document, number: usize, step: &StepReport) {
         let label = if proof.verified { "Proved" } else { text::NOT_VERIFIED };
         items.push(spans![label, ": ", plain(&proof.evidence)]);
     }
-    items.push(match &step.outage {
-        Some(outage) => spans!["Outage: ", literal(text::outage(outage))],
-        None => spans!["Longest time without a write: ", literal(or_dash(step.longest_outage_us.map(duration)))],
-    });
+    items.push(spans!["Outage: ", literal(or_dash(text::outage(step)))]);
     items.push(spans!["Elections: ", literal(step.elections)]);
 
     let mut body = Document::default();

@@ -20,6 +20,7 @@ use super::verify::ledger::{ClientTotals, LoadCurve};
 use super::verify::proof::FaultProof;
 use super::verify::watch::{ConditionResult, ConditionStatus};
 use crate::insight::report::VERSION;
+use crate::model::OutagePhases;
 use verdict::DrillVerdict;
 
 /// The results of one or more drills.
@@ -131,7 +132,9 @@ pub(crate) struct StepReport {
     pub after: Vec<ConditionResult>,
     /// The longest time without an acknowledged write, or `None` if the drill has no clients.
     pub longest_outage_us: Option<u64>,
-    /// The phases of the outage, if a new leader was elected.
+    /// The step's longest outage, as the dashboard, `why outage` and the exports show it.
+    pub write_outage: Option<OutagePhases>,
+    /// The phases up to the clients' first write, if a new leader was elected.
     pub outage: Option<Outage>,
     /// The number of new terms during the step.
     pub elections: u64,
@@ -142,6 +145,22 @@ pub(crate) struct StepReport {
     /// A summary of the cluster's state during the longest write stall, or `None` if writes never
     /// stalled.
     pub worst: Option<String>,
+}
+
+/// How much longer than an outage clients normally wait, because of their write and retry intervals.
+const CLIENT_RETRY_US: u64 = 200_000;
+
+impl StepReport {
+    /// Returns the clients' longest time without a write, unless the outage accounts for it.
+    fn client_gap_us(&self) -> Option<u64> {
+        let is_longer = |us: &u64| self.write_outage.is_none_or(|outage| *us > outage.duration_us + CLIENT_RETRY_US);
+        self.longest_outage_us.filter(is_longer)
+    }
+
+    /// Returns the longest time without a write.
+    fn outage_us(&self) -> Option<u64> {
+        self.client_gap_us().or(self.write_outage.map(|outage| outage.duration_us))
+    }
 }
 
 /// The range of a metric during a fault, in microseconds, parts per million, bytes or a count.
@@ -314,7 +333,7 @@ impl DrillReport {
     }
 
     fn longest_outage_us(&self) -> Option<u64> {
-        self.steps.iter().filter_map(|step| step.longest_outage_us).max()
+        self.steps.iter().filter_map(StepReport::outage_us).max()
     }
 
     /// Returns the steady-state results worth showing, each paired with its title.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::document::{Document, ListItem, Span, code, literal, plain, prose, spans};
 use super::verdict::DrillVerdict;
-use super::{AlertReport, DrillReport, ForecastScore, GuessReport, Outage, SafetyCoverage, StepReport, SuiteReport};
+use super::{AlertReport, DrillReport, ForecastScore, GuessReport, SafetyCoverage, StepReport, SuiteReport};
 use crate::drill::verify::ledger::ClientTotals;
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
 use crate::util::units::{counted, duration, grouped};
@@ -37,12 +37,23 @@ pub(super) fn timeline(report: &DrillReport) -> impl Iterator<Item = Vec<Span>> 
     report.timeline.iter().map(|event| spans![literal(duration(event.at_us)), plain(&event.text)])
 }
 
-/// Describes the phases of an outage in one line.
-pub(crate) fn outage(outage: &Outage) -> String {
-    let Outage { detect_us, elect_us, first_commit_us, .. } = outage;
-    let total = duration(detect_us + elect_us + first_commit_us);
-    let [detect, elect, commit] = [*detect_us, *elect_us, *first_commit_us].map(duration);
-    format!("{total} from the fault to the first write: detect {detect}, elect {elect}, first commit {commit}")
+/// Describes a step's outage in one line, or returns `None` if nothing was measured.
+pub(super) fn outage(step: &StepReport) -> Option<String> {
+    Some(match (step.write_outage, step.client_gap_us().map(duration)) {
+        (Some(outage), None) => format!("writes stopped {outage}"),
+        (Some(outage), Some(gap)) => {
+            format!("writes stopped {outage}; the drill's clients needed {gap} to write again")
+        }
+        (None, gap) => format!("longest time without a write: {}", gap?),
+    })
+}
+
+/// Returns the name of a condition and its observed value.
+pub(super) fn condition(result: &ConditionResult) -> [Span; 2] {
+    match &result.plain_words {
+        Some([condition, observed]) => [plain(condition), plain(observed)],
+        None => [code(&result.condition), plain(&result.observed)],
+    }
 }
 
 /// Describes whether monitoring detected the fault.
@@ -77,9 +88,10 @@ pub(crate) fn guess(guess: &GuessReport) -> String {
 }
 
 fn conditions(results: &[ConditionResult]) -> impl Iterator<Item = ListItem> {
-    results
-        .iter()
-        .map(|result| ListItem::checked(result.status, spans![code(&result.condition), ": ", plain(&result.observed)]))
+    results.iter().map(|result| {
+        let [name, observed] = condition(result);
+        ListItem::checked(result.status, spans![name, ": ", observed])
+    })
 }
 
 fn step(page: &mut Document, step: &StepReport) {
@@ -96,11 +108,7 @@ fn step(page: &mut Document, step: &StepReport) {
     for range in &step.metrics {
         items.push(ListItem::labeled("metric", &format!("{}: {}", range.metric, range.text)));
     }
-    if let Some(phases) = &step.outage {
-        items.push(ListItem::labeled("outage", &outage(phases)));
-    } else if let Some(us @ 1..) = step.longest_outage_us {
-        items.push(ListItem::labeled("outage", &format!("longest time without a write: {}", duration(us))));
-    }
+    items.extend(outage(step).map(|text| ListItem::labeled("outage", &text)));
     let title = format!("{} ({}, {})", step.note, step.faults.join("; "), duration(step.duration_us));
     page.section(spans![plain(&title)], Document::from_list(items));
 }

@@ -9,7 +9,7 @@ use crate::drill::verify::ledger::Ledger;
 use crate::drill::verify::proof;
 use crate::drill::verify::watch::{ConditionResult, ConditionWatch};
 use crate::insight;
-use crate::model::{ClusterEvent, ClusterEventKind, ClusterView};
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, OutagePhases};
 use crate::raft::{EventKind, NodeId, Term};
 
 #[derive(Debug, Default)]
@@ -120,6 +120,12 @@ impl StepStats {
         std::mem::take(&mut self.aborted_results)
     }
 
+    /// Returns the longest outage that the session has recorded since the step's faults.
+    pub(super) fn write_outage(&self, view: &ClusterView) -> Option<OutagePhases> {
+        let outages = view.history.outages_since(self.fault?.0);
+        outages.map(|outage| outage.outage(view.now_us)).max_by_key(|outage| outage.duration_us)
+    }
+
     /// Returns the phases of the outage that started at `at_us`, if a new leader was elected.
     pub(super) fn outage(&self, ledger: &Ledger, at_us: u64, terms: u64) -> Option<Outage> {
         let ((fault_us, _), elected_us) = self.fault.zip(self.elected_us)?;
@@ -164,7 +170,10 @@ impl StepStats {
                 },
             );
             let [lowest, highest, last] = range.map_or([None; 3], |range| range.map(Some));
-            MetricRange { metric: tracked.to_string(), lowest, highest, last, text: text + &baseline(tracked.metric) }
+            let is_total = tracked.metric == Metric::Writes && range.is_some();
+            let note = if is_total { " (totals per second, which hide shorter pauses)" } else { "" };
+            let text = text + &baseline(tracked.metric) + note;
+            MetricRange { metric: tracked.to_string(), lowest, highest, last, text }
         };
         std::mem::take(&mut self.metrics).into_iter().map(range).collect()
     }

@@ -63,7 +63,7 @@ impl BackgroundOperations {
             let status = if is_done { ConditionStatus::Held } else { ConditionStatus::Failed };
             let observed =
                 answer.map_or_else(|| "not finished in time".to_owned(), |answer| describe_response(&answer));
-            all.push(ConditionResult { condition: text.clone(), status, observed, after_us: None });
+            all.push(ConditionResult { condition: text.clone(), status, observed, after_us: None, plain_words: None });
         }
         all
     }
@@ -368,6 +368,7 @@ impl Runner<'_> {
             expect: Vec::new(),
             after: Vec::new(),
             longest_outage_us: (self.drill.clients > 0).then_some(metrics.outage_us),
+            write_outage: self.stats.write_outage(&view),
             outage: self.stats.outage(&self.clients.ledger(), at_us, terms.unwrap_or(0)),
             elections: terms.unwrap_or(0),
             forecasts: Vec::new(),

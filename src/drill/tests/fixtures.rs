@@ -9,6 +9,7 @@ use crate::drill::verify::evaluate::Value;
 use crate::drill::verify::ledger::{ClientTotals, LoadCurve, LoadSlot};
 use crate::drill::verify::proof::FaultProof;
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
+use crate::model::OutagePhases;
 
 /// Returns a load curve with a brief outage.
 fn slots() -> Vec<LoadSlot> {
@@ -21,7 +22,7 @@ fn slots() -> Vec<LoadSlot> {
 }
 
 pub(super) fn condition_result(condition: &str, status: ConditionStatus, seen: &str) -> ConditionResult {
-    ConditionResult { condition: condition.into(), status, observed: seen.into(), after_us: None }
+    ConditionResult { condition: condition.into(), status, observed: seen.into(), after_us: None, plain_words: None }
 }
 
 fn forecast(result: ForecastResult) -> StepForecast {
@@ -44,6 +45,12 @@ pub(super) fn step(verdict: DrillVerdict) -> StepReport {
         expect: vec![condition_result("leaders == 1 within 2s", status, "0 after 2.1s")],
         after: vec![condition_result("in_sync == all", ConditionStatus::Held, "3 after 800ms")],
         longest_outage_us: Some(700_000),
+        write_outage: Some(OutagePhases {
+            duration_us: 465_000,
+            detect_us: Some(400_000),
+            elect_us: Some(50_000),
+            commit_us: Some(15_000),
+        }),
         outage: Some(Outage { detect_us: 400_000, elect_us: 50_000, first_commit_us: 20_000, terms: 1 }),
         forecasts: vec![forecast(ForecastResult::Right)],
         metrics: vec![MetricRange {

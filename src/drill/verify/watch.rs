@@ -5,7 +5,7 @@
 use serde::Serialize;
 
 use super::evaluate::Sample;
-use crate::drill::spec::condition::{DrillCondition, TimeQualifier};
+use crate::drill::spec::condition::{Comparison, DrillCondition, Metric, Operand, Subject, TimeQualifier};
 use crate::util::units::duration;
 
 /// Whether a condition was met.
@@ -41,6 +41,9 @@ pub(crate) struct ConditionResult {
     /// How long it took to decide the condition, or `None` if it was still undecided when watching
     /// ended.
     pub after_us: Option<u64>,
+    /// What reports show in place of `condition` and `observed`, if those would mislead.
+    #[serde(skip)]
+    pub plain_words: Option<[String; 2]>,
 }
 
 /// The current state of a condition that is being watched.
@@ -134,7 +137,8 @@ impl ConditionWatch {
 
     /// Returns the current state for display.
     pub(crate) fn live(&self) -> LiveCondition {
-        let ConditionResult { condition, observed, .. } = self.result();
+        let ConditionResult { condition, observed, plain_words, .. } = self.result();
+        let [condition, observed] = plain_words.unwrap_or([condition, observed]);
         let status = self.decided.map(|(status, _)| status);
         let is_true = self.last.as_ref().is_some_and(|(_, holds)| *holds);
         LiveCondition { condition, status, is_true, observed }
@@ -159,6 +163,31 @@ impl ConditionWatch {
         if condition.timing == TimeQualifier::Within(u64::MAX) {
             condition.timing = TimeQualifier::AtEnd;
         }
-        ConditionResult { condition: condition.to_string(), status, observed, after_us }
+        ConditionResult {
+            condition: condition.to_string(),
+            status,
+            observed,
+            after_us,
+            plain_words: self.plain_words(),
+        }
+    }
+
+    /// Rewords the conditions that wait for the end of an outage. The time at which a sample met
+    /// them is left out, because it would read as another length of that outage.
+    fn plain_words(&self) -> Option<[String; 2]> {
+        let DrillCondition { metric, comparison, operand, timing, .. } = self.condition;
+        let TimeQualifier::Within(limit_us) = timing else { return None };
+        let (goal, verb) = match (metric, comparison, operand) {
+            (Metric::Leader, Comparison::NotEqual, Operand::Node(Subject::Target)) => ("a new leader", "took over"),
+            (Metric::Writes, Comparison::Greater, Operand::Number(0)) => ("successful writes", "per second"),
+            _ => return None,
+        };
+        let observed = match &self.last {
+            Some((value, true)) if self.has_held() => format!("{value} {verb}"),
+            Some((_, true)) => "too late".to_owned(),
+            Some((_, false)) => "none".to_owned(),
+            None => "unknown".to_owned(),
+        };
+        (limit_us < u64::MAX).then(|| [format!("{goal} within {}", duration(limit_us)), observed])
     }
 }

@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use super::explain;
 use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::Evidence;
+use crate::insight::outages::{is_transfer, outage_cause};
 use crate::insight::verdict::{Verdict, verdict};
 use crate::model::{ClusterEventKind, ClusterView, Hosting, OutagePhases};
 use crate::raft::event::StepDownReason;
-use crate::raft::{Cause, Event, EventKind, MessageKind, NodeId, Term};
+use crate::raft::{Event, EventKind, NodeId, Term};
 
 /// Leader changes older than this, in cluster time, are ignored.
 const RECENT_WINDOW_US: u64 = 120_000_000;
@@ -124,7 +125,11 @@ impl Evidence<'_> {
     pub(super) fn explain_interrupted(&self) -> Reason {
         let view = self.view;
         if let Some(last) = view.history.interruptions.last() {
-            return interrupted(last.outage(view.now_us), &last.view);
+            let mut outage = last.outage(view.now_us);
+            if let (None, status @ (Verdict::Slow { .. } | Verdict::Stalled { .. })) = (last.ended_us, verdict(view)) {
+                outage.duration_us = status.for_us().unwrap_or(outage.duration_us);
+            }
+            return Reason::Interrupted { outage, cause: Box::new(outage_cause(&view.history, last)) };
         }
         // The session records no outage until it has seen a leader, so the current stall may be
         // missing from `interruptions`.
@@ -226,8 +231,4 @@ fn interrupted(outage: OutagePhases, view: &ClusterView) -> Reason {
     let explanation =
         explain(view).map_or(Reason::NoLeader { not_reporting: Vec::new() }, |explanation| explanation.reason);
     Reason::Interrupted { outage, cause: Box::new(explanation) }
-}
-
-const fn is_transfer(event: &Event) -> bool {
-    matches!(event.cause, Cause::Message { kind: MessageKind::TimeoutNow, .. })
 }

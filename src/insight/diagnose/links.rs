@@ -6,7 +6,7 @@
 use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::{Evidence, age_us, is_confirmed_by_peers};
 use crate::insight::text::reason::describe_problems;
-use crate::model::{AlarmKind, ClusterView, LinkMeasurements, NodeView, ProbeLoss, RunState};
+use crate::model::{AlarmKind, ClusterView, Hosting, LinkMeasurements, NodeView, ProbeLoss, RunState};
 use crate::raft::{NodeId, Role};
 
 /// A link counts as closed if no probe arrives for this long, in cluster time. Probes are sent
@@ -23,18 +23,26 @@ const COUNTED_WITHIN_US: u64 = 11_000_000;
 /// A node counts as newly started until it has sent this many probes.
 const PROBES_MIN: u8 = 5;
 
-/// The measured state of a link in one direction.
+/// The state of a link in one direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reachability {
     /// There is no measurement, because a node is down, does not report or sends no probes.
     Unknown,
     /// Messages arrive, possibly with some loss.
     Open { lost: ProbeLoss },
+    /// An injected fault drops all messages, whatever the last probe showed.
+    Cut,
     /// No messages arrive.
     Closed {
         /// The cluster time since the last message arrived.
         for_us: u64,
     },
+}
+
+impl Reachability {
+    pub(crate) const fn is_blocked(self) -> bool {
+        matches!(self, Self::Cut | Self::Closed { .. })
+    }
 }
 
 /// The measurements of a directed link.
@@ -47,7 +55,7 @@ pub(crate) struct MeasuredLink {
     pub is_broken: bool,
 }
 
-/// Returns the measurements of the link from one node to another.
+/// Returns the state of the link from one node to another.
 pub(crate) fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink {
     let evidence = Evidence::of(view);
     let round_trip_us = [(from, to), (to, from)].into_iter().find_map(|(one, other)| {
@@ -55,11 +63,23 @@ pub(crate) fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink
         let silent_for_us = now_us.saturating_sub(probed.last_received_us?);
         probed.round_trip_us.filter(|_| silent_for_us < SILENT_US)
     });
-    MeasuredLink {
-        reachability: evidence.reachability(from, to),
-        round_trip_us,
-        is_broken: evidence.is_broken(from, to),
-    }
+    let is_broken = evidence.is_broken(from, to);
+    // A fault that has since been healed explains the probes that were lost, which are sent once per
+    // second. Only the console that started the cluster knows all faults.
+    let was_healed_within = |us: u64| {
+        view.session.hosting != Hosting::Attached
+            && view.rules_on(from, to).next().is_none()
+            && view.history.faults.iter().any(|fault| fault.ended_us > Some(view.now_us.saturating_sub(us)))
+    };
+    let reachability = match evidence.reachability(from, to) {
+        _ if view.is_cut(from, to) => Reachability::Cut,
+        Reachability::Closed { .. } if !is_broken && was_healed_within(SILENT_US) => Reachability::Unknown,
+        Reachability::Open { lost } if lost.lost > 0 && was_healed_within(u64::from(lost.total) * 1_000_000) => {
+            Reachability::Open { lost: ProbeLoss::default() }
+        }
+        measured => measured,
+    };
+    MeasuredLink { reachability, round_trip_us: round_trip_us.filter(|_| view.are_connected(from, to)), is_broken }
 }
 
 /// Groups the live nodes into connected components. More than one group indicates a partition.

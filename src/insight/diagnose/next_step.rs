@@ -106,8 +106,9 @@ impl Evidence<'_> {
                 self.procedure(Repair::Recover, self.best_survivor()?)
             }
             Reason::NoLeader { not_reporting } if self.is_overdue() && !not_reporting.is_empty() => {
+                let (hosts, are) = if not_reporting.len() == 1 { ("its host", "is") } else { ("their hosts", "are") };
                 Some(NextStep::new(format!(
-                    "check on their hosts that {} are running and can reach the other members; this console cannot see that",
+                    "check on {hosts} that {} {are} running and can reach the other members; this console cannot see that",
                     format_node_ids(not_reporting)
                 )))
             }

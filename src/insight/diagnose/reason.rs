@@ -419,6 +419,11 @@ pub enum Reason {
         outage: OutagePhases,
         cause: Box<Self>,
     },
+    /// The cause of a past outage was the loss of its leader.
+    LeaderLost {
+        leader: NodeId,
+        problems: Vec<(NodeId, NodeProblem)>,
+    },
     /// The nodes' event journals show an outage that ended before this session began.
     InterruptedEarlier {
         at_least_us: u64,
@@ -552,7 +557,7 @@ impl Reason {
             Self::LeaderFlapping { .. } => "leaders-change",
             Self::LeaderStable { .. } => "leader-stays",
             Self::FaultTolerance { .. } => "may-fail",
-            Self::Interrupted { .. } | Self::InterruptedEarlier { .. } => "interrupted",
+            Self::Interrupted { .. } | Self::InterruptedEarlier { .. } | Self::LeaderLost { .. } => "interrupted",
             Self::NeverInterrupted { .. } => "never-interrupted",
             Self::LinkOpen { .. } => "link-open",
             Self::LinkUnknown { .. } => "link-unknown",
@@ -597,6 +602,7 @@ impl Reason {
             | Self::TooFewRunning { problems, .. }
             | Self::Partitioned { problems, .. }
             | Self::LeaderCutOff { problems, .. }
+            | Self::LeaderLost { problems, .. }
             | Self::NotReplicated { problems, .. }
             | Self::EarlierTerm { problems, .. }
             | Self::Busy { problems, .. }

@@ -173,7 +173,10 @@ impl PendingForecast {
             ExpectedWrites::Wait { max_us, .. } => {
                 // The event for the new leader's first commit may arrive before `view` shows that
                 // leader. Wait for both.
-                let is_led = self.committed.is_some() && commits && leader != self.forecast.leader;
+                let is_led = self.committed.is_some()
+                    && commits
+                    && leader != self.forecast.leader
+                    && view.history.ongoing_outage().is_none();
                 is_led || passed_us > 2 * max_us + shown_us
             }
             ExpectedWrites::Continue | ExpectedWrites::Stop | ExpectedWrites::Unsure => passed_us > shown_us,
@@ -194,7 +197,20 @@ impl PendingForecast {
         }
         let waited_us = self.committed.map_or(passed_us, |(_, at_us)| at_us - self.began_us);
         let waited_us = if leader.is_some() && leader == self.forecast.leader { 0 } else { waited_us };
-        Some(evaluate_forecast(&self.forecast, ObservedOutcome { leader, commits, waited_us }))
+        let mut result = evaluate_forecast(&self.forecast, ObservedOutcome { leader, commits, waited_us });
+        if let (ForecastEvaluation::Wrong { claims, .. }, Some((winner, _))) = (&result, leader)
+            && *claims == [ForecastClaim::Leader]
+            && self.forecast.writes != ExpectedWrites::Continue
+        {
+            return Some(ForecastEvaluation::Inconclusive(InconclusiveReason::ChanceWinner(winner)));
+        }
+        // The bounds of a forecast count from the operation, but the pause is that of the outage.
+        if let ForecastEvaluation::Correct { observed, .. } | ForecastEvaluation::Wrong { observed, .. } = &mut result
+            && let Some(outage) = view.history.outages_since(self.began_us).last()
+        {
+            observed.waited_us = outage.outage(view.now_us).duration_us;
+        }
+        Some(result)
     }
 }
 

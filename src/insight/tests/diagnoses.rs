@@ -419,8 +419,9 @@ fn finished_outage_is_split_into_phases() {
             history.record_event(&cluster_event(*at_us, kind.clone()));
         }
         view.now_us = now_us;
+        view.session.hosting = crate::model::Hosting::Attached;
         let ended = history.record_view(&mut view);
-        (view, ended)
+        (view, ended.map(|outage| outage.outage(now_us)))
     };
     let committed = |index| EventKind::Committed { index: Index(index) };
     see(healthy(3), 1_000_000, &[(990_000, committed(130))]);
@@ -436,7 +437,7 @@ fn finished_outage_is_split_into_phases() {
     let parts = (outage.duration_us, outage.detect_us, outage.elect_us, outage.commit_us);
     assert_eq!(parts, (450_000, Some(280_000), Some(120_000), Some(50_000)));
     assert_eq!(reported, Some(outage), "the outage should be reported when it ends");
-    assert_eq!(outage.to_string(), "0.45s = detect 0.28 + elect 0.12 + first commit 0.05");
+    assert_eq!(outage.to_string(), "450ms (detect 280ms, elect 120ms, first commit 50ms)");
 }
 
 #[test]

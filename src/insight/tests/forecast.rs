@@ -87,8 +87,8 @@ fn forecast_of_leader_loss_lists_unreplicated_entries_as_at_risk() {
     let text = describe_expected_effect(&view, &grammar::parse("isolate leader").expect("the operation should parse"));
     assert_eq!(
         text,
-        "one of n1 n2 takes over, writes pause for 100ms to 890ms; n3 left behind; entries 132 to 133 of n3 can be \
-         overwritten, and writes that n3 accepts before it steps down can be lost; remedy: `heal`"
+        "one of n1 n2 takes over, writes pause for 100ms to 890ms; n3 will miss new writes; entries 132 to 133 of n3 can be \
+         overwritten, and writes that n3 accepts before it steps down can be lost; to recover, run `heal`"
     );
 }
 
@@ -229,4 +229,17 @@ fn forecast_that_stalling_all_disks_stops_writes_is_scored_correct() {
     }
     let past = tracker.record_view(&mut stalled).expect("the forecast should be decided");
     assert!(matches!(past.result, Some(ForecastEvaluation::Correct { .. })), "{past:?}");
+}
+
+#[test]
+fn unexpected_election_winner_leaves_forecast_undecided() {
+    let mut before = healthy(5);
+    change(&mut before.nodes[3], |report| report.status.last = LogPosition::new(100, 7));
+    before.nodes[2].followers.iter_mut().flatten().for_each(|follower| follower.next_index = Some(Index(101)));
+    let mut tracker = ForecastTracker::default();
+    let started = tracker.start(1, &before, &grammar::parse("crash leader").unwrap()).unwrap();
+    assert_eq!(names(&started.forecast.can_lead), "n1 n2 n5");
+    tracker.record_event(&committed(before.now_us + 310_000));
+    let past = tracker.record_view(&mut after_failover()).expect("the forecast should be decided");
+    assert_eq!(past.result, Some(ForecastEvaluation::Inconclusive(InconclusiveReason::ChanceWinner(NodeId(4)))));
 }

@@ -55,7 +55,7 @@ fn link_is_not_broken_if_fault_or_restart_explains_silence() {
     let mut cut = probed();
     silence(&mut cut, 1, 2, 9_000_000);
     cut.links = vec![LinkState { links: Links::One { from: N1, to: N2 }, rule: LinkRule::Cut { kind: None } }];
-    assert!(matches!(link(&cut, N1, N2).reachability, Reachability::Closed { .. }) && !link(&cut, N1, N2).is_broken);
+    assert!(matches!(link(&cut, N1, N2).reachability, Reachability::Cut) && !link(&cut, N1, N2).is_broken);
     let explained: [(&str, Change); 5] = [
         ("the sender has restarted in this process", |view| view.nodes[0].environment.links.clear()),
         ("the sender's process has restarted", |view| {

@@ -4,4 +4,5 @@ mod advice;
 mod diagnoses;
 mod forecast;
 mod links;
+mod outages;
 mod verdict;

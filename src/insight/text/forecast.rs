@@ -67,10 +67,10 @@ pub(crate) fn describe_forecast(view: &ClusterView, forecast: &Forecast) -> Stri
     let silent = list_nodes(&|node| counts(node) && matches!(node.run_state, RunState::Unreachable { .. }));
     let parts = [
         Some(brief_forecast(forecast)),
-        behind.map(|behind| format!("{behind} left behind")),
+        behind.map(|behind| format!("{behind} will miss new writes")),
         silent.map(|silent| format!("possibly down: {silent}")),
         forecast.at_risk.as_ref().map(risk),
-        forecast.remedy.as_ref().map(|remedy| format!("remedy: `{}`", grammar::print(remedy))),
+        forecast.remedy.as_ref().map(|remedy| format!("to recover, run `{}`", grammar::print(remedy))),
     ];
     let parts = safe(&parts.into_iter().flatten().collect::<Vec<_>>().join("; "));
     if forecast.is_estimate { format!("estimate: {parts}") } else { parts }
@@ -125,8 +125,9 @@ pub(crate) fn describe_forecast_result(past: &PastForecast) -> String {
                 InconclusiveReason::Disturbed => "another event interfered",
                 InconclusiveReason::NotObserved => "too few nodes reported",
                 InconclusiveReason::Unsure => "it depended on a slow or silent node or link",
+                InconclusiveReason::ChanceWinner(winner) => &format!("{winner} won the election by chance"),
             };
-            format!("the forecast was inconclusive: {reason}")
+            format!("the forecast is undecided: {reason}")
         }
     }
 }
@@ -144,5 +145,5 @@ pub(crate) fn describe_score(score: &ForecastScore) -> String {
     } else {
         format!("; {pauses_in_range} of {waits} pauses in the expected range")
     };
-    format!("{correct} right, {wrong} wrong, {inconclusive} inconclusive{pauses}")
+    format!("{correct} right, {wrong} wrong, {inconclusive} undecided{pauses}")
 }

@@ -20,8 +20,7 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
     let longest = || age(group.iter().map(|(_, problem)| problem.duration_us()).max().unwrap_or(0));
     let links = |text: &str| {
         let link = |problem: &NodeProblem| match problem {
-            NodeProblem::Cut { from, to }
-            | NodeProblem::Link { from, to, .. }
+            NodeProblem::Link { from, to, .. }
             | NodeProblem::Broken { from, to }
             | NodeProblem::Blocked { from, to } => format!("{from}>{to}"),
             _ => String::new(),
@@ -47,7 +46,7 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
         Some(NodeProblem::Unknown) => format!("the state of {names} is unknown"),
         Some(NodeProblem::Lost) => format!("the other members have lost contact with {names}"),
         Some(NodeProblem::Reported(cause)) => describe_cause(*cause, &names, is_singular),
-        Some(NodeProblem::Cut { .. }) => links("cut"),
+        Some(NodeProblem::Cut { .. }) => describe_cuts(group),
         Some(NodeProblem::Link { rule, .. }) => links(&describe_rule(*rule, is_singular)),
         Some(NodeProblem::Broken { from, to }) if is_singular => {
             format!("{from} cannot reach {to} (no fault injected)")
@@ -99,6 +98,28 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
         }
         Some(NodeProblem::Applying { .. }) => format!("{names} have entries to apply"),
     }
+}
+
+/// Describes cut links, by the node that they have in common if there is one.
+fn describe_cuts(group: &[&(NodeId, NodeProblem)]) -> String {
+    let ends = group.iter().filter_map(|(_, problem)| match problem {
+        NodeProblem::Cut { from, to } => Some((*from, *to)),
+        _ => None,
+    });
+    let (mut senders, mut receivers): (Vec<_>, Vec<_>) = ends.unzip();
+    senders.dedup();
+    receivers.dedup();
+    let [from, to] = [&senders, &receivers].map(format_node_ids);
+    match (senders.len(), receivers.len()) {
+        (1, 1) => format!("the link from {from} to {to} is cut"),
+        (1, ..=LISTED_LINKS_MAX) | (..=LISTED_LINKS_MAX, 1) => format!("the links from {from} to {to} are cut"),
+        _ => format!("{} links are cut", group.len()),
+    }
+}
+
+/// Describes a leader without a majority. `reaches` includes the leader.
+fn describe_cut_off(leader: NodeId, reaches: usize, needed: usize) -> String {
+    format!("leader {leader} reaches only {} and needs {needed}", counted(reaches, "node", "nodes"))
 }
 
 /// Returns the nodes in `group` if there are at least three and every link between them is blocked.
@@ -279,9 +300,7 @@ impl Reason {
                 format!("{running} of {total} {who} running, {needed} needed")
             }
             Self::Partitioned { needed, .. } => format!("no {needed} nodes are connected"),
-            Self::LeaderCutOff { leader, reaches, needed, .. } => {
-                format!("{leader} leads but reaches {reaches} of {needed} needed")
-            }
+            Self::LeaderCutOff { leader, reaches, needed, .. } => describe_cut_off(*leader, *reaches, *needed),
             Self::NotReplicated { problems, .. }
                 if !problems.is_empty()
                     && problems.iter().all(|(_, problem)| matches!(problem, NodeProblem::Disk { .. })) =>
@@ -449,6 +468,8 @@ impl Reason {
                 write!(f, "{} may fail before writes stop", counted(*spare, "more node", "more nodes"))
             }
             Self::Interrupted { outage, cause: reason } => write!(f, "writes stopped {outage}: {reason}"),
+            Self::LeaderLost { leader, problems } if problems.is_empty() => write!(f, "{leader} lost its leadership"),
+            Self::LeaderLost { problems, .. } => write!(f, "the leader was lost{}", problem_suffix(problems)),
             Self::InterruptedEarlier { at_least_us, ended_ago_us, old_leader, cause, new_leader, term } => {
                 let length =
                     if *at_least_us > 0 { format!(" for at least {}", age(*at_least_us)) } else { String::new() };
@@ -532,7 +553,7 @@ impl fmt::Display for Reason {
             }
             Self::LeaderCutOff { leader, voter_set, reaches, needed, problems, .. } => {
                 let of = voter_set_suffix(*voter_set);
-                write!(f, "{leader} leads but reaches {reaches} of {needed} needed{of}{}", problem_suffix(problems))
+                write!(f, "{}{of}{}", describe_cut_off(*leader, *reaches, *needed), problem_suffix(problems))
             }
             _ => self.fmt_leaderless(f),
         }

@@ -300,7 +300,7 @@ fn cluster_events_have_expected_text_and_severity() {
                 commit_us: Some(214_000),
             }),
             Warn,
-            "writes stopped 1.83s = detect 1.41 + elect 0.21 + first commit 0.21",
+            "writes stopped 1.8s (detect 1.4s, elect 210ms, first commit 210ms)",
         ),
         (
             ClusterEventKind::Outage(OutagePhases {
@@ -310,7 +310,7 @@ fn cluster_events_have_expected_text_and_severity() {
                 commit_us: None,
             }),
             Warn,
-            "writes stopped 4.20s",
+            "writes stopped 4.2s",
         ),
         (dropped(MessageKind::Heartbeat), Info, ""),
         (dropped(MessageKind::RequestVoteReply), Info, "a fault on n3>n2 dropped 4 RequestVoteReply"),

@@ -326,7 +326,7 @@ fn exported_script_does_not_wait_while_clock_is_stopped() {
         let line = format!("$ {operation}: done");
         recorder.record(200, Record::Answer { at_us: 200_000, line, is_ok: true, is_milestone: false });
     }
-    let script = crate::cli::export::script::script(recorder.recording(), Grammar::default());
+    let script = crate::cli::export::script::script(&recorder.recording(), Grammar::default());
     let lines: Vec<_> = script.lines().filter(|line| !line.starts_with('#')).collect();
     assert_eq!(lines, ["wait leader", "stop", "crash n1", "resume", "wait leader", "heal"]);
 }

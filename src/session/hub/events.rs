@@ -158,7 +158,10 @@ impl Hub {
                 before.is_none_or(|state| std::mem::discriminant(state) != std::mem::discriminant(&node.run_state));
             if changed && !self.ended {
                 self.events.run_states.insert(node.id, node.run_state.clone());
-                self.emit(ClusterEventKind::RunState { node: node.id, run_state: node.run_state.clone() });
+                self.emit_at(
+                    view.now_us,
+                    ClusterEventKind::RunState { node: node.id, run_state: node.run_state.clone() },
+                );
             }
         }
     }

@@ -79,7 +79,7 @@ impl Hub {
         self.poll();
         let mut view = self.build_view();
         if let Some(outage) = self.publisher.history.record_view(&mut view) {
-            self.emit(ClusterEventKind::Outage(outage));
+            self.emit_at(outage.ended_us.unwrap_or(view.now_us), ClusterEventKind::Outage(outage.outage(view.now_us)));
         }
         if let Some(past) = self.publisher.score.record_view(&mut view) {
             self.emit_forecast(&past);
@@ -123,7 +123,7 @@ impl Hub {
             }
         }
         for text in messages {
-            self.emit(ClusterEventKind::Faults { message: text });
+            self.emit_at(now_us, ClusterEventKind::Faults { message: text });
         }
         let links = self.links(&states);
         let alarms = self.collect_alarms(&states, members.voters(), now_us);

@@ -64,10 +64,11 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         lines.extend(labeled("paused", "nothing happens until the clock is resumed", Slot::Text, theme, columns));
     }
     let subject_text = node.to_string();
-    if node != writes && !cause.contains(&subject_text) {
+    let is_listed = !node.problems().is_empty() && node.problems().iter().all(|one| writes.problems().contains(one));
+    if node != writes && !is_listed && !cause.contains(&subject_text) {
         let about = match topics[1] {
             Topic::Entry(_) => "entry".to_owned(),
-            Topic::Node(_) => state.panels.nodes.selected().to_string(),
+            Topic::Node(_) => "selected".to_owned(),
             topic => topic.to_string(),
         };
         lines.extend(labeled(&about, &sanitize(&subject_text), slot(&node), theme, columns));

@@ -10,7 +10,7 @@ use ratatui::widgets::Widget;
 use super::page::{LABEL_WIDTH, label, labeled};
 use super::{links, side};
 use crate::insight::{self, describe_step_down};
-use crate::model::{Latency, Metrics, NativeReport, NodeEnvironment, NodeView, RunState, Traffic};
+use crate::model::{ClusterView, Latency, Metrics, NativeReport, NodeView, RunState, Traffic};
 use crate::raft::event::ProgressMode;
 use crate::raft::status::Status;
 use crate::raft::{Configuration, Index, NodeId, Role, TICK_US, format_node_ids};
@@ -419,7 +419,8 @@ fn traffic_fields(traffic: &Traffic) -> Vec<(&'static str, String)> {
     fields
 }
 
-fn environment_fields(environment: &NodeEnvironment) -> Vec<(&'static str, String)> {
+fn environment_fields(view: &ClusterView, node: &NodeView) -> Vec<(&'static str, String)> {
+    let environment = &node.environment;
     let mut fields = Vec::new();
     if let Some(disk) = environment.disk {
         fields.push(("space", format!("{} of {} free", size(disk.free_bytes), size(disk.total_bytes))));
@@ -435,14 +436,12 @@ fn environment_fields(environment: &NodeEnvironment) -> Vec<(&'static str, Strin
         ));
     }
     for link in &environment.links {
-        let round_trip = link.round_trip_us.map_or_else(|| String::from("no reply yet"), duration);
         let clock = link.clock.map_or_else(String::new, |clock| {
             let way = if clock.ahead_us < 0 { "behind" } else { "ahead" };
             format!(", its clock {} {way}", duration(clock.ahead_us.unsigned_abs()))
         });
-        let (from, to) = (link.lost_from, link.lost_to);
-        let lost = format!("lost {}/{} from it, {}/{} to it", from.lost, from.total, to.lost, to.total);
-        fields.push(("probes", format!("{} {round_trip}, {lost}{clock}", link.peer)));
+        let state = links::describe_peer(view, node.id, link.peer);
+        fields.push(("link", format!("{}: {state}{clock}", link.peer)));
     }
     fields
 }
@@ -463,7 +462,7 @@ pub(crate) fn report_lines(
     fields.extend(raft_fields(&own.status));
     fields.extend(metric_fields(&own.metrics));
     fields.extend(own.traffic.iter().flat_map(traffic_fields));
-    fields.extend(environment_fields(&node.environment));
+    fields.extend(environment_fields(context.view, node));
     let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
     let mut lines = vec![Vec::new()];
     lines.extend(fields.iter().flat_map(|(word, value)| labeled(word, value, slot, context.theme, columns)));

@@ -1,11 +1,10 @@
 //! The Links page, a matrix with a row per sender and a column per receiver.
 //!
-//! Cells show probe results rather than the expected effect of faults. Unmeasured links are marked
-//! as such.
+//! Cells show probe results, except where a fault cuts the link. Unmeasured links are marked as such.
 
 use crate::insight::{self, MeasuredLink, Reachability};
 use crate::model::values::print_size;
-use crate::model::{LinkRule, ProbeLoss, Topic};
+use crate::model::{ClusterView, LinkRule, ProbeLoss, Topic};
 use crate::raft::NodeId;
 use crate::tui::layout;
 use crate::tui::state::State;
@@ -20,8 +19,8 @@ const CELL_WIDTH: (u16, u16) = (9, 14);
 /// Returns a blocked link, preferring a link to or from the selected node.
 pub(crate) fn blocked_link(state: &State) -> Option<Topic> {
     let ids = || state.view.nodes.iter().map(|node| node.id);
-    let is_closed = |from, to| matches!(insight::link(&state.view, from, to).reachability, Reachability::Closed { .. });
-    let is_bad = |(from, to): &(NodeId, NodeId)| from != to && (state.view.is_cut(*from, *to) || is_closed(*from, *to));
+    let is_bad =
+        |(from, to): &(NodeId, NodeId)| from != to && insight::link(&state.view, *from, *to).reachability.is_blocked();
     let mut bad: Vec<_> = ids().flat_map(|from| ids().map(move |to| (from, to))).filter(is_bad).collect();
     bad.sort_by_key(|(from, to)| ![from, to].contains(&&state.panels.nodes.selected()));
     bad.first().map(|(from, to)| Topic::Link { from: *from, to: *to })
@@ -41,6 +40,20 @@ pub(crate) fn describe_rule(rule: LinkRule) -> String {
     }
 }
 
+/// Describes the link between `node` and `peer` in both directions, as in `30ms, no loss`.
+pub(crate) fn describe_peer(view: &ClusterView, node: NodeId, peer: NodeId) -> String {
+    let [outbound, inbound] = [(node, peer), (peer, node)].map(|(from, to)| insight::link(view, from, to));
+    let [sent, received] = [outbound, inbound].map(|link| match link.reachability {
+        Reachability::Unknown => String::from("not measured"),
+        Reachability::Cut => String::from("cut"),
+        Reachability::Closed { .. } => String::from("blocked"),
+        Reachability::Open { lost: ProbeLoss { lost: 0, .. } } => String::from("no loss"),
+        Reachability::Open { lost } => format!("{}% loss", percent(lost)),
+    });
+    let state = if sent == received { sent } else { format!("{sent} outbound, {received} inbound") };
+    outbound.round_trip_us.map(|us| format!("{}, ", duration(us))).unwrap_or_default() + &state
+}
+
 fn percent(lost: ProbeLoss) -> u32 {
     u32::from(lost.lost) * 100 / u32::from(lost.total.max(1))
 }
@@ -57,43 +70,24 @@ struct LinkCell<'a> {
 
 impl<'a> LinkCell<'a> {
     fn new(context: &'a DrawContext<'a>, from: NodeId, to: NodeId) -> Self {
-        let mut link = insight::link(context.view, from, to);
-        if let Reachability::Open { lost } = &mut link.reachability {
-            // Probes are sent once per second, so `lost` covers the last `lost.total` seconds. A
-            // fault that was healed in that time may have caused the losses. They are then
-            // outdated, so hide them.
-            let since_us = context.view.now_us.saturating_sub(u64::from(lost.total) * 1_000_000);
-            let was_healed = context.view.history.faults.iter().any(|fault| fault.ended_us > Some(since_us));
-            if was_healed
-                && context.state.session.capabilities().owns_cluster
-                && context.view.rules_on(from, to).next().is_none()
-            {
-                *lost = ProbeLoss::default();
-            }
-        }
+        let link = insight::link(context.view, from, to);
         Self { context, from, to, link, back: insight::link(context.view, to, from).reachability }
     }
 
     /// Returns whether the link is blocked while the opposite direction works.
     fn is_one_way(&self) -> bool {
-        matches!((self.link.reachability, self.back), (Reachability::Closed { .. }, Reachability::Open { .. }))
+        self.link.reachability.is_blocked() && matches!(self.back, Reachability::Open { .. })
     }
 
     fn has_rule(&self) -> bool {
         self.context.view.rules_on(self.from, self.to).next().is_some()
     }
 
-    /// Returns whether an injected fault blocks all messages on the link.
-    fn is_cut(&self) -> bool {
-        self.context.view.is_cut(self.from, self.to)
-    }
-
     fn slot(&self) -> Slot {
         match self.link.reachability {
-            Reachability::Unknown if self.is_cut() => Slot::Warn,
             Reachability::Unknown => Slot::Unknown,
             Reachability::Closed { .. } if self.link.is_broken => Slot::Bad,
-            Reachability::Closed { .. } => Slot::Warn,
+            Reachability::Cut | Reachability::Closed { .. } => Slot::Warn,
             Reachability::Open { lost } if lost.lost > 0 || self.has_rule() => Slot::Warn,
             Reachability::Open { .. } => Slot::Ok,
         }
@@ -103,10 +97,9 @@ impl<'a> LinkCell<'a> {
     fn symbol(&self) -> &'static str {
         let glyphs = self.context.glyphs;
         match self.link.reachability {
-            Reachability::Unknown if self.is_cut() => glyphs.bad,
             Reachability::Unknown => glyphs.unreachable,
-            Reachability::Closed { .. } if self.is_one_way() => glyphs.to,
-            Reachability::Closed { .. } => glyphs.bad,
+            Reachability::Cut | Reachability::Closed { .. } if self.is_one_way() => glyphs.to,
+            Reachability::Cut | Reachability::Closed { .. } => glyphs.bad,
             Reachability::Open { lost } if lost.lost > 0 => "%",
             Reachability::Open { .. } if self.has_rule() => "~",
             Reachability::Open { .. } => glyphs.good,
@@ -116,10 +109,10 @@ impl<'a> LinkCell<'a> {
     fn word(&self) -> String {
         let round_trip = self.link.round_trip_us.map_or_else(|| String::from("open"), duration);
         match self.link.reachability {
-            Reachability::Unknown if self.is_cut() => String::from("cut"),
+            Reachability::Cut => String::from("cut"),
             Reachability::Unknown => String::new(),
             Reachability::Closed { .. } if self.is_one_way() => String::from("one way"),
-            Reachability::Closed { .. } => String::from("nothing"),
+            Reachability::Closed { .. } => String::from("blocked"),
             Reachability::Open { lost: ProbeLoss { lost: 0, .. } } => round_trip,
             Reachability::Open { lost } => format!("{round_trip} -{}%", percent(lost)),
         }
@@ -130,11 +123,10 @@ impl<'a> LinkCell<'a> {
         let Self { context, from, to, link, .. } = self;
         let rules: Vec<_> = context.view.rules_on(*from, *to).map(describe_rule).collect();
         let injected = if rules.is_empty() { String::from("no fault") } else { format!("fault: {}", rules.join(", ")) };
+        let back = if self.is_one_way() { format!(", but {to} reaches {from}") } else { String::new() };
         let found = match link.reachability {
-            Reachability::Closed { for_us } => {
-                let back = if self.is_one_way() { format!(", but {to} reaches {from}") } else { String::new() };
-                format!("no traffic for {}{back}", age(for_us))
-            }
+            Reachability::Cut => return Some(format!("{from}{}{to}  cut by a fault{back}", context.glyphs.to)),
+            Reachability::Closed { for_us } => format!("no traffic for {}{back}", age(for_us)),
             Reachability::Open { lost } if lost.lost > 0 => format!("{} of {} probes lost", lost.lost, lost.total),
             Reachability::Open { .. } => String::from("open"),
             Reachability::Unknown => String::from("not measured"),

@@ -14,7 +14,7 @@ use ratatui::widgets::Widget;
 use super::nodes;
 use super::prompt::{self, PromptKind};
 use crate::insight;
-use crate::model::{ClusterView, Hosting, MemberOperation, MemberPlan, NodeView, Operation};
+use crate::model::{ClusterView, Hosting, MemberOperation, MemberPlan, Operation};
 use crate::raft::{ChangeRefusal, Configuration, NodeId};
 use crate::tui::action::MembersAction;
 use crate::tui::command;
@@ -307,7 +307,10 @@ fn draw_summary(context: &DrawContext<'_>, draft: &MembersDraft, area: Rect, buf
         (None, Ok(Some(operation)), Some(Ok(plan))) => {
             let forecast = insight::forecast(context.view, &Operation::Members(operation.clone()));
             let course = forecast.map(|forecast| format!("; {}", sanitize(&insight::brief_forecast(&forecast))));
-            (plan.tolerance() + &course.unwrap_or_default(), theme.style(Slot::Text))
+            let margin = insight::quorum_margin(&insight::as_running(context.view), plan.after.voters(), plan.added);
+            let are_all_usable = margin.is_some_and(|margin| margin.available == plan.after.voters().len());
+            let tolerance = if are_all_usable { plan.tolerance() } else { String::from("not all voters are usable") };
+            (tolerance + &course.unwrap_or_default(), theme.style(Slot::Text))
         }
         (None, Ok(_), _) if members.is_joint() => {
             ("both majorities are needed until the voter change completes".to_owned(), theme.style(Slot::Warn))
@@ -321,25 +324,28 @@ fn draw_summary(context: &DrawContext<'_>, draft: &MembersDraft, area: Rect, buf
     }
 }
 
-/// Formats a voter set with the number of running voters and the size of its majority.
+/// Formats a voter set with the number of available voters and the size of its majority.
 fn voters_line(context: &DrawContext<'_>, word: &'static str, voters: &[NodeId], new: Option<NodeId>) -> Vec<Span> {
     let theme = context.theme;
-    let runs = |voter: &&NodeId| new == Some(**voter) || context.view.node(**voter).is_some_and(NodeView::is_running);
-    let up = voters.iter().filter(runs).count();
+    let margin = insight::quorum_margin(&insight::as_running(context.view), voters, new);
     let majority = voters.len() / 2 + 1;
     let names: Vec<_> = voters.iter().map(ToString::to_string).collect();
-    let (has, slot): (_, Slot) = if up >= majority { ("QUORUM", Slot::Ok) } else { ("no quorum", Slot::Bad) };
-    let spare = up.saturating_sub(majority);
-    let may_fail = match (up >= majority, spare) {
-        (false, _) => String::from("  writes stop"),
-        (true, 0) => String::from("  no more may fail"),
-        (true, spare) => format!("  {spare} more may fail"),
+    let (has, slot) = match margin.map(|margin| margin.available) {
+        Some(count) if count >= majority => (format!("QUORUM {count} usable"), Slot::Ok),
+        Some(count) => (format!("no quorum {count} usable"), Slot::Bad),
+        None => (String::from("state unknown"), Slot::Unknown),
+    };
+    let may_fail = match margin.and_then(|margin| margin.spare) {
+        None if slot == Slot::Bad => String::from("  writes stop"),
+        None => String::new(),
+        Some(0) => String::from("  no more may fail"),
+        Some(spare) => format!("  {spare} more may fail"),
     };
     let muted: Style = theme.style(Slot::Muted);
     vec![
         span(format!("{word:<8}"), muted),
         span(format!("{:<24}", names.join(" ")), theme.style(Slot::Text)),
-        span(format!(" {has} {up} up, needs {majority}"), theme.style(slot)),
+        span(format!(" {has}, needs {majority}"), theme.style(slot)),
         span(may_fail, muted),
     ]
 }

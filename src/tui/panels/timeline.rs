@@ -10,6 +10,7 @@ use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::Rect;
 
 use super::events;
+use crate::insight;
 use crate::model::{ClusterEventKind, RunState, TimelineSample, VerdictKind};
 use crate::raft::{EventKind, NodeId, Term};
 use crate::tui::action::TimelineAction;
@@ -46,11 +47,9 @@ const STEPS: i64 = 60;
 
 /// The width of a lane's label.
 const LABEL_WIDTH: u16 = 9;
-/// The minimum width for showing the phases of an outage.
-const OUTAGE_DETAIL_WIDTH: u16 = 100;
 /// The combined height of the axis and the fixed lanes.
 const LANES_HEIGHT: u16 = 8;
-/// The maximum height of the faults lane.
+/// The maximum height of the faults lane and of the marks lane.
 const FAULT_ROWS: u16 = 4;
 
 /// The timeline state that persists while the timeline is closed.
@@ -214,11 +213,16 @@ struct Lanes<'a> {
 
 pub(crate) fn draw(state: &State, timeline: &Timeline, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let muted = theme.style(Slot::Muted);
-    let span_name = SPANS.get(timeline.span).map_or("", |(_, name)| *name);
+    let (mut from_us, mut to_us) = timeline.window(state.view.now_us);
+    if from_us < 0 && state.view.history.journals.events.is_empty() {
+        // Nothing is known of the time before the session, so give it no space.
+        (from_us, to_us) = (0, timeline.span_us().min(state.view.now_us.cast_signed()).max(1));
+    }
+    let is_whole = to_us - from_us < timeline.span_us();
+    let span_name = SPANS.get(timeline.span).filter(|_| !is_whole).map_or("whole session", |(_, name)| *name);
     let note = [span(format!("{span_name}  + - zoom"), muted)];
     let inner = draw_popup(state, theme, "Timeline", &note, area, buf);
     let content_area = inset(inner);
-    let (from_us, to_us) = timeline.window(state.view.now_us);
     let columns = content_area.width.saturating_sub(LABEL_WIDTH);
     if columns == 0 || content_area.height == 0 {
         return;
@@ -246,7 +250,9 @@ pub(crate) fn draw(state: &State, timeline: &Timeline, theme: &Theme, area: Rect
     let p99_us = |cell: &Sample| cell.moment.as_ref()?.latency.p99_us.map(|us| us as f64);
     lanes.levels(&cells, p99_us, lane("p99", 1, buf), buf);
     lanes.draw_segments(cells.iter().map(|cell| lanes.verdict(cell)), lane("verdict", 1, buf), buf);
-    lanes.notes(&lanes.placed(&lanes.marks(), 1), lane("marks", 1, buf), buf);
+    let spare_rows = content_area.height.saturating_sub(LANES_HEIGHT + 5 + fault_rows);
+    let marks = lanes.placed(&lanes.marks(), spare_rows.clamp(1, FAULT_ROWS));
+    lanes.notes(&marks, lane("marks", marks.iter().map(|placed| placed.row + 1).max().unwrap_or(1), buf), buf);
     let at_us = timeline.at_us.unwrap_or(to_us).clamp(from_us, to_us);
     let column = lanes.column(at_us.min(to_us - 1)).unwrap_or(columns - 1);
     if timeline.at_us.is_some() {
@@ -260,7 +266,8 @@ pub(crate) fn draw(state: &State, timeline: &Timeline, theme: &Theme, area: Rect
         LineWriter::new(buf, line, 0, state).write(glyphs.below, theme.style(Slot::Key));
     }
     let [_, below] = split_rows(content_area, [Length(row.min(content_area.height)), Fill(1)]);
-    lanes.moment(at_us, cells.get(usize::from(column)), timeline.at_us.is_none(), below, buf);
+    let cell = cells.get(usize::from(column)).map(|cell| lanes.during(cell, at_us, at_us));
+    lanes.moment(at_us, cell.as_ref(), timeline.at_us.is_none(), below, buf);
 }
 
 impl Lanes<'_> {
@@ -295,12 +302,22 @@ impl Lanes<'_> {
             let Some((first, last)) = self.range(moment.at_us.cast_signed(), end_us) else { continue };
             for cell in cells.iter_mut().take(usize::from(last) + 1).skip(usize::from(first)) {
                 let joined = cell.moment.take().map_or_else(|| *moment, |before| before.merge(moment));
-                cell.term = joined.term;
-                cell.leader = joined.leader;
                 cell.moment = Some(joined);
             }
         }
+        let start_us = |column: i64| self.from_us + (self.to_us - self.from_us) * column / i64::from(self.columns);
+        for (column, cell) in (0..).zip(&mut cells) {
+            *cell = self.during(cell, start_us(column), start_us(column + 1));
+        }
         cells
+    }
+
+    /// Narrows `cell` to the time from `from_us` to `to_us`.
+    fn during(&self, cell: &Sample, from_us: i64, to_us: i64) -> Sample {
+        let Some(moment) = cell.moment else { return cell.clone() };
+        let [from_us, to_us] = [from_us, to_us].map(|us| us.max(0).cast_unsigned());
+        let moment = insight::state_during(&self.state.view, moment, from_us, to_us);
+        Sample { moment: Some(moment), term: moment.term, leader: moment.leader }
     }
 
     /// Fills in the terms and leaders from before this session, using the nodes' journals.
@@ -466,8 +483,7 @@ impl Lanes<'_> {
         });
         let stopped = self.state.view.history.interruptions.iter().map(|one| {
             let outage = one.outage(self.state.view.now_us);
-            let text = if self.columns < OUTAGE_DETAIL_WIDTH { age(outage.duration_us) } else { outage.to_string() };
-            let text = format!("stopped {text}");
+            let text = format!("stopped {}", duration(outage.duration_us));
             let from_us = one.began_us.cast_signed();
             Note { from_us, to_us: Some(from_us), text, slot: Slot::Bad }
         });
@@ -484,8 +500,10 @@ impl Lanes<'_> {
         for part in 0..=parts {
             let at_us = self.from_us + (self.to_us - self.from_us) / parts * part;
             let ago_us = (now_us - at_us).max(0).cast_unsigned();
-            let text = if ago_us < 1_000_000 {
+            let text = if ago_us < 1_000 {
                 String::from("now")
+            } else if ago_us < 10_000_000 && !ago_us.is_multiple_of(1_000_000) {
+                format!("-{}", age(ago_us))
             } else {
                 format!("-{}", exact_duration(ago_us / 1_000_000 * 1_000_000))
             };

@@ -22,6 +22,7 @@ use super::panels::{groups, help, members, page, partition, prompt, search, time
 use super::state::{InputMode, State};
 use super::{command, layout, replay};
 use crate::model::{Operation, Pace, SimulationOperation, Supported, Topic};
+use crate::recording::Record;
 
 /// How long a toast is shown, in milliseconds.
 const TOAST_MS: u64 = 4_000;
@@ -303,7 +304,10 @@ pub(crate) fn send(state: &mut State, operation: Operation) -> Vec<Effect> {
     }
     let line = command::line(state.session.grammar(), &operation);
     state.display.invalidate();
-    vec![Effect::Send(state.requests.begin(operation, line, &state.view))]
+    let is_masked =
+        state.view.session.values_masked && matches!(operation, Operation::Submit { .. } | Operation::Read { .. });
+    let record = (!is_masked).then(|| Effect::Record(Record::Sent { line: line.clone() }));
+    record.into_iter().chain([Effect::Send(state.requests.begin(operation, line, &state.view))]).collect()
 }
 
 /// Shows a warning that explains why an action was refused.

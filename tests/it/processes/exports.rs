@@ -55,7 +55,7 @@ fn markdown_svg_cast_and_script_exports_are_well_formed() {
     assert!(times.len() > 3 && times.is_sorted(), "{times:?}");
     let (_, script) = export(dir.path(), "script", &[]);
     for line in script.lines() {
-        assert!(Grammar::default().read_line(line).is_ok(), "{line}");
+        assert!(Grammar::default().read_line(line.trim_start_matches("try ")).is_ok(), "{line}");
     }
 }
 
