@@ -1,5 +1,6 @@
 //! Tests that call the subcommands directly, without spawning the binary.
 
+mod agreement;
 mod commands;
 mod golden;
 mod plain;

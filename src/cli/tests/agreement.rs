@@ -1,0 +1,355 @@
+//! Injects random faults in virtual time, and checks that all outputs report the same facts.
+//!
+//! `AGREEMENT_SEEDS` sets the number of runs.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep_until};
+
+use crate::cli::export::story::ReplayData;
+use crate::cli::export::{markdown, script};
+use crate::cli::lines::LineFormat;
+use crate::cli::plain::run_plain;
+use crate::cli::replay::parse_position;
+use crate::cli::{Exit, drill};
+use crate::drill::DrillSettings;
+use crate::drill::report::{self, SuiteReport};
+use crate::engine::native;
+use crate::insight::{self, report::status::StatusDocument};
+use crate::model::grammar::{self, Grammar};
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Observation, Topic};
+use crate::raft::rng::Rng;
+use crate::raft::{EventKind, NodeId};
+use crate::recording::{DEFAULT_LIMIT_BYTES, Record, Recording, SessionRecorder};
+use crate::session::{Channels, Guard, Session};
+use crate::support::screen::Screen;
+use crate::support::views;
+use crate::tui::TuiOptions;
+use crate::tui::capture::{Canvas, ansi, svg};
+use crate::tui::effect::Effect;
+use crate::tui::event::UiEvent;
+use crate::tui::replay::Replay;
+use crate::tui::update::{send, update};
+use crate::util::sweep::sweep;
+use crate::util::units::{age, clock, duration};
+
+const NODES: u64 = 5;
+
+fn seeds() -> impl Iterator<Item = u64> {
+    let count = std::env::var("AGREEMENT_SEEDS").map_or(sweep(2, 4), |text| text.parse().unwrap());
+    (1..=count).inspect(|seed| eprintln!("seed {seed}"))
+}
+
+fn start(seed: u64) -> (Session, Guard) {
+    native::start_simulated(&drill::simulated(drill::spec(NODES, seed))).unwrap()
+}
+
+/// A dashboard that records a simulated cluster.
+struct Console {
+    session: Session,
+    channels: Channels,
+    screen: Screen,
+    recorder: SessionRecorder,
+    started: Instant,
+    _guard: Guard,
+}
+
+impl Console {
+    async fn start(seed: u64) -> Self {
+        let (session, guard) = start(seed);
+        let mut console = Self {
+            channels: session.open_channels(),
+            screen: Screen::with(200, 60, (*session.latest()).clone(), views::ALL),
+            session,
+            recorder: SessionRecorder::new(DEFAULT_LIMIT_BYTES),
+            started: Instant::now(),
+            _guard: guard,
+        };
+        console.run_for(2_500).await;
+        console
+    }
+
+    fn view(&self) -> Arc<ClusterView> {
+        Arc::clone(&self.screen.state.view)
+    }
+
+    fn record(&mut self, record: Record) {
+        self.recorder.record(self.started.elapsed().as_millis() as u64, record);
+    }
+
+    fn perform(&mut self, effects: Vec<Effect>) {
+        for effect in effects {
+            match effect {
+                Effect::Send(request) => self.channels.requests.try_send(request).unwrap(),
+                Effect::Record(record) => self.record(record),
+                _ => {}
+            }
+        }
+    }
+
+    /// Sends a command, and lets `ms` of virtual time pass.
+    async fn run(&mut self, line: &str, ms: u64) {
+        eprintln!("{} {line}", clock(self.view().now_us));
+        let effects = send(&mut self.screen.state, grammar::parse(line).unwrap());
+        self.perform(effects);
+        self.run_for(ms).await;
+    }
+
+    async fn run_for(&mut self, ms: u64) {
+        let deadline = Instant::now() + Duration::from_millis(ms);
+        loop {
+            let event = tokio::select! {
+                biased;
+                Some(observation) = self.channels.observations.recv() => UiEvent::Observed(observation),
+                Ok(()) = self.session.view.changed() => UiEvent::View(self.session.latest()),
+                () = sleep_until(deadline) => return,
+            };
+            match &event {
+                UiEvent::View(view) => self.record(Record::View(Box::new((**view).clone()))),
+                UiEvent::Observed(Observation::Event(event)) => self.record(Record::Event((**event).clone())),
+                _ => {}
+            }
+            let effects = update(&mut self.screen.state, event);
+            self.perform(effects);
+        }
+    }
+
+    fn page(&self, keys: &str) -> String {
+        self.screen.duplicate().keys(keys).text()
+    }
+}
+
+fn random_fault(rng: &mut Rng, leader: NodeId, kinds: u64) -> Vec<String> {
+    let offset = rng.below(NODES - 1);
+    let [a, b, c, d] = [0, 1, 2, 3].map(|step| NodeId((leader.0 + (offset + step) % (NODES - 1)) % NODES + 1));
+    match rng.below(kinds) {
+        0 => vec![format!("crash {leader}")],
+        1 => vec![format!("isolate {leader}")],
+        2 => vec![format!("partition {leader},{a}/{b},{c},{d}")],
+        3 => vec![format!("partition {leader},{a},{b}/{c},{d}")],
+        4 => vec![format!("cut {leader}>{a}"), format!("crash {b}")],
+        5 => [a, b, c].map(|node| format!("crash {node}")).to_vec(),
+        _ => vec![format!("cut {a}<>{b}"), format!("crash {leader}")],
+    }
+}
+
+#[track_caller]
+fn assert_has(output: &str, expected: &str) {
+    assert!(output.contains(expected), "no `{expected}` in:\n{output}");
+}
+
+/// Returns the figure of each `… may fail` on a screen.
+fn tolerances(screen: &str) -> Vec<u64> {
+    let figure = |word: &str| if matches!(word, "no" | "none") { Some(0) } else { word.parse().ok() };
+    let before = screen.lines().filter_map(|line| line.split_once(" may fail"));
+    before.filter_map(|(before, _)| before.rsplit(' ').find_map(figure)).collect()
+}
+
+fn status(view: &ClusterView) -> Value {
+    serde_json::to_value(StatusDocument::of(view)).unwrap()["cluster"].take()
+}
+
+fn check_pages(console: &Console) {
+    let view = console.view();
+    let status = status(&view);
+    let verdict = insight::verdict(&view);
+    let members = console.page("M");
+    if verdict.is_healthy() {
+        assert_eq!(tolerances(&members), [status["tolerates"].as_u64().unwrap(); 2], "{members}");
+        let leads = format!("{} leads term {}", status["leader"].as_str().unwrap(), status["term"]);
+        let mut timeline = console.screen.duplicate();
+        assert!(timeline.keys("gt").shows(&["now  ", &leads]), "{leads}\n{}", timeline.text());
+    } else {
+        assert!(tolerances(&members).is_empty(), "{members}");
+    }
+    if let Some(for_us) = status["verdict_us"].as_u64() {
+        let stopped = format!("stopped {}", duration(for_us));
+        assert_has(&insight::diagnose_topic(&view, Topic::Outage).message(), &stopped);
+        assert_has(&console.page("gt"), &stopped);
+        if !insight::is_electing(&view) {
+            assert_has(&console.page("").to_lowercase(), &format!("writes {} {}", verdict.name(), age(for_us)));
+            assert_has(&console.page("w"), &format!("{} for {}", verdict.name(), age(for_us)));
+        }
+    }
+    let links = console.page("gk");
+    let ids = || (1..=NODES).map(NodeId);
+    for (from, to) in ids().flat_map(|from| ids().map(move |to| (from, to))).filter(|(from, to)| from != to) {
+        let why = insight::diagnose_topic(&view, Topic::Link { from, to }).message();
+        let shown = [links.contains(&format!("{from}→{to}  cut")), why.contains("is cut")];
+        assert_eq!(shown, [view.is_cut(from, to); 2], "{from} to {to}: {why}\n{links}");
+    }
+    assert!(!links.contains("~ open") && !links.contains("no traffic"), "{links}");
+}
+
+fn events(recording: &Recording) -> Vec<ClusterEvent> {
+    let records = recording.blocks.iter().flat_map(|block| block.records().unwrap());
+    records.filter_map(|timed| if let Record::Event(event) = timed.record { Some(event) } else { None }).collect()
+}
+
+/// Compares the exports with the events of the session. Returns the length of each outage.
+fn check_exports(recording: &Recording) -> Vec<u64> {
+    let grammar = Grammar::default();
+    let report = markdown::page(recording.clone(), grammar);
+    let html = serde_json::to_value(ReplayData::from_recording(recording.clone(), grammar)).unwrap();
+    let mut replay = Replay::from_recording(recording.clone(), grammar);
+    let mut canvas = Canvas::new(&TuiOptions::default(), (200, 60)).unwrap();
+    let mut outages = Vec::new();
+    for ClusterEvent { at_us, kind, .. } in events(recording) {
+        let at = clock(at_us);
+        match kind {
+            ClusterEventKind::Outage(outage) => {
+                let began_us = at_us - outage.duration_us;
+                outages.push((began_us, at_us));
+                replay.seek(parse_position(&at).unwrap());
+                let why = insight::diagnose_topic(&replay.view(), Topic::Outage).message();
+                let cause = why.strip_prefix(&format!("writes stopped {outage}: ")).expect(&why);
+                assert!(cause.contains(" down") || cause.contains(" cut"), "{cause}");
+                assert_has(&report, &format!("| {} | {outage} | {cause} |", clock(began_us)));
+                let frame = canvas.draw(&replay);
+                for output in [&report, &svg(&frame), &ansi(&frame)] {
+                    assert_has(output, &format!("after {}", duration(outage.duration_us)));
+                }
+            }
+            ClusterEventKind::Node { node, event } if event.kind == EventKind::BecameLeader => {
+                assert_has(&report, &format!("| {at} | {node} | {} |", event.term));
+                assert_has(&html["leaders"].to_string(), &json!([at_us, node.to_string(), event.term.0]).to_string());
+                replay.seek(parse_position(&at).unwrap());
+                assert_eq!(status(&replay.view())["leader"], node.to_string(), "at {at}");
+            }
+            ClusterEventKind::RunState { node, run_state } if run_state.name() == "crashed" => {
+                replay.seek(parse_position(&at).unwrap());
+                assert!(!replay.view().node(node).unwrap().is_running(), "at {at}");
+            }
+            ClusterEventKind::Forecast { message, .. } if message.contains("writes paused") => {
+                let (began_us, ended_us) = outages.last().expect(&message);
+                assert_has(&message, &format!("writes paused {}", duration(ended_us - began_us)));
+            }
+            _ => {}
+        }
+    }
+    assert_eq!(html["outages"], json!(outages));
+    outages.iter().map(|(began_us, ended_us)| ended_us - began_us).collect()
+}
+
+/// Checks that each outage takes its share of the timeline's width, to within a column.
+fn check_timeline(console: &Console, outages: &[u64]) {
+    let page = console.page("gt");
+    let (_, lane) = page.lines().find_map(|line| line.split_once("verdict  ")).expect(&page);
+    let lane: Vec<_> = lane.trim_end_matches(['│', '┃', '║', ' ']).chars().collect();
+    let view = console.view();
+    let columns = |us: u64| us as usize * lane.len() / view.now_us as usize;
+    let after_start: String = lane[columns(view.history.leaders[0].since_us) + 1..].iter().collect();
+    let filled =
+        after_start.replace("slow", "~~~~").replace("STALLED", "~~~~~~~").replace('█', "~").replace("~ ", "~~");
+    let expected = columns(outages.iter().sum());
+    assert!(filled.matches('~').count().abs_diff(expected) <= outages.len() + 1, "{expected} columns:\n{page}");
+    for us in outages {
+        assert_has(&page, &format!("stopped {}", duration(*us)));
+    }
+}
+
+/// Runs the exported script on another cluster. Returns the exit code and the output.
+async fn run_script(console: &Console, seed: u64, extra: &str) -> (Exit, String) {
+    let script = script::script(&console.recorder.recording(), Grammar::default()) + extra;
+    eprintln!("{script}");
+    let (session, _guard) = start(seed + 1_000);
+    let (writer, mut reader) = tokio::io::duplex(1 << 24);
+    let exit = run_plain(session, std::io::Cursor::new(script), writer, LineFormat::Text, std::future::pending()).await;
+    let mut output = String::new();
+    tokio::io::AsyncReadExt::read_to_string(&mut reader, &mut output).await.unwrap();
+    (exit, output)
+}
+
+#[tokio::test(start_paused = true)]
+async fn pages_status_and_exports_agree_under_random_faults() {
+    for seed in seeds() {
+        let mut rng = Rng::new(seed);
+        let mut console = Console::start(seed).await;
+        // The first fault always hits the leader.
+        for kinds in [3, 7, 7] {
+            console.run(&format!("submit SET key {}", rng.below(100)), 200).await;
+            for line in random_fault(&mut rng, console.view().leader().unwrap().id, kinds) {
+                console.run(&line, 120 + rng.below(100)).await;
+                check_pages(&console);
+            }
+            console.run_for(2_500).await;
+            check_pages(&console);
+            console.run("heal", 100).await;
+            console.run("restart all", 3_000).await;
+            check_pages(&console);
+        }
+        let outages = check_exports(&console.recorder.recording());
+        assert_has(&console.page("gf"), &format!("writes paused {}", duration(outages[0])));
+        check_timeline(&console, &outages);
+        let (exit, output) = run_script(&console, seed, "wait leader\n").await;
+        assert_eq!(exit, Exit::Success, "{output}");
+        let last = output.lines().rfind(|line| line.contains("wait leader")).expect(&output);
+        assert_has(last, &format!("{} leads", console.view().leader().unwrap().id));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn exported_script_reproduces_write_lost_in_minority() {
+    for seed in seeds() {
+        let mut console = Console::start(seed).await;
+        let leader = console.view().leader().unwrap().id;
+        console.run("submit SET city Oslo", 200).await;
+        console.run(&format!("isolate {leader}"), 60).await;
+        console.run(&format!("submit via {leader} SET city Rome"), 1_500).await;
+        console.run("heal", 2_000).await;
+        let (_, output) = run_script(&console, seed, "read GET city\n").await;
+        assert!(
+            output.lines().any(|line| line.contains(&format!("{leader} ")) && line.contains("conflict")),
+            "{output}"
+        );
+        assert_has(output.lines().rfind(|line| line.contains("GET city")).expect(&output), "Oslo");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn drill_report_agrees_with_its_forecast_and_recording() {
+    for seed in seeds() {
+        let fault = if seed % 2 == 0 { "isolate" } else { "crash" };
+        let file = format!(
+            "[drill]\nname = \"test\"\nhypothesis = \"another node leads\"\n[baseline]\nfor = \"500ms\"\n\
+             [[step]]\nfault = \"{fault} leader\"\nttl = \"3s\"\nexpect = [\"leader != target within 3s\"]\n"
+        );
+        let drill = drill::parse("test".as_ref(), &file).unwrap();
+        let recorder = Arc::new(Mutex::new(SessionRecorder::new(DEFAULT_LIMIT_BYTES)));
+        let settings = DrillSettings {
+            seed,
+            recorder: Some(Arc::clone(&recorder)),
+            request_timeout: Duration::from_secs(5),
+            ..DrillSettings::default()
+        };
+        let (session, _guard) = start(seed);
+        let result = crate::drill::run(session, &drill, &settings, &mut |_| (), Box::pin(std::future::pending())).await;
+        let outages = check_exports(&recorder.lock().unwrap().recording());
+        assert_eq!(
+            json!([serde_json::to_value(&result).unwrap()["steps"][0]["write_outage"]["for_us"]]),
+            json!(outages)
+        );
+        let text = report::text::drill(&result);
+        let suite = SuiteReport::new("test".into(), vec![result]);
+        for output in [text, report::markdown::page(&suite), report::html::page(&suite)] {
+            assert_has(&output, &format!("writes stopped {}", duration(outages[0])));
+            assert_has(&output, &format!("writes paused {}", duration(outages[0])));
+            assert_has(&output, "a new leader within 3s");
+        }
+    }
+}
+
+#[test]
+fn markdown_export_escapes_member_names() {
+    let mut view = views::healthy(3);
+    // Names are global, so use an id that no other test does.
+    let id = NodeId(crate::util::labels::LABELED | 0x6d64_6e61);
+    crate::util::labels::set(id.0, "<b>|x");
+    view.nodes[2].id = id;
+    let mut recorder = SessionRecorder::new(DEFAULT_LIMIT_BYTES);
+    recorder.record(0, Record::View(Box::new(view)));
+    let report = markdown::page(recorder.recording(), Grammar::default());
+    assert_has(&report, r"| \<b\>\|x | 7 |");
+}
