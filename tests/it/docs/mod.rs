@@ -4,6 +4,7 @@
 #[cfg(target_os = "linux")]
 mod commands;
 mod links;
+mod pictures;
 mod references;
 
 use std::path::{Path, PathBuf};
