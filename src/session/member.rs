@@ -27,9 +27,9 @@ use crate::transport::net::BoxFuture;
 pub(crate) const READ_ONLY: &str =
     "this cluster is read-only: changes need --access operator, and faults need a drill with hooks";
 
-/// The error message for a membership change that must be made with `raft-tui ctl member`.
+/// The error message for a membership change that must be made with `raft-tui member`.
 pub(crate) const USE_CTL_MEMBER: &str =
-    "change the members of this cluster with `raft-tui ctl member`, which shows its plan first";
+    "change the members of this cluster with `raft-tui member`, which shows its plan first";
 
 /// The properties of a member that stay fixed until it restarts.
 #[derive(Clone, Debug, PartialEq, Eq)]

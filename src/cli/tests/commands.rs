@@ -268,6 +268,7 @@ async fn dry_run_refuses_what_a_real_run_refuses() {
     for script in ["crash n1\nrestart n1", "member add n4\ntransfer n4", "restart n3\ncrash leader\ncrash leader"] {
         assert_eq!(run(script, true).await.0, Exit::Success, "{script}");
     }
+    assert_eq!(run("why n9", true).await.0, Exit::Failed);
     assert_eq!(run("member remove n3\nrestart n3", true).await.0, Exit::Failed);
     assert!(run("crash n1", true).await.1["forecast"].is_object());
     assert_eq!(session.latest().nodes.iter().filter(|node| node.is_running()).count(), 2);

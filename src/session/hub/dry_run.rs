@@ -5,7 +5,9 @@
 use super::targets::{Members, already_running, not_running};
 use super::{availability, conditions, membership};
 use crate::model::projection::project;
-use crate::model::{Capabilities, ClusterView, NodeView, Operation, RefusalCode, Refused, Supported, Target, policy};
+use crate::model::{
+    Capabilities, ClusterView, Links, NodeView, Operation, RefusalCode, Refused, Supported, Target, Topic, policy,
+};
 use crate::raft::{NodeId, TransferError};
 
 /// A cluster as it would be after the operations checked so far.
@@ -66,7 +68,9 @@ impl DryRun {
                 let target = Target::Node(*node);
                 if is_down(target)? { Ok(()) } else { Err(already_running(target)) }
             }
+            Operation::Why(Topic::Link { from, to }) => members.check_links(Links::One { from: *from, to: *to }),
             Operation::Isolate(target)
+            | Operation::Why(Topic::Node(target @ Target::Node(_)))
             | Operation::FillDisk(target)
             | Operation::FailDisk(target)
             | Operation::SlowDisk { node: target, .. }
