@@ -8,11 +8,12 @@ use anyhow::Context as _;
 use clap::Args;
 
 use super::frontend::AppearanceArguments;
-use super::headless::OutputArguments;
 use super::headless::status::write_status;
+use super::headless::{Output, OutputArguments};
 use super::lines::LineFormat;
 use super::{Exit, trace_check};
 use crate::check::traces::TraceChecker;
+use crate::insight::report::VERSION;
 use crate::model::grammar::Grammar;
 use crate::model::values::{self, ValueError};
 use crate::recording::Recording;
@@ -147,6 +148,14 @@ pub(crate) fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::R
         seek_to(&mut replay, at);
         let view = replay.view();
         write_status(&view, arguments.output.output, out)?;
+        return Ok(Exit::Success);
+    }
+    if arguments.output.output != Output::Table {
+        for line in &Replay::from_recording(recording, Grammar::default()).events().lines {
+            let at_us = (!line.is_from_journal).then_some(line.at_us);
+            let event = serde_json::json!({"version": VERSION, "at_us": at_us, "text": line.text, "count": line.count});
+            writeln!(out, "{event}")?;
+        }
         return Ok(Exit::Success);
     }
     if arguments.plain || !io::stdout().is_terminal() {

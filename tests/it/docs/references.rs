@@ -111,6 +111,9 @@ fn output_flag_replaces_json_flags() {
         }
     }
     let shell = Shell::new();
+    let recording = super::root().join("tests/golden/recording.rtd");
+    let event = shell.run(&format!("raft-tui replay '{}' -o jsonl | tail -1", recording.display())).json();
+    assert!(event["text"].is_string(), "{event}");
     for command in ["sim --events 100", "load --endpoints lab:1 --duration 50ms", "--memory -n 1 <<< status"] {
         for flag in ["-o json", "-o jsonl", "--json"] {
             let output = shell.run(&format!("raft-tui {command} {flag} | tail -1"));
