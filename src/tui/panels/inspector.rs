@@ -58,7 +58,7 @@ pub(crate) fn draw_leader(state: &State, theme: &Theme, area: Rect, buf: &mut Bu
     let muted = theme.style(Slot::Muted);
     let mut lines = Vec::new();
     match context.leader {
-        None => lines.push(vec![span("no leader: entries are neither sent nor committed", muted)]),
+        None => lines.push(vec![span("no leader: nothing is committed", muted)]),
         Some(leader) if leader.native.is_none() => lines.extend(peer_lines(&context, leader).into_iter().skip(1)),
         Some(leader) => {
             lines.push(vec![span("latency from proposal, in cluster time", muted)]);
@@ -96,7 +96,8 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
             Some((String::from(cause), Slot::Warn))
         }
         RunState::Running if let Some(age_us) = stale => {
-            let role = node.role.map_or("running", Role::name);
+            let role =
+                node.role.map_or("running", |role| if role == Role::PreCandidate { "pre-vote" } else { role.name() });
             Some((format!("last report {} ago, as {role}: its current state is unknown", age(age_us)), Slot::Warn))
         }
         RunState::Connecting | RunState::Starting | RunState::Running | RunState::Crashed { .. } => None,
@@ -161,7 +162,7 @@ fn polled_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec
             "term",
             format!("{}, voted for {}, follows {}", or_dash(node.term), or_dash(node.voted_for), or_dash(node.leader)),
         ),
-        ("log", format!("last {}  commit {}  apply {}", or_dash(last), or_dash(node.commit), or_dash(node.applied))),
+        ("log", format!("last {}  commit {}  applied {}", or_dash(last), or_dash(node.commit), or_dash(node.applied))),
         ("disk", format!("sync p50 {} p99 {}", time(vitals.sync.p50_us), time(vitals.sync.p99_us))),
     ]);
     fields.extend(vitals.database.map(|database| ("database", insight::describe_database(&database))));
@@ -218,7 +219,7 @@ fn log_fields(status: &Status, unknown: &str) -> Vec<(&'static str, String)> {
     vec![
         ("term", format!("{term}, voted for {}, follows {}", name(vote), name(status.leader))),
         ("log", log),
-        ("", format!("durable {}  commit {}  apply {}", status.durable, status.commit, status.applied)),
+        ("", format!("durable {}  commit {}  applied {}", status.durable, status.commit, status.applied)),
         ("state", format!("digest {} at {}", status.digest, status.applied)),
     ]
 }
@@ -236,7 +237,8 @@ fn activity_fields(context: &DrawContext<'_>, own: &NativeReport) -> Vec<(&'stat
     let mut fields = vec![("timer", timer)];
     if matches!(status.role, Role::Candidate | Role::PreCandidate) {
         let votes: Vec<String> = status.votes.iter().map(ToString::to_string).collect();
-        fields.push(("votes", format!("{} of {}: {}", votes.len(), context.view.quorum(), votes.join(" "))));
+        let word = if status.role == Role::Candidate { "votes" } else { "pre-votes" };
+        fields.push((word, format!("{} of {}: {}", votes.len(), context.view.quorum(), votes.join(" "))));
     }
     if let Some((done, all)) = status.receiving {
         fields.push(("receives", format!("snapshot, {} of {} ({}%)", size(done), size(all), percent(done, all))));
@@ -289,11 +291,12 @@ pub(crate) fn peer_lines(context: &DrawContext<'_>, node: &NodeView) -> Vec<Vec<
     let theme = context.theme;
     let heading = theme.style(Slot::Heading);
     let wide = usize::from(layout::name_width(context.state));
+    let index = usize::from(layout::digits(layout::log_end(context.state).saturating_add(1))).max("match".len());
     let mut lines = vec![
         Vec::new(),
         vec![span(
             format!(
-                "{:<wide$}  {:>7} {:>7}  {:<9} {:>8} {:>7}",
+                "{:<wide$}  {:>index$} {:>index$}  {:<9} {:>8} {:>6}",
                 "#", "match", "next", "progress", "inflight", "silent"
             ),
             heading,
@@ -308,7 +311,7 @@ pub(crate) fn peer_lines(context: &DrawContext<'_>, node: &NodeView) -> Vec<Vec<
             (Some(ProgressMode::Snapshot), None) => String::from("snapshot"),
         };
         let text = format!(
-            "{:<wide$}  {:>7} {:>7}  {:<9} {:>8} {:>7}",
+            "{:<wide$}  {:>index$} {:>index$}  {:<9} {:>8} {:>6}",
             peer.id,
             or_dash(peer.match_index),
             or_dash(peer.next_index),
@@ -338,12 +341,24 @@ fn members(configuration: &Configuration) -> String {
     format!("voters {}{before}{learners}; at entry {}", voters, configuration.index())
 }
 
+/// Describes which entries belong to each of the last five terms in a log.
+fn describe_terms(status: &Status) -> String {
+    let ends = status.terms.iter().skip(1).map(|next| next.first.0.saturating_sub(1)).chain([status.last.index.0]);
+    let runs = status.terms.iter().zip(ends).skip(status.terms.len().saturating_sub(5)).map(|(run, last)| {
+        if last > run.first.0 {
+            format!("entries {}–{last}: term {}", run.first, run.term)
+        } else {
+            format!("entry {}: term {}", run.first, run.term)
+        }
+    });
+    runs.collect::<Vec<_>>().join("; ")
+}
+
 /// Returns labeled values for the Raft status fields that the summary omits.
 fn raft_fields(status: &Status) -> Vec<(&'static str, String)> {
-    let runs = status.terms.iter().rev().take(5).map(|run| format!("{} from {}", run.term, run.first));
     let mut fields = vec![
         ("members", members(&status.configuration)),
-        ("terms", runs.collect::<Vec<_>>().join(", ")),
+        ("terms", describe_terms(status)),
         ("memory", format!("log {}, not committed {}", size(status.log_bytes), size(status.uncommitted_bytes))),
         ("reads", format!("{} waiting", status.pending_reads)),
         ("log", format!("entries up to version {}", status.log_version.version)),

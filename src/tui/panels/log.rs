@@ -80,17 +80,17 @@ pub(crate) struct LogColumn {
     pub width: u16,
 }
 
-/// Returns the text of an entry's cell. Internal entries, and the deletions with which a drill
-/// cleans up, are abbreviated so that the user's writes stand out.
+/// Returns the text of an entry's cell. Internal entries and the writes of a drill are abbreviated,
+/// so that the user's writes stand out.
 fn cell_label(view: &ClusterView, node: &NodeView, index: Index) -> Option<String> {
-    let is_cleanup = |text: &str| text.strip_prefix("DELETE ").is_some_and(|key| key.starts_with(ledger::PREFIX));
+    let is_from_drill = |text: &str| text.split(' ').nth(1).is_some_and(|key| key.starts_with(ledger::PREFIX));
     match node.content_at(index) {
         Some(EntryContent::Elected) => {
             let leader = logs::leader_of(view, node.term_at(index)?);
             Some(leader.map_or_else(|| "*".into(), |id| format!("*{id}")))
         }
         Some(EntryContent::NewClient) => Some("*".into()),
-        Some(EntryContent::Command { text, .. }) if is_cleanup(text) => Some("*".into()),
+        Some(EntryContent::Command { text, .. }) if is_from_drill(text) => Some("*".into()),
         _ => logs::label(view, node, index),
     }
 }
@@ -453,10 +453,13 @@ pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: 
         };
         let term = term.map_or_else(String::new, |term| format!("t{term}"));
         let committed_at = state.entry_history.committed_us(index).map(clock).unwrap_or_default();
-        let content = context.leader.and_then(|leader| leader.content_at(index)).map(EntryContent::text);
-        let description = match state.entry_history.command(index).map(|(command, _)| command).or(content) {
+        let content = context.leader.and_then(|leader| match leader.content_at(index)? {
+            EntryContent::Command { text, .. } => Some(text.clone()),
+            _ => logs::label(context.view, leader, index),
+        });
+        let description = match state.entry_history.command(index).map(|(command, _)| command).or(content.as_deref()) {
             Some(command) => span(command.to_owned(), theme.style(Slot::Text)),
-            None if slot == Slot::EntryApplied => span("internal entry or unknown command", muted),
+            None if slot == Slot::EntryApplied => span("internal or unknown", muted),
             None => span(context.glyphs.unknown, muted),
         };
         vec![

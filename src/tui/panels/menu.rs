@@ -111,7 +111,9 @@ impl Menu {
 impl MenuItem {
     fn for_action(state: &State, key: Key, row: &Binding) -> Self {
         let availability = row.requirement.check(state.session.capabilities(), &state.view.session.mode);
-        Self { key, name: row.name, help: row.help, availability, choice: MenuChoice::Action(row.action) }
+        // The settings file calls the diagram `picture`.
+        let name = if row.action == Action::Browse(BrowseAction::Diagram) { "diagram" } else { row.name };
+        Self { key, name, help: row.help, availability, choice: MenuChoice::Action(row.action) }
     }
 
     /// Returns whether the item is a view or an option that applies to this cluster.

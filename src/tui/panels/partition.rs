@@ -300,7 +300,6 @@ pub(crate) fn handle_action(state: &mut State, action: PartitionAction, key: Key
             state.mode = InputMode::Browse;
             let skews: Vec<_> =
                 two_leaders::slow_clocks(state, &slowed).into_iter().flat_map(|skew| send(state, skew)).collect();
-            // The event loop performs effects last to first, so the clocks slow down first.
             return request_typed(state, Operation::Partition(groups)).into_iter().chain(skews).collect();
         }
     }

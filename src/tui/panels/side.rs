@@ -150,11 +150,14 @@ pub(crate) fn problem_lines(state: &State, theme: &Theme, with_description: bool
 /// Returns the lines of the faults panel. Fault descriptions are omitted if they do not fit in
 /// `rows` of a panel that is `columns` wide, including its frame.
 pub(crate) fn fault_lines(state: &State, theme: &Theme, columns: u16, rows: u16) -> Vec<Vec<Span>> {
+    let lines = problem_and_session_lines(state, theme, true);
+    let fits = wrap_lines(lines.clone(), columns.saturating_sub(4)).len() <= usize::from(rows);
+    if fits { lines } else { problem_and_session_lines(state, theme, false) }
+}
+
+fn problem_and_session_lines(state: &State, theme: &Theme, with_description: bool) -> Vec<Vec<Span>> {
     let muted = theme.style(Slot::Muted);
-    let mut lines = problem_lines(state, theme, true);
-    if wrap_lines(lines.clone(), columns.saturating_sub(4)).len() > usize::from(rows) {
-        lines = problem_lines(state, theme, false);
-    }
+    let mut lines = problem_lines(state, theme, with_description);
     let is_allowed = state.view.session.mode.allows(Access::Chaos);
     if !state.session.capabilities().clients.is_yes() && state.view.is_polled() {
         let engine = sanitize(&state.view.engine.name);

@@ -288,7 +288,7 @@ fn arm_key_in_armed_session_sends_disarm_only_after_enter() {
 #[test]
 fn local_cluster_hides_arm_and_freeze_keys() {
     let mut screen = Screen::new(120, 40, views::healthy(5));
-    assert!(!screen.shows(&["A arm"]) && !screen.shows(&["P freeze"]));
+    assert!(!screen.shows(&["A arm"]) && !screen.shows(&["P pause node"]));
     screen.keys("A");
     assert!(screen.shows(&["no need to arm"]), "{}", screen.text());
     screen.keys("?arm");
@@ -305,7 +305,7 @@ fn pause_key_pauses_or_resumes_only_reachable_nodes() {
     let reason = String::from("timed out");
     view.nodes[2].run_state = RunState::Unreachable { since_us: 0, reason };
     let mut screen = Screen::new(160, 24, view);
-    assert!(screen.shows(&["P freeze"]), "{}", screen.text());
+    assert!(screen.shows(&["P pause node"]), "{}", screen.text());
     screen.keys("1P2P3P");
     assert_eq!(screen.take_requests(), [Operation::Pause(n(1)), Operation::Unpause(n(2))]);
     assert!(screen.shows(&["n3 is not responding", ":unpause n3"]), "{}", screen.text());

@@ -1,6 +1,6 @@
 //! Tests of what a live demonstration needs: a visible diagram, complete text and few keys.
 
-use crate::model::{Operation, grammar};
+use crate::model::{EntryContent, LogEntry, Operation, grammar};
 use crate::support::screen::Screen;
 use crate::support::views;
 use crate::tui::keymap::Keymap;
@@ -118,4 +118,26 @@ fn key_bindings_that_were_valid_in_earlier_releases_stay_valid() {
         let keymap = Keymap::with_overrides(&[(name, vec![key.to_owned()])]).expect("the binding should be accepted");
         assert_eq!(keymap.problem(name, &[name]), None);
     }
+}
+
+#[test]
+fn log_cells_abbreviate_everything_but_the_users_writes() {
+    let command = |text: &str| EntryContent::Command { label: "Oslo".into(), text: text.into() };
+    for (content, cell) in
+        [(EntryContent::NewClient, "[*]"), (command("DELETE drill-1"), "[*]"), (command("SET city Oslo"), "[Oslo]")]
+    {
+        let mut view = views::healthy(3);
+        view.load = None;
+        let position = view.nodes[0].last.expect("the log should have entries");
+        view.nodes[0].tail = [LogEntry { position, content }].into();
+        let screen = Screen::new(120, 40, view);
+        assert!(screen.shows(&["n1", cell]), "{}", screen.text());
+    }
+}
+
+#[test]
+fn node_details_show_entry_ranges_and_all_progress_columns() {
+    let mut screen = Screen::new(160, 50, views::healthy(5));
+    assert!(screen.shows(&["inflight silent"]), "{}", screen.text());
+    assert!(screen.keys("<enter>").shows(&["entries 104–122: term 6"]), "{}", screen.text());
 }

@@ -201,7 +201,7 @@ impl Canvas<'_> {
             } else if flight.has_vanished() {
                 self.put(buf, cell, glyphs.bad, theme.style(Slot::Bad));
             } else if flight.is_heartbeat {
-                self.put(buf, cell, glyphs.heartbeat, theme.style(Slot::Muted));
+                self.put(buf, cell, glyphs.heartbeat, theme.style(Slot::Leader));
             } else {
                 let (word, slot) = label(flight, self.context.view);
                 let text = match from.x.cmp(&to.x) {

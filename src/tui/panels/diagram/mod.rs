@@ -85,9 +85,9 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         format!("1-9 select  {} table", key(BrowseAction::Diagram))
     };
     let note = [span(keys, theme.style(Slot::Muted))];
-    let focused = state.layout.focus() == Pane::Nodes && !has_table && !is_presenting;
-    let frame =
-        PaneFrame { title: "Cluster", note: if is_presenting { &[] } else { &note }, focused, boxed: areas.boxed };
+    let has_keys = !is_presenting && !layout::is_popup_docked(state);
+    let focused = state.layout.focus() == Pane::Nodes && !has_table && has_keys;
+    let frame = PaneFrame { title: "Cluster", note: if has_keys { &note } else { &[] }, focused, boxed: areas.boxed };
     let inner = draw_frame(state, theme, areas.diagram, buf, &frame);
     // Leave the diagram empty behind a pop-up, which would cut the node cards in half.
     if !layout::is_popup_docked(state) && !matches!(state.mode, InputMode::Browse | InputMode::Prompt(_)) {
