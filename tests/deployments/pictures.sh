@@ -43,8 +43,10 @@ record_demo() {
   operate 'submit SET city Oslo'
   wait_for is_in_all_logs Oslo
   leader=$(terminal capture-pane -p | sed -n '1s/.*n\([1-5]\) leads.*/\1/p')
+  operate stop
   operate "partition $leader,$((leader % 5 + 1))"
   operate "submit via n$leader SET city Rome"
+  operate resume
   until_shown '!Rome!'
   until_shown 'writes work'
   save_recording
