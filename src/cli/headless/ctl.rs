@@ -150,31 +150,37 @@ impl Script {
         };
         // Check the syntax before connecting. Skip this for an external engine, where the script
         // may use member names that are not known yet.
-        if !arguments.endpoints.resolve().is_ok_and(|found| found.is_foreign()) {
+        if !arguments.endpoints.is_foreign() {
             script.parse_any()?;
         }
         Ok(script)
     }
 
-    /// Parses the script with the command syntax of a state machine.
-    pub(crate) fn parse(&self, commands: &'static dyn CommandSet) -> Result<Plan, GrammarError> {
+    /// Parses the script with the command syntax of a state machine, and the member names in `view`.
+    fn parse(&self, commands: &'static dyn CommandSet, view: &ClusterView) -> Result<Plan, GrammarError> {
         let grammar = Grammar::new(commands);
+        let takes_text = |verb: &str| verb.eq_ignore_ascii_case("submit") || verb.eq_ignore_ascii_case("read");
+        // A key or a value may equal a member's name, and must stay as it is.
+        let resolve_names = |text: &str| {
+            if text.split_whitespace().next().is_some_and(takes_text) {
+                text.to_owned()
+            } else {
+                view.with_node_numbers(text)
+            }
+        };
         let text = match self {
             Self::Words(words) => {
-                let takes_text = words
-                    .first()
-                    .is_some_and(|verb| verb.eq_ignore_ascii_case("submit") || verb.eq_ignore_ascii_case("read"));
-                let text = if takes_text { commands.join_words(words) } else { words.join(" ") };
-                let operation = grammar.parse(&text)?;
+                let is_text = words.first().is_some_and(|verb| takes_text(verb));
+                let text = if is_text { commands.join_words(words) } else { words.join(" ") };
+                let operation = grammar.parse(&resolve_names(&text))?;
                 return Ok(vec![(InputLine { line: 1, text }, operation)]);
             }
             Self::Lines(text) => text,
         };
         let mut plan = Vec::new();
         for (line, text) in (1..).zip(text.lines()) {
-            let operation = grammar.read_line(text).map_err(|GrammarError { message, offset }| GrammarError {
-                message: format!("line {line}: {message}"),
-                offset,
+            let operation = grammar.read_line(&resolve_names(text)).map_err(|GrammarError { message, offset }| {
+                GrammarError { message: format!("line {line}: {message}"), offset }
             })?;
             plan.extend(operation.map(|operation| (InputLine { line, text: text.to_owned() }, operation)));
         }
@@ -183,18 +189,19 @@ impl Script {
 
     /// Parses the script for a connected cluster. On an external engine such as etcd, first waits
     /// until the member names are known.
-    async fn parse_for(&self, session: &Session, timeout: Duration) -> Result<Plan, GrammarError> {
-        if session.latest().is_polled() {
-            session.settled(timeout).await;
+    async fn parse_for(&self, session: &Session, endpoints: &Endpoints) -> Result<Plan, GrammarError> {
+        if endpoints.is_foreign() {
+            session.settled(endpoints.timeout_or_default()).await;
         }
-        self.parse(session.commands)
+        self.parse(session.commands, &session.latest())
     }
 
     /// Parses the script without knowing the cluster's state machine. It tries the default
     /// machine's syntax, and then treats commands as plain text. If both fail, it returns the first
     /// error.
     fn parse_any(&self) -> Result<Plan, GrammarError> {
-        self.parse(machine::default_commands()).or_else(|error| self.parse(&PlainText).map_err(|_| error))
+        let view = ClusterView::default();
+        self.parse(machine::default_commands(), &view).or_else(|error| self.parse(&PlainText, &view).map_err(|_| error))
     }
 
     /// Returns the highest access level that any operation needs.
@@ -344,7 +351,7 @@ pub async fn run(
     end: &ShutdownSignal,
 ) -> anyhow::Result<Exit> {
     let timeout = arguments.endpoints.timeout_or_default();
-    let plan = script.parse_for(&session, timeout).await?;
+    let plan = script.parse_for(&session, &arguments.endpoints).await?;
     let needs_view = arguments.dry_run || plan.iter().any(|(_, operation)| needs_whole_view(operation));
     let view = if needs_view { session.settled_with_leader(timeout).await } else { session.latest() };
     if arguments.dry_run {

@@ -11,7 +11,7 @@ use crate::cli::lines::LineFormat;
 use crate::insight;
 use crate::insight::report::forecast::ForecastDocument;
 use crate::model::grammar::{self, GrammarError};
-use crate::model::{NO_LEADER, Operation};
+use crate::model::{ClusterView, NO_LEADER, Operation};
 use crate::session::Session;
 use crate::session::handle::is_reached;
 
@@ -39,8 +39,8 @@ pub struct ForecastArguments {
 
 impl ForecastArguments {
     /// Parses the operation to forecast.
-    pub(crate) fn parse(&self) -> Result<Operation, GrammarError> {
-        grammar::parse(&self.operation.join(" "))
+    pub(crate) fn parse(&self, view: &ClusterView) -> Result<Operation, GrammarError> {
+        grammar::parse(&view.with_node_numbers(&self.operation.join(" ")))
     }
 }
 
@@ -51,11 +51,11 @@ pub(crate) async fn run(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
-    let operation = arguments.parse()?;
     let view = session.settled(arguments.endpoints.timeout_or_default()).await;
     if !is_reached(&view) {
         return Err(UnreachableError::timed_out().into());
     }
+    let operation = arguments.parse(&view)?;
     let Some(forecast) = insight::forecast(&view, &operation) else {
         let message =
             if view.leader().is_none() { NO_LEADER } else { "the operation has no effect or would be refused" };

@@ -122,6 +122,11 @@ impl Endpoints {
         self.connect.resolve(&self.endpoints, &Environment::from_process())
     }
 
+    /// Returns whether the target cluster runs an external engine.
+    fn is_foreign(&self) -> bool {
+        self.resolve().is_ok_and(|target| target.is_foreign())
+    }
+
     fn groups(&self) -> anyhow::Result<observe::Groups> {
         let target = self.resolve()?;
         if target.engine().is_none_or(|engine| engine.groups.is_none()) || target.cluster.group.is_some() {
@@ -337,15 +342,17 @@ impl Headless {
             Self::Ctl(arguments) => Some(ctl::Script::read(arguments)?),
             _ => None,
         };
-        // Validate the argument of the `why` command before connecting. Skip this for an external
+        // Validate the argument of `why` or `forecast` before connecting. Skip this for an external
         // engine, where the argument may be a member name that is known only after connecting.
         if let Self::Why(arguments) = self
-            && !arguments.endpoints.resolve().is_ok_and(|target| target.is_foreign())
+            && !arguments.endpoints.is_foreign()
         {
             arguments.topic(&ClusterView::default())?;
         }
-        if let Self::Forecast(arguments) = self {
-            arguments.parse()?;
+        if let Self::Forecast(arguments) = self
+            && !arguments.endpoints.is_foreign()
+        {
+            arguments.parse(&ClusterView::default())?;
         }
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting threads")?;
         let exit = runtime.block_on(async {

@@ -45,6 +45,8 @@ async fn transfer_requires_access_and_arm_flags_and_invalidates_older_plan() {
     let (leader, follower) = etcd.leader();
     let transfer = format!("ctl transfer {}", Etcd::name(follower));
     expect(&etcd, 0, &format!("{transfer} {ARMED} --dry-run"), 0, &["move-leader", "After: 3 of 3 voters healthy"]);
+    expect(&etcd, 0, &format!("ctl crash {} --dry-run", Etcd::name(follower)), 1, &["cannot run", "estimate"]);
+    expect(&etcd, 0, &format!("forecast crash {}", Etcd::name(follower)), 0, &["estimate"]);
     expect(&etcd, 0, &format!("{transfer} --arm test"), 77, &["add --access operator"]);
     expect(&etcd, 0, &format!("{transfer} --access operator"), 77, &["add --arm"]);
     assert!(leads(&etcd, leader));
