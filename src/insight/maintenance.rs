@@ -110,18 +110,15 @@ impl MaintenanceMetrics {
 /// A database is nearly full above this percentage of its quota.
 const FULL_PERCENT: u64 = 80;
 
-/// A database is nearly full if it will reach its quota within this time. The growth rate must be
-/// measured over at least [`GROWTH_WINDOW_US`].
+/// A database is nearly full if it will reach its quota within this time.
 const FULL_WITHIN_US: u64 = 3_600_000_000;
-const GROWTH_WINDOW_US: u64 = 60_000_000;
 
 /// Fragmentation is ignored while a database is smaller than this percentage of its quota.
 const FRAGMENTED_FROM_PERCENT: u64 = 25;
 
 pub(super) fn is_nearly_full(database: &DatabaseSize) -> bool {
-    let is_steady = database.growth.is_some_and(|(_, within_us)| within_us >= GROWTH_WINDOW_US);
     database.quota_bytes.is_some_and(|quota| percent(database.bytes, quota) >= FULL_PERCENT)
-        || (is_steady && database.time_to_quota_us().is_some_and(|us| us < FULL_WITHIN_US))
+        || database.time_to_quota_us().is_some_and(|us| us < FULL_WITHIN_US)
 }
 
 /// Whether less than half of a large database is in use.

@@ -13,6 +13,7 @@ pub mod engine_info;
 pub mod event;
 pub mod exchange;
 pub(crate) mod faults;
+mod figures;
 pub mod forecast;
 pub mod grammar;
 pub mod history;
@@ -45,6 +46,8 @@ pub use cluster_view::{ActiveFault, ClientsView, ClusterView, Hosting, LinkState
 pub use engine_info::{EngineInfo, Procedure, Repair};
 pub use event::{ClusterEvent, ClusterEventKind, OutagePhases};
 pub use faults::{MessagePattern, Rules};
+pub(crate) use figures::Unit;
+pub use figures::{Figure, Figures};
 pub use forecast::{
     EntriesAtRisk, ExpectedWrites, Forecast, ForecastClaim, ForecastEvaluation, ForecastLog, ForecastScore,
     InconclusiveReason, ObservedOutcome, PastForecast,

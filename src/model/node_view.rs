@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::alarm::Cause;
+use super::figures::Figures;
 use super::log_entry::{EntryContent, LogEntry};
 use super::metrics::Latency;
 use super::native_report::{NativeReport, NodeEnvironment, RunState};
@@ -17,6 +18,10 @@ use crate::raft::{Configuration, Epoch, Index, LogPosition, NodeId, Role, TICK_U
 
 /// The real-time age at which a node's report is stale.
 pub(crate) const STALE_US: u64 = 2_000_000;
+
+/// The shortest observation from which a database's growth is extrapolated. It covers two of the
+/// compactions that Kubernetes runs every five minutes.
+const GROWTH_WINDOW_MIN_US: u64 = 600_000_000;
 
 /// The Raft state that a member reports about itself.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -99,6 +104,9 @@ pub struct Vitals {
     pub pre_vote: Option<bool>,
     /// The polling status, or `None` if the member streams its state.
     pub polling: Option<Polling>,
+    /// The engine's own figures. Recordings store them separately, as `Record::Figures`.
+    #[serde(skip)]
+    pub figures: Figures,
 }
 
 /// How a member is polled.
@@ -143,9 +151,10 @@ pub struct DatabaseSize {
 
 impl DatabaseSize {
     /// Returns the microseconds until the database reaches its quota at the recent growth rate.
-    /// Returns `None` if it is not growing or has no known quota.
+    /// Returns `None` if it is not growing, was watched too briefly, or has no known quota.
     pub(crate) fn time_to_quota_us(&self) -> Option<u64> {
-        let (grown, within_us) = self.growth.filter(|(grown, _)| *grown > 0)?;
+        let (grown, within_us) =
+            self.growth.filter(|(grown, within_us)| *grown > 0 && *within_us >= GROWTH_WINDOW_MIN_US)?;
         let free = self.quota_bytes?.saturating_sub(self.bytes);
         u64::try_from(u128::from(free) * u128::from(within_us) / u128::from(grown)).ok()
     }

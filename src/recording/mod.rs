@@ -18,7 +18,7 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{ClusterEvent, ClusterView, IndirectEvidence, LogEntry};
+use crate::model::{ClusterEvent, ClusterView, Figures, IndirectEvidence, LogEntry};
 use crate::raft::NodeId;
 use crate::util::text::sanitize_str;
 use crate::util::{codec, units};
@@ -62,6 +62,8 @@ pub enum Record {
     /// The `IndirectEvidence` for the nodes in the next `View` record. Serializing a view omits
     /// this data, so it is stored here and [`Block::records`] adds it back.
     Indirect(Vec<(NodeId, IndirectEvidence)>),
+    /// The `Figures` of the nodes in the next `View` record, stored like `Indirect`.
+    Figures(Vec<(NodeId, Figures)>),
     /// The user sent an operation, whose `Answer` may follow those of later operations.
     Sent {
         /// The operation as a sanitized command line.
@@ -114,13 +116,18 @@ impl Block {
     pub fn records(&self) -> Result<Vec<TimedRecord>, BlockError> {
         let mut records: Vec<TimedRecord> = self.decode()?;
         let mut indirect = BTreeMap::new();
+        let mut figures = BTreeMap::new();
         for recorded in &mut records {
+            if let Record::Figures(all) = &mut recorded.record {
+                figures = all.drain(..).collect();
+            }
             if let Record::Indirect(evidence) = &recorded.record {
                 indirect = evidence.iter().copied().collect();
             }
             let Record::View(view) = &mut recorded.record else { continue };
             for node in &mut view.nodes {
                 LogEntry::sanitize_all(&mut node.tail);
+                node.vitals.figures = figures.remove(&node.id).unwrap_or_default();
                 if let Some((connection, evidence)) = node.connection.as_mut().zip(indirect.remove(&node.id)) {
                     connection.indirect = evidence;
                 }
@@ -129,7 +136,7 @@ impl Block {
                 crate::util::labels::set(id.0, &sanitize_str(&label.name));
             }
         }
-        records.retain(|recorded| !matches!(recorded.record, Record::Indirect(_)));
+        records.retain(|recorded| !matches!(recorded.record, Record::Indirect(_) | Record::Figures(_)));
         Ok(records)
     }
 
@@ -194,6 +201,10 @@ impl SessionRecorder {
             let evidence: Vec<_> = all.filter(|(_, evidence)| *evidence != IndirectEvidence::default()).collect();
             if !evidence.is_empty() {
                 self.record(at_ms, Record::Indirect(evidence));
+            }
+            if view.nodes.iter().any(|node| !node.vitals.figures.is_empty()) {
+                let figures = view.nodes.iter().map(|node| (node.id, node.vitals.figures.clone()));
+                self.record(at_ms, Record::Figures(figures.collect()));
             }
         }
         let at_ms = at_ms.max(self.last_ms);

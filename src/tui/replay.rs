@@ -266,7 +266,11 @@ impl Replay {
             match recorded.record {
                 Record::Event(_) | Record::Answer { .. } => has_event = true,
                 Record::View(_) if std::mem::take(&mut has_event) => stops.push(index + 1),
-                Record::View(_) | Record::Layout(_) | Record::Indirect(_) | Record::Sent { .. } => {}
+                Record::View(_)
+                | Record::Layout(_)
+                | Record::Indirect(_)
+                | Record::Figures(_)
+                | Record::Sent { .. } => {}
             }
         }
         stops
@@ -379,7 +383,7 @@ fn apply_record(state: &mut State, history: &mut HistoryTracker, record: Record)
             history.record_event(&event);
             update(state, UiEvent::Observed(Observation::Event(Arc::new(event))));
         }
-        Record::Layout(_) | Record::Indirect(_) | Record::Sent { .. } => {}
+        Record::Layout(_) | Record::Indirect(_) | Record::Figures(_) | Record::Sent { .. } => {}
         Record::Answer { at_us, line, is_ok, is_milestone } => {
             let tone = if is_ok { Tone::Info } else { Tone::Bad };
             state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), line, tone, is_milestone));

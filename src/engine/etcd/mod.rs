@@ -5,6 +5,7 @@ pub mod bolt;
 mod calls;
 mod clients;
 mod commands;
+mod figures;
 pub mod local;
 mod messages;
 pub mod operate;

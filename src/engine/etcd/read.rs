@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost::Message as _;
 use serde::Deserialize;
 
+use super::figures::Totals;
 use super::messages::{MemberListResponse, ResponseHeader, StatusResponse};
 use crate::check::revisions::RevisionSample;
 use crate::engine::polled::prometheus;
@@ -247,6 +248,7 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
     let mut size = None;
     let mut in_use = None;
     let mut has_leader = None;
+    let mut totals = Totals::default();
     for sample in prometheus::samples(page) {
         // etcd counts keepalives under member ID 0. `hex_id` rejects that ID, so they are skipped.
         let peer = |label| hex_id(sample.label(label)?).zip(sample.as_u64());
@@ -276,9 +278,10 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
             "etcd_mvcc_db_total_size_in_bytes" => size = sample.as_u64(),
             "etcd_mvcc_db_total_size_in_use_in_bytes" => in_use = sample.as_u64(),
             "process_start_time_seconds" => counters.started_unix_ms = Some((sample.value * 1e3) as u64),
-            _ => {}
+            _ => totals.add(&sample),
         }
     }
+    reading.measurements = totals.into_measurements();
     // Reject a truncated page. Metrics are sorted by name, so `has_leader` comes after the traffic
     // counters. Its presence shows that no traffic counter was cut off.
     if has_leader.is_none() || !page.ends_with('\n') {

@@ -1,6 +1,8 @@
-//! Polls what a server reports about itself as a whole: its storage limits and its health check.
+//! Polls what a server reports about itself as a whole: its figures, storage limits and health.
 
 use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::monitor::Monitor;
 use crate::engine::EngineOptions;
@@ -10,10 +12,11 @@ use crate::engine::polled::track::{SourceRole, SourceSpec};
 use crate::model::Cause;
 use crate::transport::net::BoxFuture;
 
-/// The interval between health checks. It is long because the server inspects every stream and
-/// consumer for each check.
-const INTERVAL: Duration = Duration::from_secs(30);
-const UNHEALTHY_INTERVAL: Duration = Duration::from_secs(5);
+const INTERVAL: Duration = Duration::from_secs(5);
+
+/// The interval between health checks that pass. It is long because the server inspects every
+/// stream and consumer for each check.
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The health check can fail briefly under load, so a failure is confirmed by a second check after
 /// this delay.
@@ -21,12 +24,13 @@ const CONFIRM_AFTER: Duration = Duration::from_secs(2);
 
 pub(super) struct Health {
     monitor: Monitor,
-    is_healthy: bool,
+    /// When the health check last passed, unless there has been a problem since.
+    passed_at: Option<Instant>,
 }
 
 impl Health {
     pub(super) fn new(options: &EngineOptions, address: &str) -> Self {
-        Self { monitor: Monitor::new(options, address), is_healthy: false }
+        Self { monitor: Monitor::new(options, address), passed_at: None }
     }
 
     /// Runs the server's health check and returns the reported failure, if any. Raft failures are
@@ -40,15 +44,20 @@ impl Health {
     }
 
     async fn read(&mut self) -> Result<SourceReading, SourceError> {
-        self.is_healthy = false;
+        let passed_at = self.passed_at.take().filter(|at| at.elapsed() < CHECK_INTERVAL);
         let settings = self.monitor.settings().await?;
         let mut problems = settings.problems;
-        if self.failure().await?.is_some() {
+        if passed_at.is_none() && self.failure().await?.is_some() {
             tokio::time::sleep(CONFIRM_AFTER).await;
             problems.extend(self.failure().await?.map(|error| (Cause::Unhealthy, format!("/healthz: {error}"))));
         }
-        self.is_healthy = problems.is_empty();
-        Ok(SourceReading { problems, only_for: Some(super::read::peer_id(&settings.name)), ..SourceReading::default() })
+        self.passed_at = problems.is_empty().then(|| passed_at.unwrap_or_else(Instant::now));
+        Ok(SourceReading {
+            problems,
+            measurements: settings.measurements,
+            only_for: Some(super::read::peer_id(&settings.name)),
+            ..SourceReading::default()
+        })
     }
 }
 
@@ -58,7 +67,7 @@ impl Source for Health {
     }
 
     fn interval(&self) -> Duration {
-        if self.is_healthy { INTERVAL } else { UNHEALTHY_INTERVAL }
+        INTERVAL
     }
 
     fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>> {

@@ -14,8 +14,8 @@ use super::read::{Raftz, Routez};
 use crate::engine::EngineOptions;
 use crate::engine::polled::http::{Channel, Reply};
 use crate::engine::polled::json::{self, TIMEOUT};
-use crate::engine::polled::reading::SourceError;
-use crate::model::{Cause, ConnectFailure};
+use crate::engine::polled::reading::{Measurement, SourceError, gauges};
+use crate::model::{Cause, ConnectFailure, Figure};
 use crate::util::units::{exact_duration, percent, size};
 
 /// The time and size limits for listing all Raft groups of an account. Each group adds about 1.3 kB
@@ -43,6 +43,23 @@ pub(super) struct Settings {
     pub(super) started_unix_ms: Option<u64>,
     pub(super) uptime: Option<Duration>,
     pub(super) sync_warning: Option<String>,
+    pub(super) measurements: Vec<(Figure, Measurement)>,
+}
+
+fn measurements(varz: &Value) -> Vec<(Figure, Measurement)> {
+    let mut all = gauges([
+        (Figure::Connections, varz["connections"].as_u64()),
+        (Figure::Subscriptions, varz["subscriptions"].as_u64()),
+        (Figure::Memory, varz["mem"].as_u64()),
+        (Figure::Storage, varz["jetstream"]["stats"]["storage"].as_u64()),
+        (Figure::StorageLimit, varz["jetstream"]["config"]["max_storage"].as_u64().filter(|limit| *limit > 0)),
+    ]);
+    for (figure, field) in
+        [(Figure::MessagesIn, "in_msgs"), (Figure::MessagesOut, "out_msgs"), (Figure::SlowConsumers, "slow_consumers")]
+    {
+        all.extend(varz[field].as_f64().map(|count| (figure, Measurement::Counter(count))));
+    }
+    all
 }
 
 /// A Raft group, and what it replicates.
@@ -151,6 +168,7 @@ impl Monitor {
                 .then(|| (Cause::StorageLimit, format!("it uses {} of its {setting} of {}", size(used), size(limit))))
         };
         Ok(Settings {
+            measurements: measurements(&varz),
             name: text(&varz["server_name"]),
             problems: [("storage", "max_file_store"), ("memory", "max_memory_store")].into_iter().filter_map(nearly_full).collect(),
             cluster: text(&varz["cluster"]["name"]),

@@ -58,6 +58,7 @@ pub(crate) struct Routez {
 pub(super) struct Route {
     pub(super) rid: u64,
     pub(super) remote_name: String,
+    pub(super) rtt: String,
     pub(super) in_bytes: u64,
     pub(super) out_bytes: u64,
 }

@@ -12,9 +12,10 @@ use super::read::{RaftzGroup, Routes, Routez, peer_id};
 use super::{META, NO_JETSTREAM};
 use crate::engine::EngineOptions;
 use crate::engine::polled::Source;
-use crate::engine::polled::reading::{CounterSample, SourceError, SourceReading};
+use crate::engine::polled::json::go_duration;
+use crate::engine::polled::reading::{CounterSample, SourceError, SourceReading, gauges};
 use crate::engine::polled::track::{SourceRole, SourceSpec};
-use crate::model::{Cause, ConnectFailure};
+use crate::model::{Cause, ConnectFailure, Figure};
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 
@@ -188,6 +189,8 @@ impl Server {
         reply.is_new_connection |= was_reset;
         let mut reading = state.reading(&routez.server_name, &Routes::new(&routez, settings.has_only_routes));
         reading.group = Some(group);
+        let round_trip_us = routez.routes.iter().filter_map(|route| go_duration(&route.rtt)).max();
+        reading.measurements = gauges([(Figure::PeerRoundTrip, round_trip_us)]);
         // Ignore an incomplete member list. A server lists only the peers that it has contacted.
         reading.members.take_if(|members| members.len() < state.quorum_needed);
         reading.counters = Some(CounterSample {

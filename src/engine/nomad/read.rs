@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use serde_json::Value;
 
 use crate::engine::polled::json::go_duration;
-use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
-use crate::model::Cause;
+use crate::engine::polled::reading::{ListedMember, Measurement, RaftPosition, SourceError, SourceReading, gauges};
+use crate::model::{Cause, Figure};
 use crate::raft::Role;
 use crate::util::units::or_dash;
 
@@ -44,6 +44,19 @@ fn wrong_address(server: &Value, members: &[ListedMember]) -> Option<(Cause, Str
 pub(super) fn gossip_size(reply: &Value) -> Option<u64> {
     let size = reply.pointer("/Stats/serf_lan/members").or_else(|| reply.pointer("/stats/serf/members"))?;
     size.as_str()?.parse().ok()
+}
+
+fn measurements(stats: &Value, role: Role) -> Vec<(Figure, Measurement)> {
+    let number = |value: &Value| value.as_str()?.parse().ok();
+    let gossip = stats.get("serf_lan").unwrap_or_else(|| &stats["serf"]);
+    let last_contact = stats["raft"]["last_contact"].as_str().filter(|_| role != Role::Leader);
+    gauges([
+        (Figure::ApplyQueue, number(&stats["raft"]["fsm_pending"])),
+        (Figure::GossipMembers, number(&gossip["members"])),
+        (Figure::GossipFailed, number(&gossip["failed"])),
+        (Figure::Goroutines, number(&stats["runtime"]["goroutines"])),
+        (Figure::LeaderContact, last_contact.and_then(go_duration)),
+    ])
 }
 
 /// Reads the reply of a Nomad or Consul server.
@@ -103,6 +116,7 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
                 .filter(|_| has_no_leader || leader.is_some()),
             ..RaftPosition::with_role(role)
         }),
+        measurements: measurements(stats, role),
         applied: number("applied_index"),
         election_timeout_us: reply["DebugConfig"]["ConsulRaftElectionTimeout"]
             .as_str()

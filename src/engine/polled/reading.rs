@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::check::revisions::RevisionSample;
-use crate::model::{AlarmKind, Cause, ConnectFailure, PeerContact};
+use crate::model::{AlarmKind, Cause, ConnectFailure, Figure, PeerContact};
 use crate::raft::Role;
 use crate::raft::event::ProgressMode;
 
@@ -27,7 +27,7 @@ pub struct SourceReading {
     pub problems: Vec<(Cause, String)>,
     /// Problems of other members, as member ID, cause and evidence.
     pub peer_problems: Vec<(String, Cause, String)>,
-    /// If set, `problems` is ignored unless the member tracked at this address has this ID. A load
+    /// If set, `problems` and `measurements` count only if the tracked member has this ID. A load
     /// balancer may have routed this call to a different member than the other calls.
     pub only_for: Option<String>,
     /// A problem that would explain timeouts. It is reported as the cause if other calls to this
@@ -44,6 +44,8 @@ pub struct SourceReading {
     pub revision: Option<RevisionSample>,
     pub members: Option<Vec<ListedMember>>,
     pub counters: Option<CounterSample>,
+    /// The raw values of the figures that the dashboard shows. No diagnosis depends on them.
+    pub measurements: Vec<(Figure, Measurement)>,
     /// The size of the database, and how much of it is in use.
     pub database: Option<(u64, Option<u64>)>,
     pub quota_bytes: Option<u64>,
@@ -68,6 +70,29 @@ impl SourceReading {
     pub(crate) fn with_cluster_name(self, name: String) -> Self {
         Self { cluster: Some(xxhash_rust::xxh3::xxh3_128(name.as_bytes())), cluster_name: Some(name), ..self }
     }
+}
+
+/// A raw value from which a [`Figure`] is derived. Times are in microseconds.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Measurement {
+    Gauge(f64),
+    /// A cumulative count, which is shown as a rate.
+    Counter(f64),
+    /// Cumulative totals of observations, which are shown as their recent mean.
+    Mean {
+        sum: f64,
+        count: f64,
+    },
+    /// Like `Mean`, for observations that are rarer than polls. The last mean stays valid.
+    SparseMean {
+        sum: f64,
+        count: f64,
+    },
+}
+
+/// Returns a gauge for each figure whose value is known.
+pub(in crate::engine) fn gauges<const N: usize>(values: [(Figure, Option<u64>); N]) -> Vec<(Figure, Measurement)> {
+    values.into_iter().filter_map(|(figure, value)| Some((figure, Measurement::Gauge(value? as f64)))).collect()
 }
 
 /// A member's Raft state.

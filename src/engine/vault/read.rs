@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::engine::polled::json::go_duration;
-use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
-use crate::model::{Cause, ConnectFailure};
+use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading, gauges};
+use crate::model::{Cause, ConnectFailure, Figure};
 use crate::raft::Role;
 use crate::transport::address::{self, Purpose};
 
@@ -25,6 +25,8 @@ pub(super) struct VaultHealth {
     cluster_name: Option<String>,
     ha_connection_healthy: Option<bool>,
     last_request_forwarding_heartbeat_ms: Option<u64>,
+    echo_duration_ms: Option<i64>,
+    clock_skew_ms: Option<i64>,
 }
 
 /// The state that a member reports about itself.
@@ -118,7 +120,17 @@ impl MemberStatus {
         // Use the applied index as the commit index too. Despite its name, Vault's
         // `raft_committed_index` is the last index in the log.
         let applied = self.leader["raft_applied_index"].as_u64();
+        // Only a connected standby measures these times. Other members report zero or an old value.
+        let is_measured = health.standby && leader.is_some();
+        let measured_us =
+            |ms: Option<i64>| ms.filter(|_| is_measured).map(|ms| ms.unsigned_abs().saturating_mul(1_000));
+        let contact_ms = health.last_request_forwarding_heartbeat_ms.filter(|_| health.standby && !health.sealed);
         SourceReading {
+            measurements: gauges([
+                (Figure::PeerRoundTrip, measured_us(health.echo_duration_ms)),
+                (Figure::ClockSkew, measured_us(health.clock_skew_ms)),
+                (Figure::LeaderContact, contact_ms.map(|ms| ms.saturating_mul(1_000))),
+            ]),
             version: health.version.clone().filter(|version| !version.is_empty()),
             is_sealed: health.sealed,
             applied,

@@ -317,7 +317,10 @@ impl Evidence<'_> {
             NodeProblem::Late { .. } => {
                 format!("check the network of {node} for packet loss, and its machine for overload")
             }
-            NodeProblem::Leaderless | NodeProblem::NotServing => {
+            NodeProblem::NotServing => format!(
+                "send clients to the other members, and check the network between {node} and them, then its disk and load"
+            ),
+            NodeProblem::Leaderless => {
                 format!("send clients to the other members, and check the network between {node} and them")
             }
             NodeProblem::Starting

@@ -10,19 +10,17 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use super::counters::Counters;
 use super::directory::{Directory, LeaderCommit};
-use super::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
+use super::growth::Growth;
+use super::rates::Rates;
+use super::reading::{ListedMember, Measurement, RaftPosition, SourceError, SourceReading};
 use crate::check::revisions::RevisionSample;
 use crate::engine::EngineOptions;
-use crate::model::{Cause, ConnectFailure};
+use crate::model::{Cause, ConnectFailure, Figure};
 use crate::raft::{Epoch, NodeId, Role};
 use crate::util::text::{clip, safe};
 
 /// The window for the commit rate.
 const RATE_WINDOW_US: u64 = 2_000_000;
-
-/// The window and the sample interval for measuring database growth.
-const GROWTH_WINDOW_US: u64 = 3_600_000_000;
-const GROWTH_INTERVAL_US: u64 = 10_000_000;
 
 /// The Raft state normally comes from the first source that reports it. A source is skipped if
 /// another source's reading is newer by more than this.
@@ -74,9 +72,27 @@ struct Slot {
     pending_us: Option<u64>,
     /// When the current series of failed calls began.
     failing_us: Option<u64>,
+    rates: Rates,
 }
 
 impl Slot {
+    /// Returns the measurements of the last call, if it reached `member`.
+    fn measurements(&self, member: Option<&String>) -> Vec<(Figure, Measurement)> {
+        let applies = |reading: &&SourceReading| reading.only_for.is_none() || reading.only_for.as_ref() == member;
+        let Some(reading) = self.reading().filter(applies) else { return Vec::new() };
+        let mut all = reading.measurements.clone();
+        if let Some(traffic) = reading.counters.as_ref().and_then(|counters| counters.traffic.as_ref()) {
+            let received = traffic.values().map(|(received, _)| *received as f64).sum();
+            let sent = traffic.values().map(|(_, sent)| *sent as f64).sum();
+            all.push((Figure::ReceivedBytes, Measurement::Counter(received)));
+            all.push((Figure::SentBytes, Measurement::Counter(sent)));
+        }
+        if reading.probe == Some(Ok(())) {
+            all.push((Figure::ReadTime, Measurement::Gauge(self.ended_us.saturating_sub(self.began_us) as f64)));
+        }
+        all
+    }
+
     fn reading(&self) -> Option<&SourceReading> {
         self.last.as_ref()?.as_ref().ok()
     }
@@ -163,7 +179,7 @@ struct History {
     behind: Option<(u64, u64)>,
     group: Option<String>,
     commits: VecDeque<(u64, u64)>,
-    sizes: VecDeque<(u64, u64)>,
+    sizes: Growth,
     revisions: VecDeque<RevisionSample>,
     counters: Option<Counters>,
     /// The last member list and the commit index at that time. Both are kept if the source fails.
@@ -188,7 +204,15 @@ pub(crate) struct MemberTracker {
 
 impl MemberTracker {
     pub(crate) fn new(spec: TrackerConfig, sources: impl IntoIterator<Item = SourceSpec>) -> Self {
-        let slot = |spec| Slot { spec, last: None, began_us: 0, ended_us: 0, pending_us: None, failing_us: None };
+        let slot = |spec| Slot {
+            spec,
+            last: None,
+            began_us: 0,
+            ended_us: 0,
+            pending_us: None,
+            failing_us: None,
+            rates: Rates::default(),
+        };
         let slots = sources.into_iter().map(slot).collect();
         Self { spec, slots, history: History::default(), epoch: Epoch(1), connected_us: 0, changes: Vec::new() }
     }
@@ -239,6 +263,8 @@ impl MemberTracker {
         let has_failed = result.as_ref().map_or(true, |reading| matches!(reading.probe, Some(Err(_))));
         slot.failing_us = has_failed.then(|| slot.failing_us.unwrap_or(slot.began_us));
         slot.last = Some(result);
+        let measurements = slot.measurements(self.history.member.as_ref());
+        slot.rates.update(now_us, measurements);
         match slot.reading().cloned() {
             Some(reading) => self.add_reading(source, now_us, reading, directory),
             None if slot.spec.role == SourceRole::Counters => self.history.counters = None,
@@ -257,7 +283,10 @@ impl MemberTracker {
     fn identify(&mut self, member: String) {
         if self.history.member.as_ref().is_some_and(|known| *known != member) {
             self.history = History::default();
-            self.slots.iter_mut().for_each(|slot| slot.last = slot.last.take().filter(Result::is_err));
+            for slot in &mut self.slots {
+                slot.last = slot.last.take().filter(Result::is_err);
+                slot.rates = Rates::default();
+            }
         }
         self.history.member = Some(member);
     }
@@ -291,12 +320,7 @@ impl MemberTracker {
             }
         }
         if let Some((bytes, _)) = reading.database {
-            // Drop samples that are too old or larger than the current size. Larger ones predate a
-            // defragmentation, and would distort the growth rate.
-            history.sizes.retain(|(at_us, size)| *size <= bytes && at_us + GROWTH_WINDOW_US > now_us);
-            if history.sizes.back().is_none_or(|(at_us, _)| at_us + GROWTH_INTERVAL_US <= now_us) {
-                history.sizes.push_back((now_us, bytes));
-            }
+            history.sizes.add(now_us, bytes);
         }
         if let Some(position) = reading.position.filter(|_| self.position_source() == Some(source)) {
             self.advance(source, now_us, position, reading.is_new_connection, directory);

@@ -7,8 +7,8 @@ use crate::engine::polled::directory::Directory;
 use crate::engine::polled::reading::RaftPosition;
 use crate::model::exchange::Member;
 use crate::model::{
-    Access, Alarm, AlarmKind, Backlog, Cause, DatabaseSize, FollowerProgress, Latency, LinkTraffic, NodeEnvironment,
-    NodeReport, Polling, ReadProbe, RunState, SourceStatus, Vitals,
+    Access, Alarm, AlarmKind, Backlog, Cause, DatabaseSize, Figures, FollowerProgress, Latency, LinkTraffic,
+    NodeEnvironment, NodeReport, Polling, ReadProbe, RunState, STALE_US, SourceStatus, Vitals,
 };
 use crate::raft::{Configuration, Index, LogPosition, NodeId, Role, Term};
 use crate::session::member::{MemberIdentity, MemberState, PolledState};
@@ -256,16 +256,19 @@ impl MemberTracker {
             leaders_seen: counters.and_then(|counters| counters.last.leaders_seen.zip(counters.last.uptime_us)),
             pre_vote: self.first(|reading| reading.pre_vote),
             polling: Some(self.polling(now_us)),
+            figures: self.figures(now_us),
         }
+    }
+
+    fn figures(&self, now_us: u64) -> Figures {
+        // While a call hangs, the figures of the call before it no longer describe the member.
+        let is_current = |slot: &&Slot| slot.pending_us.is_none_or(|since_us| now_us < since_us + STALE_US);
+        self.slots.iter().rev().filter(is_current).flat_map(|slot| slot.rates.figures.clone()).collect()
     }
 
     fn database(&self, now_us: u64) -> Option<DatabaseSize> {
         let (bytes, in_use_bytes) = self.first(|reading| reading.database)?;
-        let growth = self
-            .history
-            .sizes
-            .front()
-            .map(|(at_us, size)| (bytes.saturating_sub(*size), now_us.saturating_sub(*at_us)));
+        let growth = self.history.sizes.sustained(now_us, bytes);
         Some(DatabaseSize { bytes, in_use_bytes, quota_bytes: self.first(|reading| reading.quota_bytes), growth })
     }
 
