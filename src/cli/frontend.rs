@@ -49,7 +49,7 @@ pub struct AppearanceArguments {
     pub layout: NodeLayout,
 
     /// Node table columns, in priority order [default: as many as fit]
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = tui::filters::COLUMNS)]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = column_names())]
     pub columns: Vec<String>,
 
     /// Draw messages as static arrows and redraw at most twice per second
@@ -66,6 +66,12 @@ pub struct AppearanceArguments {
 
     #[arg(skip)]
     pub keymap: Keymap,
+}
+
+/// Returns the values of `--columns`, including the former name of `applied`.
+fn column_names() -> clap::builder::PossibleValuesParser {
+    let alias = clap::builder::PossibleValue::new("apply").hide(true);
+    tui::filters::COLUMNS.into_iter().map(Into::into).chain([alias]).into()
 }
 
 impl AppearanceArguments {

@@ -146,7 +146,7 @@ impl GroupHealth {
 
 /// All groups of a cluster, the worst first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct GroupList(Vec<GroupHealth>);
+pub struct GroupList(Vec<GroupHealth>);
 
 impl GroupList {
     pub(crate) fn new(mut groups: Vec<GroupHealth>) -> Self {

@@ -11,8 +11,8 @@ use super::outages::OutageTracker;
 use super::verdict::{Verdict, as_running, verdict};
 use crate::model::journal::JournalPart;
 use crate::model::{
-    ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, EarlierEvent, Interruption, JournalHistory, Latency,
-    PastFault, PastLeader, PeakLag, RunState, TimelineSample, VerdictKind,
+    ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, EarlierEvent, Interruption, JournalHistory, PastFault,
+    PastLeader, PeakLag, RunState, TimelineSample, VerdictKind,
 };
 use crate::raft::{EventKind, NodeId};
 
@@ -28,9 +28,6 @@ const SAMPLES_MAX: usize = 3_600;
 
 /// The maximum number of past faults kept.
 const FAULTS_MAX: usize = 128;
-
-/// The cluster time covered by the recent write statistics.
-const RECENT_WINDOW_US: u64 = 60_000_000;
 
 /// The maximum number of journal events kept. The oldest are dropped first.
 const EVENTS_MAX: usize = 2_000;
@@ -275,33 +272,6 @@ fn sample(view: &ClusterView) -> TimelineSample {
         per_second,
         latency,
     }
-}
-
-/// Recent write statistics across all clients.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct WriteStats {
-    /// The average number of commands applied per second.
-    pub per_second: f32,
-    /// The median of the per-second p50 latencies, and the maximum of the per-second p99 latencies.
-    pub latency: Latency,
-    /// The write rate of each observed second, oldest first.
-    pub rates: Vec<f32>,
-}
-
-/// Returns write statistics for the last minute of cluster time, or `None` if there were no writes.
-pub(crate) fn recent_write_stats(view: &ClusterView) -> Option<WriteStats> {
-    let from_us = view.now_us.saturating_sub(RECENT_WINDOW_US);
-    let samples = view.history.samples.iter().rev().take_while(|sample| sample.at_us >= from_us);
-    let mut samples: Vec<_> = view.history.current_sample.iter().chain(samples).collect();
-    samples.reverse();
-    // Samples taken during a stall have no rate and count as zero.
-    let rates: Vec<_> = samples.iter().map(|sample| sample.per_second.unwrap_or(0.0)).collect();
-    let per_second = rates.iter().sum::<f32>() / rates.len().max(1) as f32;
-    let mut usual: Vec<_> = samples.iter().filter_map(|sample| sample.latency.p50_us).collect();
-    usual.sort_unstable();
-    let p50_us = usual.get(usual.len() / 2).copied();
-    let p99_us = samples.iter().filter_map(|sample| sample.latency.p99_us).max();
-    (per_second > 0.0).then_some(WriteStats { per_second, latency: Latency { p50_us, p99_us }, rates })
 }
 
 fn dedup_faults(events: &mut Vec<EarlierEvent>) {

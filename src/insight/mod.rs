@@ -3,6 +3,7 @@
 //! All health information in the console comes from this module, so that no two outputs disagree.
 //! The module does no I/O and never guesses a value that was not reported.
 
+mod attention;
 mod diagnose;
 mod evidence;
 mod forecast;
@@ -16,8 +17,10 @@ pub mod report;
 #[cfg(test)]
 mod tests;
 mod text;
+pub(crate) mod trends;
 mod verdict;
 
+pub(crate) use attention::{add_groups, attention, cluster_warnings, other_alarms};
 pub(crate) use diagnose::elections::flapping;
 pub(crate) use diagnose::integrity::{endpoints_disagree, second_clusters};
 pub(crate) use diagnose::links::{MeasuredLink, Reachability, broken_links, connected_groups, link};
@@ -32,7 +35,7 @@ pub(crate) use forecast::forecast;
 pub(crate) use forecast::score::ForecastTracker;
 #[cfg(test)]
 pub(crate) use forecast::score::evaluate_forecast;
-pub(crate) use history::{HistoryTracker, recent_write_stats, state_during};
+pub(crate) use history::{HistoryTracker, state_during};
 pub(crate) use maintenance::{
     MaintenanceLimits, MaintenanceMetrics, describe_database, engine_warnings, maintenance_metrics, missing_sources,
     mixed_versions, too_few_voters,

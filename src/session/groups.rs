@@ -23,10 +23,10 @@ pub trait SurveyGroups: Send {
 }
 
 /// The latest list of Raft groups, or an error message.
-pub(crate) type SurveyResult = Result<Arc<GroupList>, String>;
+pub type SurveyResult = Result<Arc<GroupList>, String>;
 
 /// Reads the health of all Raft groups once.
-pub(crate) async fn list(source: &mut dyn SurveyGroups) -> SurveyResult {
+pub async fn list(source: &mut dyn SurveyGroups) -> SurveyResult {
     let mut groups = Vec::new();
     source.survey(&mut |view| groups.push(GroupHealth::of(&view))).await?;
     Ok(Arc::new(GroupList::new(groups)))

@@ -487,8 +487,8 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Browse / Browse::Command, "command", [":", "ctrl-p"], ":", Nothing, Some("command"), "type any operation, such as: delay n3>n5 80ms";
     Browse / Browse::Up, "up", ["k", "up"], "k ↑", Nothing, None, "previous node or newer event";
     Browse / Browse::Down, "down", ["j", "down"], "j ↓", Nothing, None, "next node or older event";
-    Browse / Browse::Left, "left", ["h", "left"], "h ←", Nothing, None, "previous log entry";
-    Browse / Browse::Right, "right", ["l", "right"], "l →", Nothing, None, "next log entry";
+    Browse / Browse::Left, "left", ["h", "left"], "h ←", Nothing, None, "previous log entry, or a longer span in the charts";
+    Browse / Browse::Right, "right", ["l", "right"], "l →", Nothing, None, "next log entry, or a shorter span in the charts";
     Browse / Browse::First, "first", ["g g", "home"], "g g", Nothing, None, "first node, first entry, newest event";
     Browse / Browse::Last, "last", ["G", "end"], "G", Nothing, None, "last node, last entry, oldest event";
     Browse / Browse::PageUp, "page-up", ["pgup", "ctrl-u"], "PgUp", Nothing, None, "page up, or to older log entries";

@@ -10,11 +10,12 @@ pub(crate) enum Pane {
     /// The logs of all nodes.
     Log,
     Events,
+    Charts,
 }
 
 impl Pane {
-    /// All panes, in tab order.
-    pub(crate) const ALL: [Self; 3] = [Self::Nodes, Self::Log, Self::Events];
+    /// All panes, in tab order. Recordings store a position in this list.
+    pub(crate) const ALL: [Self; 4] = [Self::Nodes, Self::Log, Self::Events, Self::Charts];
 }
 
 /// The subject of a detail page.

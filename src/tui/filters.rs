@@ -9,7 +9,7 @@ pub(crate) const COLUMNS: [&str; 25] = [
     "log",
     "durable",
     "commit",
-    "apply",
+    "applied",
     "sent",
     "received",
     "lag",

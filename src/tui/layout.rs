@@ -7,6 +7,7 @@ use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::{Constraint, Layout, Rect};
 
 use super::elements::Pane;
+use super::operator_layout;
 use super::panels::presentation::active_show;
 use super::state::{InputMode, State};
 use crate::model::{Hosting, NodeView};
@@ -132,6 +133,10 @@ pub(crate) struct Areas {
     /// The leader's name in large letters, below the zoomed node table.
     pub headline: Rect,
     pub events: Rect,
+    /// The cause of a problem, and the next step.
+    pub problem: Rect,
+    pub charts: Rect,
+    pub figures: Rect,
     /// Detail of the selected node.
     pub detail: Rect,
     /// The leader's view of its followers' progress.
@@ -172,6 +177,9 @@ pub(crate) fn areas_above_popup(width: u16, height: u16, popup_rows: u16, state:
         contents: none,
         headline: none,
         events: none,
+        problem: none,
+        charts: none,
+        figures: none,
         detail: none,
         leader: none,
         side: none,
@@ -296,9 +304,12 @@ impl Areas {
             }
             return;
         }
+        if operator_layout::applies(&state.view) && !(has_popup && state.layout.shows_diagram) {
+            return operator_layout::place(self, state);
+        }
         if state.layout.shows_diagram {
             let is_cramped = has_popup && body.height.saturating_sub(table_rows(state)) < DIAGRAM_ROWS_ABOVE_POPUP;
-            if fits_diagram_and_table(width, height, state) && !is_cramped {
+            if fits_diagram_and_table(width, height, state) && !is_cramped && !state.view.is_polled() {
                 return self.place_below_diagram(state, has_popup);
             }
             if has_popup {
@@ -342,7 +353,7 @@ impl Areas {
         let count = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX);
         let rows = count.saturating_add(1 + frame + u16::from(state.layout.focus == Pane::Log)).min(body.height);
         let [_, rest] = split_rows(body, [Length(rows), Fill(1)]);
-        if state.layout.focus == Pane::Events || rest.height < DETAIL_ROWS {
+        if matches!(state.layout.focus, Pane::Events | Pane::Charts) || rest.height < DETAIL_ROWS {
             return;
         }
         self.pane_mut(state.layout.focus).height = rows;
@@ -372,12 +383,12 @@ impl Areas {
         let index = digits(log_end(state));
         let wider = [3, 6, 7].iter().map(|heading| index.saturating_sub(*heading)).sum::<u16>();
         let needed = TABLE_COLUMNS + name_width(state).saturating_sub(2) + wider;
-        let is_normal = state.panels.nodes.columns().is_empty() && !state.view.is_polled();
+        let is_normal = state.panels.nodes.columns().is_empty();
         let left = if is_normal { needed } else { needed.max(body.width / 2) }.min(body.width);
-        self.is_joined = !state.view.is_polled();
+        self.is_joined = true;
         [self.diagram, self.nodes, self.events] = split_rows(body, [Length(diagram), Length(table), Fill(1)]);
         [self.nodes, self.log] = split_columns(self.nodes, [Length(left), Fill(1)]);
-        if self.is_joined && body.width >= SIDE.0 && self.events.height >= DETAIL_ROWS {
+        if body.width >= SIDE.0 && self.events.height >= DETAIL_ROWS {
             [self.events, self.contents] = split_columns(self.events, [Fill(1), Length(ENTRIES_COLUMNS)]);
         }
     }
@@ -413,6 +424,7 @@ impl Areas {
             Pane::Nodes => &mut self.nodes,
             Pane::Log => &mut self.log,
             Pane::Events => &mut self.events,
+            Pane::Charts => &mut self.charts,
         }
     }
 

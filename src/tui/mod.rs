@@ -30,6 +30,7 @@ pub mod input;
 pub mod keymap;
 pub mod layout;
 pub mod milestones;
+mod operator_layout;
 pub mod panels;
 pub mod replay;
 pub mod requests;

@@ -15,6 +15,7 @@ use super::flights::Flights;
 use super::seek::{Position, SPEEDS, Seek};
 use super::state::State;
 use super::update::{update, warn};
+use crate::insight::trends::Trends;
 use crate::insight::{self, HistoryTracker};
 use crate::model::grammar::Grammar;
 use crate::model::{Capabilities, ClusterHistory, ClusterView, Observation, Supported};
@@ -53,6 +54,7 @@ pub struct Replay {
     events: EventLog,
     entry_history: EntryHistory,
     past: Arc<ClusterHistory>,
+    trends: Arc<Trends>,
     /// The dashboard layouts stored in a recording file, each with the time at which it took
     /// effect.
     layouts: Vec<(u64, RecordedLayout)>,
@@ -71,7 +73,8 @@ impl Replay {
     pub(crate) fn from_session(state: &State, recording: Recording) -> Self {
         let events = state.events.clone();
         let entry_history = state.entry_history.clone();
-        Self::new(recording, events, entry_history, Arc::clone(&state.view.history), true)
+        let trends = Arc::clone(&state.panels.charts.trends);
+        Self { trends, ..Self::new(recording, events, entry_history, Arc::clone(&state.view.history), true) }
     }
 
     /// Creates a replay of a recording from a file, positioned at its start.
@@ -91,8 +94,9 @@ impl Replay {
             }
             apply_record(&mut state, &mut history, recorded.record);
         }
-        let State { events, entry_history, view, .. } = state;
+        let State { events, entry_history, view, panels, .. } = state;
         let mut replay = Self::new(recording, events, entry_history, Arc::clone(&view.history), false);
+        replay.trends = panels.charts.trends;
         replay.layouts = layouts;
         replay.changes_ms = changes_ms;
         replay.seek(Seek::First);
@@ -115,6 +119,7 @@ impl Replay {
             events,
             entry_history,
             past,
+            trends: Arc::default(),
             layouts: Vec::new(),
             changes_ms: Vec::new(),
             block: 0,
@@ -348,6 +353,7 @@ impl Replay {
         };
         state.entry_history = self.entry_history.until(view.now_us);
         state.panels.diagram.set_flights(Flights::at(&view));
+        state.panels.charts.trends = Arc::clone(&self.trends);
         state.clock.record_view();
         if view.node(state.panels.nodes.selected()).is_none()
             && let Some(first) = view.nodes.first()

@@ -221,7 +221,8 @@ impl State {
     pub(crate) fn restore_layout(&mut self, layout: RecordedLayout) {
         self.layout.show_diagram(layout.shows_diagram);
         self.layout.set_automatic(layout.is_automatic);
-        self.layout.set_focus(Pane::ALL.get(layout.focus).copied().unwrap_or_default());
+        let focus = Pane::ALL.get(layout.focus).filter(|pane| super::operator_layout::has_pane(&self.view, **pane));
+        self.layout.set_focus(focus.copied().unwrap_or_default());
         self.layout.set_zoomed(layout.is_zoomed);
         self.panels.nodes.select(layout.selected);
         self.panels.events.show_all(layout.shows_all_events);
@@ -431,7 +432,7 @@ impl SessionInfo {
         self.groups.as_ref()
     }
 
-    pub(crate) fn set_groups(&mut self, groups: SurveyResult) {
+    pub fn set_groups(&mut self, groups: SurveyResult) {
         self.groups = Some(groups);
     }
 

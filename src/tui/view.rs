@@ -9,8 +9,8 @@ use ratatui::layout::Rect;
 use super::layout::{self, Areas, SizeClass};
 use super::panels::presentation::{self, active_show};
 use super::panels::{
-    diagram, dialog, drills, events, groups, header, help, hints, inspector, log, members, menu, nodes, notice, page,
-    partition, side, timeline, tour,
+    charts, diagram, dialog, drills, events, figures, groups, header, help, hints, inspector, log, members, menu,
+    nodes, notice, page, partition, problem, side, timeline, tour,
 };
 use super::state::{InputMode, State};
 use super::theme::{Slot, Theme};
@@ -90,6 +90,9 @@ fn draw_panels(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
     header::draw(state, theme, areas, buf);
     diagram::draw(state, theme, areas, buf);
     nodes::draw(state, theme, areas.nodes, buf);
+    problem::draw(state, theme, areas, buf);
+    charts::draw(state, theme, areas, buf);
+    figures::draw(state, theme, areas, buf);
     log::draw(state, theme, areas, buf);
     tour::draw(state, theme, areas, buf);
     log::draw_entry_list(state, theme, areas, buf);

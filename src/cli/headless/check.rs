@@ -21,7 +21,7 @@ use crate::insight::group_list::GroupList;
 use crate::insight::report::{Number, VERSION};
 use crate::insight::{self, MaintenanceLimits, MaintenanceMetrics, Presence, Reason, Verdict};
 use crate::model::narrate::{describe_leader, safe};
-use crate::model::{Alarm, AlarmKind, ClusterView, ConnectFailure, NodeView, RunState, SafetyVerdict, values};
+use crate::model::{ClusterView, ConnectFailure, NodeView, RunState, SafetyVerdict, values};
 use crate::session::Session;
 use crate::session::handle::is_reached;
 use crate::util::units::{age, counted, or_dash};
@@ -385,11 +385,7 @@ impl Findings {
             found.add_node(view, node, arguments, concerns.iter().any(|(concerned, _)| *concerned == node.id));
         }
         found.warnings.extend(concerns.into_iter().filter(|(node, _)| !is_in_verdict(node)).map(|(_, text)| text));
-        found.warnings.extend(
-            insight::flapping(view).map(|times| format!("the leader changed {times} times in the last minute")),
-        );
-        found.warnings.extend(insight::mixed_versions(view));
-        found.warnings.extend(insight::too_few_voters(view));
+        found.warnings.extend(insight::cluster_warnings(view));
         for stale in view.self_declared_leaders().iter().skip(1) {
             found.transient_count += usize::from(stale.vitals.polling.is_some());
             found.warnings.push(format!("{} is a stale leader of term {}", stale.id, or_dash(stale.term)));
@@ -399,17 +395,7 @@ impl Findings {
         found.warnings.extend(node_metrics.iter().flat_map(|one| one.warnings(&limits)));
         found.worst = WorstMetrics::of(&node_metrics);
         found.warnings.extend(Some(insight::broken_links(view)).filter(|broken| !broken.is_empty()));
-        // Skip alarms for problems that the checks above have already reported.
-        let is_new = |alarm: &&Alarm| {
-            view.data_alarm() != Some(alarm)
-                && !alarm.kind.stops_writes()
-                && !matches!(
-                    alarm.kind,
-                    AlarmKind::Halted { .. } | AlarmKind::CertificateExpiry | AlarmKind::Reported(_)
-                )
-        };
-        let alarms = view.distinct_alarms().into_iter().filter(is_new).map(|alarm| alarm.prefix() + &safe(&alarm.text));
-        found.warnings.extend(alarms);
+        found.warnings.extend(insight::other_alarms(view));
         found.warnings.retain(|warning| !found.critical.iter().any(|critical| critical.contains(warning)));
         found
     }

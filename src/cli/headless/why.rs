@@ -9,17 +9,14 @@ use super::{Endpoints, Output, OutputArguments};
 use crate::cli::Exit;
 use crate::cli::errors::UnreachableError;
 use crate::cli::lines::LineFormat;
-use crate::insight::group_list::GroupState;
+use crate::insight;
 use crate::insight::report::why::WhyDocument;
-use crate::insight::{self, Explanation, NextStep, NodeProblem};
 use crate::model::grammar::{self, GrammarError};
 use crate::model::narrate::safe;
 use crate::model::{ClusterView, Operation, Topic};
 use crate::raft::format_node_ids;
 use crate::session::Session;
-use crate::session::groups::SurveyResult;
 use crate::session::handle::is_reached;
-use crate::util::text::shell_word;
 
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
@@ -55,34 +52,6 @@ impl WhyArguments {
     }
 }
 
-/// Adds the problems of all Raft groups to `explanation`. Returns text to prepend to the
-/// explanation's message, such as `in GROUP, `.
-fn add_groups(explanation: &mut Explanation, view: &ClusterView, list: &SurveyResult) -> String {
-    let followed = format!("in {}, ", safe(if view.name.is_empty() { "the default group" } else { &view.name }));
-    let list = match list {
-        Ok(list) => list,
-        Err(error) => {
-            explanation.evidence.push(format!("cannot read the other groups: {error}"));
-            return followed;
-        }
-    };
-    let causes: Vec<_> = list.causes().iter().map(|(cause, groups)| format!("{cause} in {groups}")).collect();
-    let is_specific =
-        |(_, hold): &(_, NodeProblem)| !matches!(hold, NodeProblem::Reported(cause) if cause.is_secondary());
-    let is_explained = explanation.next_step.is_some()
-        && (!explanation.reason.is_healthy() || explanation.reason.problems().iter().any(is_specific));
-    if let Some(worst) = list.groups().first().filter(|group| group.state != GroupState::Ok)
-        && (!is_explained
-            || (worst.state == GroupState::Critical && explanation.reason.is_healthy() && worst.next_step.is_some()))
-    {
-        let text = format!("ask about the worst group with --group {}", shell_word(&safe(&worst.name)));
-        explanation.next_step = worst.next_step.clone().or(Some(NextStep { text, command: None }));
-    }
-    let headline = list.stalled().or_else(|| causes.first().filter(|_| !is_explained).cloned());
-    explanation.evidence.splice(..0, causes.into_iter().filter(|cause| Some(cause) != headline.as_ref()));
-    headline.map(|headline| format!("{headline}; {followed}")).unwrap_or(followed)
-}
-
 /// Prints the explanation.
 pub async fn run(
     session: Session,
@@ -103,7 +72,7 @@ pub async fn run(
         (Err(error), _) => return Err(error.into()),
     };
     let mut explanation = insight::diagnose_topic(&view, topic);
-    let prefix = list.map(|list| add_groups(&mut explanation, &view, &list)).unwrap_or_default();
+    let prefix = list.map(|list| insight::add_groups(&mut explanation, &view, &list)).unwrap_or_default();
     let document = || WhyDocument::new(&view, topic, &explanation, &prefix);
     let exists = explanation.refusal().is_none();
     match arguments.output.output {

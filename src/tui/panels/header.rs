@@ -10,7 +10,7 @@ use ratatui::layout::Rect;
 use super::{dialog, health};
 use crate::insight;
 use crate::model::{Access, ClusterView, Hosting, NodeView, Pace, STALE_US, SessionMode};
-use crate::raft::NodeId;
+use crate::raft::{NodeId, Term};
 use crate::tui::layout::Areas;
 use crate::tui::seek::{Position, SPEEDS};
 use crate::tui::state::{InputMode, State};
@@ -22,7 +22,7 @@ use crate::util::units::{age, minutes, or_dash};
 
 /// The minimum terminal width for the long form of the session mode.
 const LONG_MODE_WIDTH: u16 = 80;
-/// The minimum terminal width for the long forms of the pace and the clock.
+/// The minimum terminal width for the long form of the clock.
 const LONG_CLOCK_WIDTH: u16 = 110;
 
 pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
@@ -32,7 +32,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     let mut first = identity(state, theme);
     first.extend([leadership(state, view, theme), nodes_up(view, theme)]);
     first.extend(joint(view, theme));
-    let mut writes = health::summary(state, view, theme);
+    let mut writes = health::summary(view, theme);
     if areas.verdict.is_empty() {
         first.extend(writes);
     } else {
@@ -86,9 +86,10 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> StatusItem {
     if leaders.iter().any(|leader| state.stale_us(leader).is_none()) {
         leaders.retain(|leader| state.stale_us(leader).is_none());
     }
+    let in_term = |term: Option<Term>| term.map(|term| format!(" term {term}")).unwrap_or_default();
     let (short, more, slot) = match leaders[..] {
         [] if let Some((leader, term)) = view.unreachable_leader() => {
-            (format!("{leader} leads"), format!(" term {}, per its followers", or_dash(term)), Slot::Warn)
+            (format!("{leader} leads"), format!("{}, per its followers", in_term(term)), Slot::Warn)
         }
         [] if health::is_starting(view) => ("starting".into(), String::new(), Slot::Muted),
         [] if !insight::is_known(view) && view.session.hosting == Hosting::Attached => {
@@ -96,12 +97,10 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> StatusItem {
         }
         [] if insight::is_electing(view) => ("electing a leader".into(), String::new(), Slot::Candidate),
         [] => ("no leader".into(), String::new(), Slot::Bad),
-        [leader] if !insight::is_known(view) => {
-            (format!("{} led", leader.id), format!(" term {}", or_dash(leader.term)), Slot::Muted)
-        }
+        [leader] if !insight::is_known(view) => (format!("{} led", leader.id), in_term(leader.term), Slot::Muted),
         [leader] => {
             let star = state.glyphs().leader;
-            (format!("{star} {} leads term {}", leader.id, or_dash(leader.term)), String::new(), Slot::Leader)
+            (format!("{star} {} leads{}", leader.id, in_term(leader.term)), String::new(), Slot::Leader)
         }
         [..] => {
             let each: Vec<_> = leaders.iter().map(|it| format!("{} in term {}", it.id, or_dash(it.term))).collect();
@@ -183,7 +182,12 @@ fn position(state: &State, position: &Position) -> String {
         (true, (recorded, 1)) => format!(", {recorded}x"),
         (true, (recorded, real)) => format!(", {recorded}/{real}x"),
     };
-    format!(" {word} {} of {}{speed} ", minutes(state.view.now_us), minutes(position.last_us))
+    format!(" {word} {} of {}{speed} ", tenths(state.view.now_us), tenths(position.last_us))
+}
+
+/// Formats a cluster time as `mm:ss.t`.
+fn tenths(us: u64) -> String {
+    format!("{}.{}", minutes(us), us / 100_000 % 10)
 }
 
 /// Returns the right end of the header: the pace, and the cluster's time.
@@ -199,13 +203,15 @@ fn clock(state: &State, theme: &Theme) -> Vec<Span> {
         None if is_attached => return vec![report_age(state, theme)],
         None if view.stopped => span(" PAUSED ", theme.style(Slot::Stopped)),
         None if view.pace == Pace::REAL => span("real time", theme.style(Slot::Muted)),
-        None => {
-            let word = if view.pace.is_slow() && is_wide { "slow motion" } else { "speed" };
-            span(format!("{word} {}", view.pace), theme.style(Slot::Muted))
+        None if view.pace.is_slow() => {
+            span(format!("{}/{} speed", view.pace.cluster, view.pace.real), theme.style(Slot::Muted))
         }
+        None => span(format!("{} speed", view.pace), theme.style(Slot::Muted)),
     };
     let name = if is_wide { "clock " } else { "" };
-    vec![pace, span(format!("  {name}{}", minutes(view.now_us)), theme.style(Slot::Muted))]
+    // At full speed, the header is redrawn only once per second.
+    let time = if view.pace.is_slow() || view.stopped { tenths(view.now_us) } else { minutes(view.now_us) };
+    vec![pace, span(format!("  {name}{time}"), theme.style(Slot::Muted))]
 }
 
 /// Draws the longest one-line status that fits, for terminals that are too small for panes.

@@ -7,14 +7,11 @@ use super::safety;
 use crate::insight::{self, NodeProblem, Verdict};
 use crate::model::{ActiveFault, Alarm, ClusterView, Hosting, Latency, RunState, Topic, policy};
 use crate::tui::action::BrowseAction;
-use crate::tui::state::State;
+use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::status_line::{EXPANDABLE, StatusItem, status_item};
-use crate::tui::widgets::text::{Span, sanitize, span};
+use crate::tui::widgets::text::{sanitize, span};
 use crate::util::units::{age, counted, duration, rate, seconds};
-
-/// The number of bars in the chart of the last minute.
-const BARS: usize = 20;
 
 /// Returns whether a cluster that the console launched is still starting. It has no leader yet, and
 /// at least half of its nodes are starting or connecting.
@@ -42,7 +39,7 @@ pub(crate) fn verdict_label(view: &ClusterView) -> (&'static str, Slot) {
 
 /// Returns status items that show whether writes work, how many nodes may fail, and whether a
 /// safety rule is broken.
-pub(crate) fn summary(state: &State, view: &ClusterView, theme: &Theme) -> Vec<StatusItem> {
+pub(crate) fn summary(view: &ClusterView, theme: &Theme) -> Vec<StatusItem> {
     let (verdict, (words, slot)) = (insight::verdict(view), verdict_label(view));
     let since = insight::waiting_us(view).filter(|_| slot != Slot::Text).map(|us| format!(" {}", age(us)));
     let pad = if slot == Slot::Violation { " " } else { "" };
@@ -63,8 +60,6 @@ pub(crate) fn summary(state: &State, view: &ClusterView, theme: &Theme) -> Vec<S
     };
     all.extend(priority.map(|priority| status_item(priority, vec![span(word, theme.style(slot))])));
     all.extend(verdict.is_healthy().then(|| fault_tolerance(view, theme)));
-    let chart = is_attached.then(|| throughput_chart(state, theme)).flatten();
-    all.extend(chart.map(|long| StatusItem { priority: 0, long, short: Vec::new() }));
     all
 }
 
@@ -88,7 +83,8 @@ fn fault_tolerance(view: &ClusterView, theme: &Theme) -> StatusItem {
 /// Returns status items for the cluster's problems. The first explains stalled writes or degraded
 /// nodes. The others list halted nodes, alarms, faults and the load.
 pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<StatusItem> {
-    let mut all: Vec<_> = cause(state, view, theme).into_iter().collect();
+    let is_in_pane = || matches!(state.mode, InputMode::Browse) && !state.areas().problem.is_empty();
+    let mut all: Vec<_> = cause(state, view, theme).filter(|_| !is_in_pane()).into_iter().collect();
     let bad = |priority, short: String, more: String| {
         let style = theme.style(Slot::Bad);
         StatusItem { priority, long: vec![span(format!("{short}: {more}"), style)], short: vec![span(short, style)] }
@@ -160,19 +156,4 @@ pub(crate) fn describe_fault(state: &State, fault: &ActiveFault) -> String {
     let left = fault.remaining_us.map_or_else(String::new, |us| format!("  {} left", seconds(state.left_us(us))));
     let by = fault.injected_by.as_ref().map_or_else(String::new, |by| format!("  by {}", sanitize(by)));
     format!("{}{left}{by}", sanitize(&fault.text))
-}
-
-/// Returns a chart of the last minute's write throughput, across all clients.
-fn throughput_chart(state: &State, theme: &Theme) -> Option<Vec<Span>> {
-    let lately = insight::recent_write_stats(&state.view)?;
-    let glyphs = state.glyphs();
-    let max = lately.rates.iter().copied().fold(0.0, f32::max);
-    let seconds = lately.rates.len().div_ceil(BARS).max(1);
-    let bar = |part: &[f32]| glyphs.level(f64::from(part.iter().copied().fold(0.0, f32::max) / max));
-    let out = vec![
-        span("last 60 s ", theme.style(Slot::Muted)),
-        span(lately.rates.chunks(seconds).map(bar).collect::<String>(), theme.style(Slot::Info)),
-        span(throughput(Some(lately.per_second), lately.latency), theme.style(Slot::Text)),
-    ];
-    Some(out)
 }

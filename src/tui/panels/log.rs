@@ -23,16 +23,12 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::toast;
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::frame::{PaneFrame, draw_frame};
-use crate::tui::widgets::text::{Span, sanitize, spacer, span, spans_width, width};
+use crate::tui::widgets::text::{Span, spacer, span, spans_width, width};
 use crate::tui::widgets::writer::LineWriter;
 use crate::tui::widgets::{ListView, selection_marker};
 use crate::util::units::{clock, or_dash};
 
 const GAP: LogColumn = LogColumn { index: None, width: 2 };
-
-/// When logs are drawn as bars, the full width stands for at least this many entries. This keeps a
-/// small lag looking small.
-const SPAN_MIN: u64 = 100;
 
 /// The scroll position and cursor of the log pane.
 #[derive(Clone, Debug, Default)]
@@ -255,9 +251,6 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     if area.is_empty() {
         return;
     }
-    if state.view.is_polled() {
-        return draw_index_bars(state, theme, area, buf);
-    }
     let context = DrawContext::new(state, theme);
     let focused = state.layout.focus() == Pane::Log;
     if !areas.is_joined {
@@ -430,12 +423,6 @@ pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: 
     let context = DrawContext::new(state, theme);
     let frame = PaneFrame { title: "Entries", note: &[], focused: false, boxed: areas.boxed };
     let inner = draw_frame(state, theme, areas.contents, buf, &frame);
-    if state.view.is_polled() {
-        LineWriter::new(buf, inner, 0, state)
-            .skip(2)
-            .write("entries are not read from this cluster", theme.style(Slot::Muted));
-        return;
-    }
     let mut shown = visible_indexes(state);
     shown.reverse();
     let marked = selected_entry(state);
@@ -472,33 +459,4 @@ pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: 
         ]
     });
     ListView::new(state, theme, items.collect()).scroll_to(place).render(inner, buf);
-}
-
-/// Draws the log pane as one bar per member, for engines that report indexes but no entries.
-pub(crate) fn draw_index_bars(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
-    let context = DrawContext::new(state, theme);
-    let muted = theme.style(Slot::Muted);
-    let note = [span(format!("{} reports indices, not entries", sanitize(&state.view.engine.name)), muted)];
-    let boxed = state.areas().boxed;
-    let frame = PaneFrame { title: "Log", note: &note, focused: state.layout.focus() == Pane::Log, boxed };
-    let inner = draw_frame(state, theme, area, buf, &frame);
-    let indices = || state.view.nodes.iter().flat_map(|node| [node.applied, node.commit]).flatten();
-    let end = indices().max().unwrap_or_default().0;
-    let start = indices().min().unwrap_or_default().0.min(end.saturating_sub(SPAN_MIN));
-    let digits = usize::from(digits(end));
-    for (row, node) in (0..inner.height).zip(nodes::visible_nodes(state, usize::from(inner.height))) {
-        let mut writer = LineWriter::new(buf, inner, row, state);
-        let name = [span(node.id.to_string(), context.role(node, true).1)];
-        writer.skip(2).field(&name, layout::name_width(state)).skip(1);
-        let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
-        let applied = or_dash(node.applied);
-        let commit = or_dash(node.commit);
-        writer.write(&format!("applied {applied:>digits$}  commit {commit:>digits$}  "), theme.style(slot));
-        let available = u128::from(writer.remaining().saturating_sub(1));
-        let cells = |index: u64| (u128::from(index - start) * available / u128::from((end - start).max(1))) as usize;
-        let done = node.applied.map_or(0, |index| cells(index.0));
-        let rest = node.commit.map_or(0, |index| cells(index.0)).saturating_sub(done);
-        writer.write(&context.glyphs.bar_full.repeat(done), theme.style(Slot::TimerElapsed));
-        writer.write(&context.glyphs.bar_rest.repeat(rest), theme.style(Slot::TimerRest));
-    }
 }

@@ -1,5 +1,6 @@
 //! The dashboard's panels. Each module holds one panel's state, key handling and drawing.
 
+pub mod charts;
 pub mod clients;
 pub mod comparison;
 pub mod diagnosis;
@@ -8,6 +9,7 @@ pub mod dialog;
 pub mod drills;
 pub mod entry;
 pub mod events;
+pub mod figures;
 pub mod forecasts;
 pub mod groups;
 pub mod header;
@@ -25,6 +27,7 @@ pub mod notice;
 pub mod page;
 pub mod partition;
 pub mod presentation;
+pub mod problem;
 pub mod prompt;
 pub mod safety;
 pub mod search;
@@ -32,6 +35,7 @@ pub mod side;
 pub mod timeline;
 pub mod tour;
 
+use self::charts::ChartsPanel;
 use self::comparison::BranchComparison;
 use self::diagnosis::DiagnosisPanel;
 use self::diagram::DiagramPanel;
@@ -47,6 +51,7 @@ use crate::raft::NodeId;
 pub struct Panels {
     pub nodes: NodesPanel,
     pub log: LogPanel,
+    pub charts: ChartsPanel,
     pub events: EventsPanel,
     pub diagram: DiagramPanel,
     pub timeline: TimelinePanel,
@@ -61,6 +66,7 @@ impl Panels {
         Self {
             nodes: NodesPanel::new(selected),
             log: LogPanel::default(),
+            charts: ChartsPanel::default(),
             events: EventsPanel::default(),
             diagram: DiagramPanel::default(),
             timeline: TimelinePanel::default(),

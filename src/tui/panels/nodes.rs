@@ -9,7 +9,7 @@ use ratatui::widgets::Widget;
 
 use super::log;
 use crate::insight::{self, Presence};
-use crate::model::{ClusterView, Hosting, LinkTraffic, Metrics, NodeView, ReadProbe, RunState, STALE_US};
+use crate::model::{ClusterView, Figure, Hosting, Metrics, NodeView, ReadProbe, RunState, STALE_US, Unit};
 use crate::raft::status::Status;
 use crate::raft::{Index, NodeId, Role};
 use crate::tui::elements::{Pane, Tone};
@@ -30,7 +30,7 @@ use crate::util::units::{age, counted, duration, percent, rate, short_count, siz
 const ALWAYS: u8 = u8::MAX;
 
 /// The columns that the default layout always shows.
-const MAIN_COLUMNS: [&str; 6] = ["term", "log", "commit", "apply", "sent", "received"];
+const MAIN_COLUMNS: [&str; 6] = ["term", "log", "commit", "applied", "sent", "received"];
 
 /// Columns that only native nodes fill. They stay empty for members that the console polls.
 const STREAMED_ONLY: [&str; 10] =
@@ -92,7 +92,8 @@ impl NodesPanel {
     }
 
     pub(crate) fn set_columns(&mut self, columns: Vec<String>) {
-        self.columns = columns;
+        // `apply` is an alias from earlier releases.
+        self.columns = columns.into_iter().map(|name| if name == "apply" { "applied".into() } else { name }).collect();
     }
 
     pub(crate) const fn filter_mut(&mut self) -> &mut String {
@@ -286,17 +287,18 @@ fn all_columns(context: &DrawContext<'_>) -> Vec<Column> {
         text_column("follows", name.max(7), 5, |c, n| c.value(n, n.leader.filter(|_| n.is_running()))),
         number_column("first", 2, index, |c, n| c.value(n, n.first_index)),
         number_column("log", 19, index, |c, n| {
-            c.value(
-                n,
-                c.capped_at_leader(n, n.last.map(|last| last.index), |leader| leader.last.map(|last| last.index)),
-            )
+            // Some engines report a follower's log only through its leader.
+            let confirmed = || c.peer(n).filter(|_| n.vitals.polling.is_some())?.match_index.max(n.commit);
+            let last = n.last.map(|last| last.index).or_else(confirmed);
+            c.value(n, c.capped_at_leader(n, last, |leader| leader.last.map(|last| last.index)))
         }),
         number_column("durable", 4, index, |c, n| c.value(n, n.status().map(|status| status.durable))),
         number_column("commit", 18, index, |c, n| c.value(n, c.capped_at_leader(n, n.commit, |leader| leader.commit))),
         number_column("applied", 17, index, |c, n| {
-            c.value(n, c.capped_at_leader(n, n.applied, |leader| leader.commit))
-        })
-        .named("apply"),
+            // A polled member's two indexes may come from calls at different times.
+            let applied = n.applied.map(|applied| n.commit.map_or(applied, |commit| applied.min(commit)));
+            c.value(n, c.capped_at_leader(n, applied, |leader| leader.commit))
+        }),
         number_column("sent", 16, 5, |c, n| {
             c.value(n, n.native.as_ref().map(|own| short_count(own.metrics.messages_out)))
         }),
@@ -337,8 +339,9 @@ fn all_columns(context: &DrawContext<'_>) -> Vec<Column> {
 /// Returns the columns specific to polled members, whose traffic is counted in bytes instead of
 /// messages.
 fn polled_columns() -> [Column; 4] {
-    fn total(node: &NodeView, bytes: fn(&LinkTraffic) -> u64) -> Option<String> {
-        node.vitals.traffic.iter().map(bytes).reduce(u64::saturating_add).map(size)
+    fn traffic(context: &DrawContext<'_>, node: &NodeView, figure: Figure) -> Vec<Span> {
+        let bytes = node.vitals.figures.get(&figure).filter(|_| context.is_fresh(node));
+        context.value(node, bytes.map(|bytes| Unit::BytesPerSecond.format(*bytes)))
     }
     let reads = text_column("reads", 7, 13, |c, n| match n.vitals.read_probe.as_ref().filter(|_| c.is_fresh(n)) {
         None => vec![c.unknown()],
@@ -347,18 +350,38 @@ fn polled_columns() -> [Column; 4] {
         Some(ReadProbe::Failed { .. }) => vec![span("failed", c.theme.style(Slot::Bad))],
     });
     [
-        number_column("sent", 9, 10, |c, n| c.value(n, total(n, |link| link.sent_bytes))),
-        number_column("received", 9, 10, |c, n| c.value(n, total(n, |link| link.received_bytes))),
+        number_column("sent", 14, 11, |c, n| traffic(c, n, Figure::SentBytes)),
+        number_column("received", 14, 11, |c, n| traffic(c, n, Figure::ReceivedBytes)),
         number_column("database", 12, 10, |c, n| c.value(n, n.vitals.database.map(|database| size(database.bytes)))),
         reads,
     ]
+}
+
+/// Returns whether a polled member gives a reason to show a column by default. Columns that its
+/// engine cannot fill, or that mostly repeat others, appear only with `--columns`.
+fn is_polled_default(node: &NodeView, column: &str) -> bool {
+    let vitals = &node.vitals;
+    match column {
+        "commit" | "follows" | "age" => true,
+        "term" | "log" => node.term.is_some(),
+        "applied" | "lag" => node.applied.is_some(),
+        "sent" | "received" => vitals.figures.contains_key(&Figure::SentBytes),
+        "sync-p99" => vitals.sync.p99_us.is_some() || vitals.database.is_some(),
+        "database" => vitals.database.is_some(),
+        "reads" => vitals.read_probe.is_some(),
+        _ => false,
+    }
 }
 
 /// Selects the columns that fit in `available`, and distributes the spare width among them.
 fn fit_columns(context: &DrawContext<'_>, available: u16, is_joined: bool) -> Vec<Column> {
     let mut all = all_columns(context);
     let chosen = &context.state.panels.nodes.columns;
-    if chosen.is_empty() && is_joined {
+    if chosen.is_empty() && context.view.is_polled() {
+        all.retain(|column| {
+            column.priority == ALWAYS || context.view.nodes.iter().any(|node| is_polled_default(node, column.name))
+        });
+    } else if chosen.is_empty() && is_joined {
         all.retain(|column| MAIN_COLUMNS.contains(&column.name));
     } else if chosen.is_empty() && context.state.layout.is_automatic() && context.view.pace.is_slow() {
         // In slow motion without the diagram, the table stands in for the diagram's node cards.

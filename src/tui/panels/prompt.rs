@@ -312,7 +312,7 @@ pub(crate) fn open_filter(state: &mut State) {
 /// Returns the filter of the focused pane.
 const fn focused_filter(state: &mut State) -> &mut String {
     match state.layout.focus() {
-        Pane::Nodes | Pane::Log => state.panels.nodes.filter_mut(),
+        Pane::Nodes | Pane::Log | Pane::Charts => state.panels.nodes.filter_mut(),
         Pane::Events => state.panels.events.filter_mut(),
     }
 }

@@ -1,6 +1,7 @@
 //! Tests of the dashboard. Run them with `INSTA_UPDATE=always` to update the snapshots.
 
 mod attached;
+mod charts;
 mod demo;
 mod diagram;
 mod drills;

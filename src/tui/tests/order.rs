@@ -1,6 +1,5 @@
 //! Tests of sorting, filtering and pinning nodes and events.
 
-use super::past;
 use crate::model::{ClusterView, RunState};
 use crate::raft::NodeId;
 use crate::support::screen::Screen;
@@ -85,29 +84,12 @@ fn cursor_in_filtered_event_list_visits_only_matching_events() {
 }
 
 #[test]
-fn wide_header_shows_throughput_chart() {
-    let mut view = past::view_with_history();
-    view.session.hosting = crate::model::Hosting::Attached;
-    let wide = Screen::new(200, 60, view.clone());
-    assert!(wide.shows(&["writes work", "last 60 s ", "/s p50 31ms p99 48ms"]), "{}", wide.text());
-    let small = Screen::new(80, 24, view);
-    assert!(!small.shows(&["last 60 s"]), "{}", small.text());
-    assert!(!Screen::new(200, 60, crate::support::views::attached()).shows(&["last 60 s"]), "nothing was seen yet");
-}
-
-#[test]
 fn chosen_columns_appear_in_given_order() {
     let heading = |width: u16, columns: &[&str]| {
         let mut screen = Screen::new(width, 24, crate::support::views::attached());
         screen.state.panels.nodes.set_columns(columns.iter().map(ToString::to_string).collect());
         let line = screen.text().lines().nth(3).expect("there is a heading").replace('/', " ");
-        line.split_whitespace()
-            .skip(2)
-            .collect::<Vec<_>>()
-            .join("-")
-            .replace("applied", "apply")
-            .replace("-per-s", "")
-            .replace("timeout", "timer")
+        line.split_whitespace().skip(2).collect::<Vec<_>>().join("-").replace("-per-s", "").replace("timeout", "timer")
     };
     assert_eq!(heading(80, &["lag", "sync-p99", "term"]), "lag-sync-p99-term");
     // The `database` and `reads` columns exist only for external engines.

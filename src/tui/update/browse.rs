@@ -16,7 +16,7 @@ use crate::tui::panels::{
 };
 use crate::tui::seek::Seek;
 use crate::tui::state::{InputMode, State};
-use crate::tui::{command, replay};
+use crate::tui::{command, operator_layout, replay};
 
 pub(crate) fn handle_action(state: &mut State, action: BrowseAction, key: Key) -> Vec<Effect> {
     match action {
@@ -159,7 +159,7 @@ fn selected_page(state: &State) -> Option<Detail> {
         (Pane::Events, Some(at)) => Some(Detail::Event(at.selected)),
         (Pane::Events, None) => events::newest_event(state).map(Detail::Event),
         (Pane::Log, _) => log::selected_entry(state).map(Detail::Entry),
-        (Pane::Nodes, _) => Some(Detail::Node),
+        (Pane::Nodes | Pane::Charts, _) => Some(Detail::Node),
     }
 }
 
@@ -248,12 +248,13 @@ fn pace_of(operation: &Operation) -> Option<Pace> {
 
 fn next_pane(state: &mut State, by: usize) {
     let here = Pane::ALL.iter().position(|pane| *pane == state.layout.focus()).unwrap_or(0);
-    state.layout.set_focus(Pane::ALL[(here + by) % Pane::ALL.len()]);
+    let mut panes = (1..Pane::ALL.len()).map(|step| Pane::ALL[(here + step * by) % Pane::ALL.len()]);
+    state.layout.set_focus(panes.find(|pane| operator_layout::has_pane(&state.view, *pane)).unwrap_or_default());
 }
 
 fn move_vertically(state: &mut State, by: i64) {
     match state.layout.focus() {
-        Pane::Nodes | Pane::Log => {
+        Pane::Nodes | Pane::Log | Pane::Charts => {
             let nodes = nodes::sorted_nodes(state);
             let last = nodes.len().saturating_sub(1);
             let here = nodes.iter().position(|node| node.id == state.panels.nodes.selected());
@@ -268,15 +269,22 @@ fn move_vertically(state: &mut State, by: i64) {
     }
 }
 
-/// Moves the log cursor if the log pane has the focus, and scrolls the log otherwise.
+/// Moves the log cursor if the log pane has the focus. Otherwise changes the time span of the
+/// charts, or scrolls the log if there are none.
 fn move_horizontally(state: &mut State, by: i64) {
-    if state.layout.focus() == Pane::Log { log::move_cursor(state, by) } else { log::scroll(state, by) }
+    if state.layout.focus() == Pane::Log {
+        log::move_cursor(state, by);
+    } else if operator_layout::applies(&state.view) {
+        state.panels.charts.change_span(state.view.now_us, -by as isize);
+    } else {
+        log::scroll(state, by);
+    }
 }
 
 fn move_by_page(state: &mut State, by: i64) {
     let areas = state.areas();
     match state.layout.focus() {
-        Pane::Nodes => move_vertically(state, by * i64::from(areas.node_rows().max(1))),
+        Pane::Nodes | Pane::Charts => move_vertically(state, by * i64::from(areas.node_rows().max(1))),
         Pane::Log => log::move_cursor(state, by * i64::from(log::visible_indexes(state).len().max(2) as u16 - 1)),
         Pane::Events => events::move_selection(state, by * i64::from(areas.event_rows().max(2) - 1)),
     }
@@ -284,7 +292,7 @@ fn move_by_page(state: &mut State, by: i64) {
 
 fn jump_to_edge(state: &mut State, first: bool) {
     match state.layout.focus() {
-        Pane::Nodes => {
+        Pane::Nodes | Pane::Charts => {
             let nodes = nodes::sorted_nodes(state);
             let id = if first { nodes.first() } else { nodes.last() }.map(|node| node.id);
             if let Some(id) = id {

@@ -19,7 +19,7 @@ use crate::tui::panels::{dialog, presentation};
 use crate::tui::requests::PendingOperation;
 use crate::tui::state::{InputMode, State};
 use crate::tui::widgets::text::sanitize;
-use crate::tui::{changes, command, milestones};
+use crate::tui::{changes, command, milestones, operator_layout};
 
 /// The redraw interval for the panels of an idle cluster, in microseconds. The header is redrawn
 /// every second.
@@ -35,7 +35,7 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     if passes(1_000_000) {
         let is_idle = matches!(state.mode, InputMode::Browse) && insight::is_idle(old) && insight::is_idle(&view);
         state.display.invalidate_header();
-        state.display.invalidate_if(!is_idle || passes(IDLE_REDRAW_INTERVAL_US));
+        state.display.invalidate_if(!is_idle || view.is_polled() || passes(IDLE_REDRAW_INTERVAL_US));
     }
     if view.node(state.panels.nodes.selected()).is_none()
         && let Some(first) = view.nodes.first()
@@ -51,6 +51,9 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
         state.display.invalidate();
     }
     state.panels.diagram.observe(&view, state.layout.shows_diagram());
+    if operator_layout::applies(&view) {
+        state.panels.charts.observe(&view, state.events.keeps_all);
+    }
     state.clock.record_view();
     state.entry_history.reported(&view);
     state.view = view;

@@ -77,6 +77,7 @@ fn pane_at(areas: &Areas, at: Position) -> Option<Pane> {
         (areas.diagram, Pane::Nodes),
         (areas.nodes, Pane::Nodes),
         (areas.log, Pane::Log),
+        (areas.charts, Pane::Charts),
         (areas.events, Pane::Events),
     ];
     panes.into_iter().find(|(area, _)| area.contains(at)).map(|(_, pane)| pane)

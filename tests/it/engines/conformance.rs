@@ -178,10 +178,7 @@ async fn minimal_engine_health_is_unknown_until_commit_index_advances() {
     );
     let shown = conforms(&view, session.capabilities);
     assert!(!["writes work", "may fail"].iter().any(|words| shown.contains(words)), "{shown}");
-    assert!(
-        shown.contains("minimal reports indices, not entries") && shown.contains("does not report individual messages"),
-        "{shown}"
-    );
+    assert!(!shown.contains("peer rtt") && shown.contains("does not report individual messages"), "{shown}");
     let status = document(&view);
     let cluster = &status["cluster"];
     let node = &status["nodes"][1];
@@ -209,7 +206,9 @@ async fn view_of_healthy_etcd_cluster_passes_engine_conformance_checks() {
     let session = attach(spec).await.expect("the server should respond").0;
     let view = view_when(&session, is_healthy).await;
     let shown = conforms(&view, session.capabilities);
-    assert!(shown.contains("1 more node may fail") && shown.contains("etcd reports indices"), "{shown}");
+    for text in ["1 more node may fail", "revision", "watchers", "requests", "read time", "memory"] {
+        assert!(shown.contains(text), "{text}: {shown}");
+    }
 }
 
 /// Runs the conformance checks against three healthy servers of an external engine.

@@ -39,7 +39,12 @@ fn must(text: &str) -> String {
 fn diagnose() -> Diagnosis {
     let why = thread::spawn(|| script("console why"));
     let check = script("console check --expect $MEMBERS");
-    Diagnosis { exit: check.code, check: check.text, why: why.join().expect("`why` should run").text }
+    Diagnosis {
+        exit: check.code,
+        check: check.text,
+        why: why.join().expect("`why` should run").text,
+        screens: Vec::new(),
+    }
 }
 
 /// Returns the output of the background `watch` command, which runs throughout the incident and its

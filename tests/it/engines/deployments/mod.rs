@@ -6,4 +6,5 @@ mod etcd_3_6;
 mod live;
 mod recorded;
 mod replies;
+mod screens;
 mod table;

@@ -15,7 +15,8 @@ fn check_rows(engine: &'static EngineDescriptor) {
         let replies = Replies::load(row)?;
         let diagnosis = replies.replay(engine);
         println!("{}\n{diagnosis}", row.name);
-        row.check(&diagnosis, &replies.roles)
+        row.check(&diagnosis, &replies.roles)?;
+        row.check_screens(&diagnosis, &replies.roles)
     };
     let failures: Vec<_> = rows()
         .iter()
@@ -48,6 +49,23 @@ fn recorded_nomad_incidents_get_expected_diagnosis() {
 #[test]
 fn recorded_consul_incidents_get_expected_diagnosis() {
     check_rows(&consul::ENGINE);
+}
+
+#[test]
+fn dashboard_has_only_the_figures_and_charts_that_an_engine_can_fill() {
+    for (engine, shown, absent) in [
+        ("etcd", ["memory", "read time", "database"], ["contact", "match"]),
+        ("nats", ["subscriptions", "peer rtt", "database"], ["sync p99", "reads"]),
+        ("vault", ["clock skew", "peer rtt", "contact"], ["term", "database"]),
+        ("nomad", ["apply queue", "gossip members", "contact"], ["peer rtt", "received"]),
+        ("consul", ["apply queue", "gossip members", "goroutines"], ["peer rtt", "received"]),
+    ] {
+        let screen = &replay_edited(&format!("{engine}/default/healthy"), &[]).screens[1];
+        assert!(
+            shown.iter().all(|text| screen.contains(text)) && !absent.iter().any(|text| screen.contains(text)),
+            "{screen}"
+        );
+    }
 }
 
 #[test]

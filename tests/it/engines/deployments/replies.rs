@@ -20,6 +20,7 @@ use raft_tui::util::sync::lock;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
+use super::screens::{self, LastSurvey};
 use super::table::{Diagnosis, Row};
 
 /// How long to keep recording after the diagnosis. A replay may run slightly longer than the
@@ -180,18 +181,23 @@ pub async fn diagnose(engine: &'static EngineDescriptor, options: EngineOptions,
     let groups = || spec.groups().filter(|_| wants_groups);
     let session = match attach(spec.clone()).await {
         Ok((session, _)) => session,
-        Err(error) => return Diagnosis { exit: 3, check: error.to_string(), why: error.to_string() },
+        Err(error) => {
+            return Diagnosis { exit: 3, check: error.to_string(), why: error.to_string(), screens: Vec::new() };
+        }
     };
     let [mut checked, mut explained, mut errors] = [const { Vec::new() }; 3];
     let check_arguments = CheckArguments { expect: members, ..CheckArguments::default() };
     let why_arguments = WhyArguments::default();
-    let (exit, why_exit) = tokio::join!(
-        check::run(session.clone(), groups(), &check_arguments, &mut checked),
-        why::run(session.clone(), groups(), &why_arguments, &mut explained, &mut errors)
-    );
+    let views = Arc::default();
+    let surveys = groups().map(|source| Box::new(LastSurvey { source: Some(source), views: Arc::clone(&views) }) as _);
+    let (exit, (why_exit, screens)) =
+        tokio::join!(check::run(session.clone(), groups(), &check_arguments, &mut checked), async {
+            let exit = why::run(session.clone(), surveys, &why_arguments, &mut explained, &mut errors).await;
+            (exit, screens::draw(&session, views).await)
+        });
     sleep(MARGIN).await;
     let [check, why] = [checked, explained].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    Diagnosis { exit: why_exit.and(exit).expect("both commands should succeed") as i32, check, why }
+    Diagnosis { exit: why_exit.and(exit).expect("both commands should succeed") as i32, check, why, screens }
 }
 
 fn unused_tls() -> ClientTls {

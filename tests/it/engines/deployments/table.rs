@@ -54,6 +54,8 @@ pub struct Diagnosis {
     pub exit: i32,
     pub check: String,
     pub why: String,
+    /// The dashboard at the same moment, if the session ran in this process.
+    pub screens: Vec<String>,
 }
 
 impl std::fmt::Display for Diagnosis {
@@ -112,6 +114,25 @@ impl Row {
             return Ok(());
         }
         Err(format!("expected exit code {exit}, `{cause}` and the step `{step}` in\n{diagnosis}"))
+    }
+
+    /// Checks that the dashboard shows the cause and the next step of an incident without a key
+    /// press, and no problem for a healthy cluster.
+    pub fn check_screens(&self, diagnosis: &Diagnosis, roles: &[String]) -> Result<(), String> {
+        let unwrapped = |text: &str| text.replace([' ', '\n', '│'], "");
+        let Situation { exit, cause, step, .. } = &self.situation;
+        for screen in &diagnosis.screens {
+            let shows = |text: &str| unwrapped(screen).contains(&unwrapped(&fill(text, roles)));
+            let is_right = if *exit == 0 {
+                !shows("What is wrong")
+            } else {
+                shows("What is wrong") && shows(cause) && shows(step)
+            };
+            if !is_right {
+                return Err(format!("expected `{cause}` and the step `{step}` in\n{screen}\n{diagnosis}"));
+            }
+        }
+        Ok(())
     }
 
     /// Fails unless the latest status line of `watch` has the expected text.

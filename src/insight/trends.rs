@@ -1,0 +1,152 @@
+//! Samples each member's metrics once per second, for the dashboard's charts.
+//!
+//! A sample comes from the first view of its second. Recordings keep that view, so a replay has the
+//! same samples as the live session.
+
+use std::collections::VecDeque;
+
+use super::diagnose::links::link;
+use crate::model::{ClusterView, Figure, Figures, NodeView, Unit};
+use crate::raft::{Index, NodeId, Term};
+
+const INTERVAL_US: u64 = 1_000_000;
+
+/// A value that is charted per member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Metric {
+    Commits,
+    Lag,
+    Sync,
+    RoundTrip,
+    LeaderContact,
+    Database,
+}
+
+impl Metric {
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Commits, Self::Lag, Self::Sync, Self::RoundTrip, Self::LeaderContact, Self::Database];
+
+    pub(crate) const fn label(self) -> &'static str {
+        match self {
+            Self::Commits => "commits",
+            Self::Lag => "lag",
+            Self::Sync => "sync p99",
+            Self::RoundTrip => "peer rtt",
+            Self::LeaderContact => "contact",
+            Self::Database => "database",
+        }
+    }
+
+    pub(crate) const fn unit(self) -> Unit {
+        match self {
+            Self::Commits => Unit::PerSecond,
+            Self::Lag => Unit::Count,
+            Self::Sync | Self::RoundTrip | Self::LeaderContact => Unit::Microseconds,
+            Self::Database => Unit::Bytes,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+struct MemberSample {
+    id: NodeId,
+    commit: Option<Index>,
+    /// The value of each metric, in the order of [`Metric::ALL`].
+    values: [Option<f32>; Metric::ALL.len()],
+}
+
+/// The metrics of the members that reported at one moment.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct TrendSample {
+    pub at_us: u64,
+    pub leader: Option<(NodeId, Option<Term>)>,
+    members: Vec<MemberSample>,
+}
+
+impl TrendSample {
+    fn member(&self, id: NodeId) -> Option<&MemberSample> {
+        self.members.iter().find(|member| member.id == id)
+    }
+
+    pub(crate) fn value(&self, id: NodeId, metric: Metric) -> Option<f64> {
+        self.member(id)?.values[metric as usize].map(f64::from)
+    }
+}
+
+/// The samples of a session, oldest first.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Trends(VecDeque<TrendSample>);
+
+impl Trends {
+    /// Returns whether `view` is the first of its second.
+    pub(crate) fn is_due(&self, view: &ClusterView) -> bool {
+        self.0.back().is_none_or(|last| last.at_us / INTERVAL_US < view.now_us / INTERVAL_US)
+    }
+
+    /// Adds a sample of `view`, and drops those older than `keep_us`.
+    pub(crate) fn record(&mut self, view: &ClusterView, keep_us: u64) {
+        let member = |node: &NodeView| MemberSample {
+            id: node.id,
+            commit: node.commit,
+            values: Metric::ALL.map(|metric| self.measure(view, node, metric).filter(|value| value.is_finite())),
+        };
+        let members: Vec<_> = view.nodes.iter().filter(|node| is_current(node)).map(member).collect();
+        let leader = view.known_leader().filter(|(id, _)| !view.node(*id).is_some_and(NodeView::is_stale));
+        self.0.push_back(TrendSample { at_us: view.now_us, leader, members });
+        while self.0.pop_front_if(|first| first.at_us.saturating_add(keep_us) < view.now_us).is_some() {}
+    }
+
+    fn measure(&self, view: &ClusterView, node: &NodeView, metric: Metric) -> Option<f32> {
+        let vitals = &node.vitals;
+        let figure = |figure| vitals.figures.get(&figure).map(|value| *value as u64);
+        let value = match metric {
+            Metric::Commits if vitals.polling.is_some() => return vitals.applied_per_second,
+            Metric::Commits => {
+                let last = self.0.back()?;
+                let entries = node.commit?.0.checked_sub(last.member(node.id)?.commit?.0)?;
+                return Some(entries as f32 * 1e6 / view.now_us.checked_sub(last.at_us)? as f32);
+            }
+            Metric::Lag => view.lag(node),
+            Metric::Sync => vitals.sync.p99_us,
+            Metric::RoundTrip if vitals.polling.is_some() => figure(Figure::PeerRoundTrip),
+            Metric::RoundTrip => {
+                let peers = view.nodes.iter().filter(|peer| peer.id != node.id);
+                peers.filter_map(|peer| link(view, node.id, peer.id).round_trip_us).max()
+            }
+            Metric::LeaderContact => figure(Figure::LeaderContact),
+            Metric::Database => vitals.database.map(|database| database.bytes).or_else(|| figure(Figure::Storage)),
+        };
+        value.map(|value| value as f32)
+    }
+
+    /// Returns the samples from `from_us` to `to_us`, inclusive.
+    pub(crate) fn between(&self, from_us: u64, to_us: u64) -> impl Iterator<Item = &TrendSample> {
+        let first = self.0.partition_point(|sample| sample.at_us < from_us);
+        self.0.range(first..).take_while(move |sample| sample.at_us <= to_us)
+    }
+}
+
+fn is_current(node: &NodeView) -> bool {
+    node.is_running() && !node.is_stale()
+}
+
+/// Returns the size in bytes at which a member's database stops accepting writes.
+pub(crate) fn quota(node: &NodeView) -> Option<f64> {
+    let bytes = node.vitals.database.and_then(|database| database.quota_bytes);
+    bytes.map(|bytes| bytes as f64).or_else(|| node.vitals.figures.get(&Figure::StorageLimit).copied())
+}
+
+/// Returns the figures of a member's last report, for any engine.
+pub(crate) fn figures(node: &NodeView) -> Figures {
+    let Some(report) = &node.native else { return node.vitals.figures.clone() };
+    let metrics = &report.metrics;
+    let writes = node.is_leader().then_some(f64::from(metrics.applied_per_second));
+    let all = [
+        (Figure::Writes, writes),
+        (Figure::WriteTime, metrics.apply_latency.p99_us.filter(|_| writes > Some(0.0)).map(|us| us as f64)),
+        (Figure::MessagesIn, Some(metrics.in_per_second.into())),
+        (Figure::MessagesOut, Some(metrics.out_per_second.into())),
+        (Figure::DiskFree, node.environment.disk.map(|disk| disk.free_bytes as f64)),
+    ];
+    all.into_iter().filter_map(|(figure, value)| Some((figure, value?))).collect()
+}

@@ -1,0 +1,73 @@
+//! The "What is wrong" pane, which shows the cause of a problem and the next step.
+
+use ratatui::buffer::Buffer;
+use ratatui::widgets::Widget;
+
+use super::health;
+use crate::insight;
+use crate::model::policy;
+use crate::tui::action::BrowseAction;
+use crate::tui::layout::Areas;
+use crate::tui::state::State;
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::widgets::TextView;
+use crate::tui::widgets::frame::{PaneFrame, draw_frame, inset};
+use crate::tui::widgets::text::{padded, sanitize, span, wrap};
+
+const LABEL_WIDTH: u16 = 9;
+
+/// One row of the pane.
+pub(crate) struct ProblemLine {
+    label: &'static str,
+    text: String,
+    slot: Slot,
+}
+
+/// Returns the rows for a pane with an inner width of `columns`, or none if nothing is wrong. The
+/// main cause and the next step are always complete. Details are added up to a total of `rows`.
+pub(crate) fn lines(state: &State, columns: u16, rows: u16) -> Vec<ProblemLine> {
+    let view = &state.view;
+    let found = insight::attention(view, state.session.groups()).filter(|_| !health::is_starting(view));
+    let Some(found) = found else { return Vec::new() };
+    let paragraph = |label, text: &str, slot| -> Vec<_> {
+        let labels = std::iter::once(label).chain(std::iter::repeat(""));
+        let parts = wrap(&sanitize(text), columns.saturating_sub(LABEL_WIDTH + 2));
+        labels.zip(parts).map(|(label, text)| ProblemLine { label, text, slot }).collect()
+    };
+    let explanation = &found.explanation;
+    let remedy = explanation.remedy.as_ref().zip(explanation.remedy_line()).map(|(remedy, line)| {
+        if policy::required_for(remedy).is_met(&view.session) {
+            format!("type :{line}")
+        } else {
+            format!("run `{line}`; {} unlocks changes", state.keymap.key_of(BrowseAction::Arm))
+        }
+    });
+    let next = remedy.or_else(|| explanation.next_step.as_ref().map(ToString::to_string));
+    let next = next.map(|text| paragraph("next", &text, Slot::Text)).unwrap_or_default();
+
+    let mut lines = paragraph("cause", &found.causes[0], if found.is_critical { Slot::Bad } else { Slot::Warn });
+    let others = found.causes[1..].iter().map(|text| paragraph("also", text, Slot::Warn));
+    let evidence = explanation.evidence.iter().map(|text| paragraph("evidence", text, Slot::Muted));
+    for detail in others.chain(evidence) {
+        if lines.len() + detail.len() + next.len() > usize::from(rows) {
+            break;
+        }
+        lines.extend(detail);
+    }
+    lines.extend(next);
+    lines
+}
+
+pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
+    if areas.problem.is_empty() {
+        return;
+    }
+    let muted = theme.style(Slot::Muted);
+    let note = [span(format!("{} details", state.keymap.key_of(BrowseAction::Why)), muted)];
+    let frame = PaneFrame { title: "What is wrong", note: &note, focused: false, boxed: areas.boxed };
+    let inner = draw_frame(state, theme, areas.problem, buf, &frame);
+    let styled =
+        |line: ProblemLine| vec![span(padded(line.label, LABEL_WIDTH), muted), span(line.text, theme.style(line.slot))];
+    let lines: Vec<_> = lines(state, inner.width, inner.height).into_iter().map(styled).collect();
+    TextView::new(state, &lines).render(inset(inner), buf);
+}
