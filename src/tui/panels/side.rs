@@ -43,8 +43,8 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         draw_lines(state, theme, &title(state, "Load and faults"), &lines, area, buf);
         return;
     }
-    let [clients_area, faults_area] = if area.width >= 70 {
-        split_columns(area, [Length((area.width * 2 / 5).clamp(30, 40)), Fill(1)])
+    let [clients_area, faults_area] = if area.width >= 66 {
+        split_columns(area, [Length((area.width * 2 / 5).clamp(35, 40)), Fill(1)])
     } else {
         split_rows(area, [Length(CLIENTS_HEIGHT), Fill(1)])
     };
