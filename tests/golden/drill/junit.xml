@@ -12,7 +12,7 @@
     ok       in_sync == all: 3 after 800ms
     worst    no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads
     metric   p99: 9.0ms to 700ms, 12ms at the end
-    outage   470ms from the fault to the first write: detect 400ms, elect 50ms, first commit 20ms
+    outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms); the drill's clients needed 700ms to write again
   forecasts: 1 right, 0 wrong, 0 undecided
   alert: detected after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
   clients: ok 500, failed 1, unknown 2, linearizable
@@ -30,7 +30,7 @@
     ok       in_sync == all: 3 after 800ms
     worst    no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads
     metric   p99: 9.0ms to 700ms, 12ms at the end
-    outage   470ms from the fault to the first write: detect 400ms, elect 50ms, first commit 20ms
+    outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms); the drill's clients needed 700ms to write again
   forecasts: 1 right, 0 wrong, 0 undecided
   alert: detected after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
   clients: ok 500, failed 1, unknown 2, linearizable
@@ -48,7 +48,7 @@
     ok       in_sync == all: 3 after 800ms
     worst    no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads
     metric   p99: 9.0ms to 700ms, 12ms at the end
-    outage   470ms from the fault to the first write: detect 400ms, elect 50ms, first commit 20ms
+    outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms); the drill's clients needed 700ms to write again
   steady state after the drill
     ok       leaders == 1: 1
   forecasts: 1 right, 0 wrong, 0 undecided
@@ -68,7 +68,7 @@
     ok       in_sync == all: 3 after 800ms
     worst    no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads
     metric   p99: 9.0ms to 700ms, 12ms at the end
-    outage   470ms from the fault to the first write: detect 400ms, elect 50ms, first commit 20ms
+    outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms); the drill's clients needed 700ms to write again
   steady state after the drill
     FAILED   leaders == 1: 1
   forecasts: 1 right, 0 wrong, 0 undecided
@@ -88,7 +88,7 @@
     ok       in_sync == all: 3 after 800ms
     worst    no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads
     metric   p99: 9.0ms to 700ms, 12ms at the end
-    outage   470ms from the fault to the first write: detect 400ms, elect 50ms, first commit 20ms
+    outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms); the drill's clients needed 700ms to write again
   forecasts: 1 right, 0 wrong, 0 undecided
   alert: detected after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
   clients: ok 500, failed 1, unknown 2, NOT linearizable
