@@ -137,7 +137,8 @@ impl OutageTracker {
         self.blocked_us = view.now_us;
         if past.ongoing_outage().is_none() {
             let leader = self.recent_leader(&evidence);
-            let lost = leader.filter(|leader| is_lost(&evidence, leader.id));
+            // Polled members do not report how long they have waited for their leader.
+            let lost = leader.filter(|leader| view.is_polled() && is_lost(&evidence, leader.id));
             let estimate_us = lost.map_or(reported_us, |leader| leader.contact_us.min(reported_us));
             let from_us = leader.map_or(estimate_us, |leader| leader.seen_us.min(estimate_us));
             let faults = past.faults.iter().filter(|fault| !is_attached && fault.ended_us.is_none());

@@ -99,13 +99,14 @@ impl Script {
     fn catch_up(&mut self) {
         let is_converged = std::mem::take(&mut self.is_converged);
         let Some(leader) = self.leader.take() else { return };
+        let wait = if is_converged { "wait converged" } else { "wait leader" };
         if self.established.replace(leader) != Some(leader) {
-            self.lines.push(if is_converged { "wait converged" } else { "wait leader" }.to_owned());
+            self.lines.push(wait.to_owned());
             self.lines.push(format!("{TRY}{}", self.grammar.print(&Operation::Transfer(Some(leader.0)))));
         } else if !is_converged {
             return;
         }
-        self.lines.push(if is_converged { "wait converged" } else { "wait leader" }.to_owned());
+        self.lines.push(wait.to_owned());
     }
 
     fn send(&mut self, command: &str) {
@@ -143,7 +144,8 @@ impl Script {
             self.send(command);
         }
         let Some(position) = self.unanswered.iter().position(is_answered) else {
-            return self.lines.push(format!("# differs: `{answer}` is left out, because it is masked or incomplete"));
+            self.lines.push(format!("# differs: `{answer}` is left out, because it is masked or incomplete"));
+            return;
         };
         let sent = self.unanswered.remove(position);
         if is_ok && impact::is_fault(&sent.operation) {

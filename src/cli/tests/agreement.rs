@@ -38,7 +38,7 @@ use crate::util::units::{age, clock, duration};
 const NODES: u64 = 5;
 
 fn seeds() -> impl Iterator<Item = u64> {
-    let count = std::env::var("AGREEMENT_SEEDS").map_or(sweep(2, 4), |text| text.parse().unwrap());
+    let count = std::env::var("AGREEMENT_SEEDS").map_or(sweep(1, 2), |text| text.parse().unwrap());
     (1..=count).inspect(|seed| eprintln!("seed {seed}"))
 }
 

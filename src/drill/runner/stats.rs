@@ -71,7 +71,9 @@ impl StepStats {
     pub(super) fn observe_stall(&mut self, view: &ClusterView) {
         let verdict = insight::verdict(view);
         let waited_us = verdict.for_us().unwrap_or(0);
-        let is_worse = self.worst.as_ref().is_none_or(|(worst_us, _)| waited_us >= *worst_us);
+        // The later stages of an election end the stall, and say nothing about its cause.
+        let is_worse =
+            self.worst.as_ref().is_none_or(|(worst_us, _)| waited_us >= *worst_us && !insight::is_electing(view));
         if !verdict.is_healthy() && is_worse {
             self.worst = Some((waited_us, insight::summary(view)));
         }

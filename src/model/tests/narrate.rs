@@ -300,7 +300,7 @@ fn cluster_events_have_expected_text_and_severity() {
                 commit_us: Some(214_000),
             }),
             Warn,
-            "writes stopped 1.8s (detect 1.4s, elect 210ms, first commit 210ms)",
+            "writes stopped 1.8s (detect 1.4s, elect 206ms, first commit 214ms)",
         ),
         (
             ClusterEventKind::Outage(OutagePhases {

@@ -320,7 +320,7 @@ fn recorder_keeps_idle_views_just_before_and_after_an_event() {
 }
 
 #[test]
-fn exported_script_does_not_wait_while_clock_is_stopped() {
+fn exported_script_keeps_clock_running_and_says_so() {
     let mut recorder = recorder(1 << 20, 2);
     for operation in ["stop", "crash n1", "resume", "heal"] {
         let line = format!("$ {operation}: done");
@@ -328,5 +328,6 @@ fn exported_script_does_not_wait_while_clock_is_stopped() {
     }
     let script = crate::cli::export::script::script(&recorder.recording(), Grammar::default());
     let lines: Vec<_> = script.lines().filter(|line| !line.starts_with('#')).collect();
-    assert_eq!(lines, ["wait leader", "stop", "crash n1", "resume", "wait leader", "heal"]);
+    assert_eq!(lines, ["wait converged", "try transfer n3", "wait converged", "crash n1", "heal"]);
+    assert!(script.contains("# differs: `stop` is left out"), "{script}");
 }
