@@ -18,7 +18,10 @@ use super::update::{update, warn};
 use crate::insight::trends::Trends;
 use crate::insight::{self, HistoryTracker};
 use crate::model::grammar::Grammar;
-use crate::model::{Capabilities, ClusterHistory, ClusterView, Observation, Supported};
+use crate::model::{
+    Capabilities, ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, NodeView, Observation, Supported,
+};
+use crate::raft::{Event, EventKind};
 use crate::recording::{Record, RecordedLayout, Recording, TimedRecord};
 
 /// The index of normal speed in [`SPEEDS`].
@@ -26,6 +29,9 @@ const NORMAL_SPEED: usize = 4;
 
 /// How long a cluster in slow motion may take to start, in milliseconds.
 const STARTUP_MS: u64 = 8_000;
+
+/// How long after an event its node's report may arrive, in cluster time.
+const REPORT_DELAY_US: u64 = 100_000;
 
 const READ_ONLY: Supported = Supported::No("history is read-only");
 
@@ -240,9 +246,37 @@ impl Replay {
             is_relevant && shown_us < line.at_us && line.at_us <= until_us
         };
         if self.events.lines.iter().any(is_missing) {
-            self.played = self.records.len().min(self.played + 1);
+            self.play_next_view();
         }
+        // A node's report can arrive later still.
+        let node_events = self.records.iter().filter_map(|timed| match &timed.record {
+            Record::Event(ClusterEvent { at_us, kind: ClusterEventKind::Node { node, event }, .. }) => {
+                (at_us / 1_000 == until_us / 1_000).then(|| (*node, event.clone()))
+            }
+            _ => None,
+        });
+        let node_events: Vec<_> = node_events.collect();
+        let lags = |view: &ClusterView| {
+            view.now_us.saturating_sub(until_us) < REPORT_DELAY_US
+                && node_events.iter().any(|(id, event)| view.node(*id).is_some_and(|node| predates(node, event)))
+        };
+        while lags(&self.view()) && self.play_next_view() {}
         self.sync_position();
+    }
+
+    /// Plays up to and including the next view. Returns `false` if there is none.
+    fn play_next_view(&mut self) -> bool {
+        loop {
+            let mut rest = self.records.iter().skip(self.played);
+            if let Some(distance) = rest.position(|timed| matches!(timed.record, Record::View(_))) {
+                self.played += distance + 1;
+                return true;
+            }
+            if self.block + 1 >= self.recording.blocks.len() {
+                return false;
+            }
+            self.open(self.block + 1);
+        }
     }
 
     fn seek_to_ms(&mut self, to_ms: u64) {
@@ -364,6 +398,18 @@ impl Replay {
         state.replay = Some(self.position.clone());
         state.display.invalidate();
     }
+}
+
+/// Whether a running node's report is evidently older than one of its events.
+fn predates(node: &NodeView, event: &Event) -> bool {
+    let lacks_effect = match event.kind {
+        EventKind::BecameLeader => !node.is_leader(),
+        EventKind::SteppedDown { .. } => node.is_leader(),
+        EventKind::BecameFollower { leader: Some(_) } => node.leader.is_none(),
+        EventKind::Committed { index } => node.commit < Some(index),
+        _ => false,
+    };
+    node.is_running() && (node.term < Some(event.term) || (node.term == Some(event.term) && lacks_effect))
 }
 
 fn is_change(old: &ClusterView, record: &Record) -> bool {
