@@ -350,11 +350,17 @@ impl ClusterView {
             self.nodes.iter().find(is_named).map(|node| node.id.0)
         };
         let mut out = String::new();
+        let takes_text = line.split_whitespace().next().is_some_and(super::grammar::takes_text);
         for part in line.split_inclusive(is_separator) {
             let word = part.trim_end_matches(is_separator);
             // Never replace the command name or a keyword, even if a member has the same name.
             let is_keyword = out.trim().is_empty() || ["leader", "all", "entry"].contains(&word);
-            match number(word).filter(|_| !is_keyword) {
+            // A key or a value may equal a member's name, and must stay as it is.
+            let is_via = || {
+                let before: Vec<_> = out.split_whitespace().skip(1).collect();
+                matches!(before[..], ["via"] | ["linearizable" | "lease" | "stale", "via"])
+            };
+            match number(word).filter(|_| !is_keyword && (!takes_text || is_via())) {
                 Some(number) => out.push_str(&part.replacen(word, &number.to_string(), 1)),
                 None => out.push_str(part),
             }
@@ -426,3 +432,23 @@ impl ClusterView {
 
 /// The maximum number of members that a console monitors.
 pub(crate) const MEMBERS_MAX: usize = 64;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::MemberLabel;
+
+    #[test]
+    fn member_name_is_replaced_as_a_target_but_not_as_a_key_or_value() {
+        let label = MemberLabel { name: "ash".into(), native_id: "f1".into(), pending_address: None, verbatim: None };
+        let node = NodeView { label: Some(label), ..NodeView::new(NodeId(7), RunState::Running, None) };
+        let view = ClusterView { nodes: vec![node], ..ClusterView::default() };
+        for (typed, parsed) in [
+            ("transfer ash", "transfer 7"),
+            ("submit SET via ash", "submit SET via ash"),
+            ("submit via ash SET f1 ash", "submit via 7 SET f1 ash"),
+        ] {
+            assert_eq!(view.with_node_numbers(typed), parsed);
+        }
+    }
+}

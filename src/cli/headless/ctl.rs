@@ -159,29 +159,21 @@ impl Script {
     /// Parses the script with the command syntax of a state machine, and the member names in `view`.
     fn parse(&self, commands: &'static dyn CommandSet, view: &ClusterView) -> Result<Plan, GrammarError> {
         let grammar = Grammar::new(commands);
-        let takes_text = |verb: &str| verb.eq_ignore_ascii_case("submit") || verb.eq_ignore_ascii_case("read");
-        // A key or a value may equal a member's name, and must stay as it is.
-        let resolve_names = |text: &str| {
-            if text.split_whitespace().next().is_some_and(takes_text) {
-                text.to_owned()
-            } else {
-                view.with_node_numbers(text)
-            }
-        };
         let text = match self {
             Self::Words(words) => {
-                let is_text = words.first().is_some_and(|verb| takes_text(verb));
+                let is_text = words.first().is_some_and(|verb| crate::model::grammar::takes_text(verb));
                 let text = if is_text { commands.join_words(words) } else { words.join(" ") };
-                let operation = grammar.parse(&resolve_names(&text))?;
+                let operation = grammar.parse(&view.with_node_numbers(&text))?;
                 return Ok(vec![(InputLine { line: 1, text }, operation)]);
             }
             Self::Lines(text) => text,
         };
         let mut plan = Vec::new();
         for (line, text) in (1..).zip(text.lines()) {
-            let operation = grammar.read_line(&resolve_names(text)).map_err(|GrammarError { message, offset }| {
-                GrammarError { message: format!("line {line}: {message}"), offset }
-            })?;
+            let operation =
+                grammar.read_line(&view.with_node_numbers(text)).map_err(|GrammarError { message, offset }| {
+                    GrammarError { message: format!("line {line}: {message}"), offset }
+                })?;
             plan.extend(operation.map(|operation| (InputLine { line, text: text.to_owned() }, operation)));
         }
         Ok(plan)

@@ -53,6 +53,11 @@ pub fn parse(line: &str) -> Result<Operation, GrammarError> {
     Grammar::default().parse(line)
 }
 
+/// Returns whether the arguments of `verb` are the user's own keys and values.
+pub(crate) fn takes_text(verb: &str) -> bool {
+    verb.eq_ignore_ascii_case(vocabulary::SUBMIT) || verb.eq_ignore_ascii_case(vocabulary::READ)
+}
+
 /// Calls [`Grammar::print`] for the default state machine.
 pub(crate) fn print(operation: &Operation) -> String {
     Grammar::default().print(operation)
