@@ -111,7 +111,7 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> StatusItem {
     StatusItem { priority: 10, long: vec![span(format!("{short}{more}"), style)], short: vec![span(short, style)] }
 }
 
-/// Returns how many nodes are up. A node that an injected fault cuts off still runs, so it counts.
+/// Returns how many nodes are up, and how many an injected fault cuts off.
 fn nodes_up(view: &ClusterView, theme: &Theme) -> StatusItem {
     let is_own = view.session.hosting != Hosting::Attached;
     let reporting = view.nodes.iter().filter(|node| node.is_running() && !node.is_stale());
@@ -119,11 +119,8 @@ fn nodes_up(view: &ClusterView, theme: &Theme) -> StatusItem {
         !view.links.is_empty()
             && !view.members.is_majority(|voter| voter == node.id || view.are_connected(node.id, voter))
     };
-    let cut_off: Vec<_> = reporting.clone().filter(is_cut_off).collect();
-    let runs = |node: &&NodeView| is_own || view.leader().is_some_and(|leader| !view.are_connected(node.id, leader.id));
-    let silent = reporting.filter(runs).filter(|node| insight::presence(view, node) != insight::Presence::Up).count();
-    let up =
-        insight::count_up(view).map(|up| up + silent).or_else(|| (is_own && view.running_count() == 0).then_some(0));
+    let cut_off: Vec<_> = reporting.filter(is_cut_off).collect();
+    let up = insight::count_up(view).or_else(|| (is_own && view.running_count() == 0).then_some(0));
     let short = format!("{} of {} up", up.map_or_else(|| "?".to_owned(), |up| up.to_string()), view.nodes.len());
     let long = if cut_off.is_empty() { short.clone() } else { format!("{short}, {} cut off", cut_off.len()) };
     let style = theme.style(if up == Some(view.nodes.len()) && cut_off.is_empty() { Slot::Ok } else { Slot::Warn });

@@ -662,6 +662,7 @@ fn screen_layout_does_not_shift_when_round_trip_time_grows() {
         for node in &mut view.nodes {
             node.connection.as_mut().expect("an attached node should have connection data").round_trip_us = Some(us);
         }
+        view.session.hosting = Hosting::Processes;
         let rendered = Screen::new(120, 40, view).text();
         rendered.lines().position(|line| line.contains("program ")).unwrap_or_else(|| panic!("{rendered}"))
     };

@@ -121,7 +121,7 @@ fn header_shows_cluster_ended_after_session_ends() {
 #[test]
 fn header_shows_paused_for_stopped_clock_and_speed_for_slowed_clock() {
     assert!(Screen::new(80, 24, views::stopped()).shows(&["PAUSED"]));
-    assert!(Screen::new(80, 24, views::busy()).shows(&["speed 1/5x"]));
+    assert!(Screen::new(80, 24, views::busy()).shows(&["1/5 speed"]));
 }
 
 #[test]
