@@ -50,10 +50,9 @@ pub(crate) fn attention(view: &ClusterView, groups: Option<&Result<Arc<GroupList
     findings.extend(list.and_then(|list| list.stalled()));
     let is_critical = !findings.is_empty() || matches!(writes, Verdict::Stalled { .. });
     let group_causes = list.map(|list| list.causes()).unwrap_or_default();
-    if !group_causes.iter().any(|(cause, _)| *cause == diagnosis) {
-        findings.insert(if writes.is_healthy() { findings.len() } else { 0 }, diagnosis);
-    }
-    findings.extend(group_causes.iter().map(|(cause, groups)| format!("{cause} in {groups}")));
+    let mut in_groups = group_causes.iter().map(|(cause, groups)| format!("{cause} in {groups}"));
+    let diagnosis = if diagnosis.is_empty() { in_groups.next().unwrap_or_default() } else { diagnosis };
+    findings.insert(if writes.is_healthy() { findings.len() } else { 0 }, diagnosis);
     findings.extend(cluster_warnings(view));
     findings.extend(maintenance_metrics(view).iter().flat_map(|node| node.warnings(&MaintenanceLimits::default())));
     findings.extend(explanation.reason.problems().is_empty().then(|| broken_links(view)));
@@ -67,13 +66,20 @@ pub(crate) fn attention(view: &ClusterView, groups: Option<&Result<Arc<GroupList
             causes.push(finding);
         }
     }
+    // A member that only this console cannot reach has advice, but is no problem of the cluster.
+    if causes.is_empty() && writes.is_healthy() && explanation.next_step.is_some() {
+        causes.extend(explanation.evidence.first().cloned());
+    }
     if let Some(groups) = groups.filter(|groups| groups.is_ok()) {
+        let own_evidence = explanation.evidence.clone();
         add_groups(&mut explanation, view, groups);
+        explanation.evidence = own_evidence.into_iter().chain(in_groups).collect();
     }
     if explanation.next_step.is_none() && flapping(view).is_some() {
         explanation.next_step = diagnose_topic(view, Topic::Elections).next_step;
     }
-    explanation.evidence.retain(|line| !causes.iter().any(|cause| cause.contains(line)));
+    let settings = super::engine_warnings(view);
+    explanation.evidence.retain(|line| !settings.contains(line) && !causes.iter().any(|cause| cause.contains(line)));
     (!causes.is_empty()).then_some(Attention { is_critical, causes, explanation })
 }
 

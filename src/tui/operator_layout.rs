@@ -50,7 +50,7 @@ pub(super) fn place(areas: &mut Areas, state: &State) {
     let nodes = take(0, table.min(body.height * 11 / 20));
     let mut bottom = take(0, if focus == Pane::Events { 4 + frame } else { 0 });
     let mut middle = take(0, if matches!(focus, Pane::Log | Pane::Charts) { CHARTS_SMALL + frame } else { 0 });
-    let lines = problem::lines(state, areas.inner(body).width, (body.height / 6).max(5)).len() as u16;
+    let lines = problem::lines(state, areas.inner(body).width, body.height * 2 / 5).len() as u16;
     let wrong = if lines > 0 { take(1 + frame, lines + frame) } else { 0 };
     if bottom == 0 {
         bottom = take(1 + frame, 2 + frame);

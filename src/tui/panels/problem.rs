@@ -16,6 +16,9 @@ use crate::tui::widgets::text::{padded, sanitize, span, wrap};
 
 const LABEL_WIDTH: u16 = 9;
 
+/// Details take at most one in this many rows of the screen.
+const DETAIL_SHARE: u16 = 10;
+
 /// One row of the pane.
 pub(crate) struct ProblemLine {
     label: &'static str,
@@ -24,7 +27,7 @@ pub(crate) struct ProblemLine {
 }
 
 /// Returns the rows for a pane with an inner width of `columns`, or none if nothing is wrong. The
-/// main cause and the next step are always complete. Details are added up to a total of `rows`.
+/// main cause and the next step are always complete. Details are added while all fits in `rows`.
 pub(crate) fn lines(state: &State, columns: u16, rows: u16) -> Vec<ProblemLine> {
     let view = &state.view;
     let found = insight::attention(view, state.session.groups()).filter(|_| !health::is_starting(view));
@@ -48,8 +51,9 @@ pub(crate) fn lines(state: &State, columns: u16, rows: u16) -> Vec<ProblemLine> 
     let mut lines = paragraph("cause", &found.causes[0], if found.is_critical { Slot::Bad } else { Slot::Warn });
     let others = found.causes[1..].iter().map(|text| paragraph("also", text, Slot::Warn));
     let evidence = explanation.evidence.iter().map(|text| paragraph("evidence", text, Slot::Muted));
+    let rows = usize::from(rows).min(lines.len() + next.len() + usize::from(state.display.height() / DETAIL_SHARE));
     for detail in others.chain(evidence) {
-        if lines.len() + detail.len() + next.len() > usize::from(rows) {
+        if lines.len() + detail.len() + next.len() > rows {
             break;
         }
         lines.extend(detail);

@@ -76,9 +76,10 @@ struct Slot {
 }
 
 impl Slot {
-    /// Returns the measurements of the last call, if it reached `member`.
+    /// Returns the measurements of the last call, unless it reached another member than `member`.
     fn measurements(&self, member: Option<&String>) -> Vec<(Figure, Measurement)> {
-        let applies = |reading: &&SourceReading| reading.only_for.is_none() || reading.only_for.as_ref() == member;
+        let applies =
+            |reading: &&SourceReading| reading.only_for.as_ref().zip(member).is_none_or(|(its, ours)| its == ours);
         let Some(reading) = self.reading().filter(applies) else { return Vec::new() };
         let mut all = reading.measurements.clone();
         if let Some(traffic) = reading.counters.as_ref().and_then(|counters| counters.traffic.as_ref()) {

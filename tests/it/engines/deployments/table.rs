@@ -123,11 +123,13 @@ impl Row {
         let Situation { exit, cause, step, .. } = &self.situation;
         for screen in &diagnosis.screens {
             let shows = |text: &str| unwrapped(screen).contains(&unwrapped(&fill(text, roles)));
-            let is_right = if *exit == 0 {
-                !shows("What is wrong")
-            } else {
-                shows("What is wrong") && shows(cause) && shows(step)
-            };
+            // Unlike `check`, the dashboard does not know how many members to expect.
+            let is_healthy = *exit == 0 || cause == "have left or been removed";
+            // Some rows name a line of evidence, for which the smaller screen may have no room.
+            let is_optional = screen.lines().count() <= 24
+                && !diagnosis.why.lines().take(1).any(|line| line.contains(&fill(cause, roles)));
+            let is_right =
+                shows("What is wrong") != is_healthy && (is_healthy || ((shows(cause) || is_optional) && shows(step)));
             if !is_right {
                 return Err(format!("expected `{cause}` and the step `{step}` in\n{screen}\n{diagnosis}"));
             }
