@@ -47,6 +47,12 @@ fn working_leader(view: &ClusterView) -> Option<(NodeId, Option<Term>)> {
     view.known_leader().filter(|_| insight::verdict(&insight::as_running(view)).is_healthy())
 }
 
+/// Whether another node could win an election, but could not transfer leadership to `leader`.
+fn has_disconnected_rival(view: &ClusterView, leader: NodeId) -> bool {
+    let mut cut_off = view.nodes.iter().filter(|node| node.is_running() && !view.are_connected(node.id, leader));
+    cut_off.any(|rival| view.members.is_majority(|voter| view.are_connected(rival.id, voter)))
+}
+
 const fn is_client(operation: &Operation) -> bool {
     matches!(operation, Operation::Submit { .. } | Operation::Read { .. })
 }
@@ -102,6 +108,11 @@ impl Script {
         let wait = if is_converged { "wait converged" } else { "wait leader" };
         if self.established.replace(leader) != Some(leader) {
             self.lines.push(wait.to_owned());
+            if has_disconnected_rival(&self.view, leader.0) {
+                self.lines.push(format!("# differs: a node that cannot reach {} may win and stay leader", leader.0));
+                // Repeat the transfer until the link works again.
+                self.established = None;
+            }
             self.lines.push(format!("{TRY}{}", self.grammar.print(&Operation::Transfer(Some(leader.0)))));
         } else if !is_converged {
             return;

@@ -157,6 +157,7 @@ fn check_pages(console: &Console) {
     let status = status(&view);
     let verdict = insight::verdict(&view);
     let members = console.page("M");
+    assert_has(&members, &format!("{} of {NODES} up", status["up"]));
     if verdict.is_healthy() {
         assert_eq!(tolerances(&members), [status["tolerates"].as_u64().unwrap(); 2], "{members}");
         let leads = format!("{} leads term {}", status["leader"].as_str().unwrap(), status["term"]);
