@@ -358,7 +358,7 @@ impl ClusterView {
             // A key or a value may equal a member's name, and must stay as it is.
             let is_via = || {
                 let before: Vec<_> = out.split_whitespace().skip(1).collect();
-                matches!(before[..], ["via"] | ["linearizable" | "lease" | "stale", "via"])
+                matches!(before[..], ["via"] | ["local" | "lease", "via"])
             };
             match number(word).filter(|_| !is_keyword && (!takes_text || is_via())) {
                 Some(number) => out.push_str(&part.replacen(word, &number.to_string(), 1)),

@@ -55,7 +55,7 @@ pub fn parse(line: &str) -> Result<Operation, GrammarError> {
 
 /// Returns whether the arguments of `verb` are the user's own keys and values.
 pub(crate) fn takes_text(verb: &str) -> bool {
-    verb.eq_ignore_ascii_case(vocabulary::SUBMIT) || verb.eq_ignore_ascii_case(vocabulary::READ)
+    verb.eq_ignore_ascii_case(SUBMIT) || verb.eq_ignore_ascii_case(READ)
 }
 
 /// Calls [`Grammar::print`] for the default state machine.
