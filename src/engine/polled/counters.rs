@@ -19,6 +19,9 @@ const RECENT_US: u64 = 2_000_000;
 /// The minimum number of disk syncs needed for a meaningful median latency.
 const MEDIAN_SYNCS: u64 = 3;
 
+/// How many ever longer windows are tried for a median. More would delay the news of a recovery.
+const WINDOWS_MAX: usize = 3;
+
 #[derive(Clone, Copy, Debug)]
 struct Link {
     received: u64,
@@ -134,8 +137,13 @@ impl Counters {
     }
 
     pub(super) fn recent_sync_us(&self) -> Option<u64> {
-        let (_, old) = self.syncs.iter().rev().find(|(at_us, _)| at_us + RECENT_US <= self.last_us)?;
-        let window = difference(old, &self.syncs.back()?.1).filter(|window| count(window) >= MEDIAN_SYNCS)?;
+        let (_, new) = self.syncs.back()?;
+        // A slow disk completes few syncs, so look back until there are enough for a median.
+        let older = self.syncs.iter().rev().filter(|(at_us, _)| at_us + RECENT_US <= self.last_us);
+        let window = older
+            .take(WINDOWS_MAX)
+            .filter_map(|(_, old)| difference(old, new))
+            .find(|window| count(window) >= MEDIAN_SYNCS)?;
         percentile(&window, 0.5)
     }
 }
@@ -175,4 +183,25 @@ fn percentile(histogram: &SyncHistogram, fraction: f64) -> Option<u64> {
         below = up_to;
     }
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn median_of_a_disk_with_one_sync_per_second_stays_known() {
+        let sample = |syncs: u64| CounterSample {
+            syncs: Some(SyncHistogram {
+                buckets: vec![(1.0, syncs), (f64::INFINITY, syncs)],
+                sum_seconds: syncs as f64 / 2.0,
+            }),
+            ..CounterSample::default()
+        };
+        let mut counters = Counters::new(0, sample(0));
+        for second in 1..10 {
+            counters.add(second * 1_000_000, sample(second));
+            assert_eq!(counters.recent_sync_us(), (second >= 3).then_some(500_000));
+        }
+    }
 }
