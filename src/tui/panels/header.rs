@@ -33,6 +33,12 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     first.extend([leadership(state, view, theme), nodes_up(view, theme)]);
     first.extend(joint(view, theme));
     let mut writes = health::summary(view, theme);
+    if let Some(Ok(groups)) = state.session.groups()
+        && groups.stalled().is_some()
+        && insight::verdict(view).is_healthy()
+    {
+        writes[0] = status_item(10, vec![span(" WRITES STALLED in other groups ", theme.style(Slot::Violation))]);
+    }
     if areas.verdict.is_empty() {
         first.extend(writes);
     } else {

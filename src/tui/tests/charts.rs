@@ -99,8 +99,8 @@ fn replay_draws_the_charts_as_they_were_at_that_time() {
 
 #[test]
 fn time_span_grows_with_the_session_until_the_user_chooses_one() {
-    assert!(watch(120, 40, 59).shows(&["Last 1 min"]));
-    let mut screen = watch(120, 40, 61);
+    assert!(watch(120, 40, 180).shows(&["Last 1 min"]));
+    let mut screen = watch(120, 40, 181);
     assert!(screen.shows(&["Last 5 min"]));
     assert!(screen.keys("hhh").shows(&["Last 60 min"]) && screen.shows(&["sync p99", "500ms"]));
     assert!(screen.keys("llll").shows(&["Last 1 min"]));

@@ -34,7 +34,7 @@ const MINUTE_US: u64 = 60_000_000;
 const SPANS_US: [u64; 4] = [MINUTE_US, 5 * MINUTE_US, 15 * MINUTE_US, 60 * MINUTE_US];
 
 /// The colors of the members. Red and yellow are left for problems.
-const MEMBER_SLOTS: [Slot; 5] = [Slot::Info, Slot::Candidate, Slot::Ok, Slot::Text, Slot::Leader];
+const MEMBER_SLOTS: [Slot; 5] = [Slot::Info, Slot::Candidate, Slot::Text, Slot::Ok, Slot::Leader];
 
 /// The width of a chart's name, scale and axis line.
 const LABEL_WIDTH: u16 = 19;
@@ -60,7 +60,8 @@ impl ChartsPanel {
 
     fn span(&self, now_us: u64) -> usize {
         let watched_us = self.trends.between(0, now_us).next().map_or(0, |first| now_us - first.at_us);
-        self.span.unwrap_or_else(|| SPANS_US.partition_point(|us| *us < watched_us).min(SPANS_US.len() - 2))
+        // Wait until the samples fill most of the next span.
+        self.span.unwrap_or_else(|| SPANS_US.partition_point(|us| 3 * us < watched_us).min(SPANS_US.len() - 2))
     }
 
     /// Selects a longer span if `by` is positive, and a shorter one if it is negative.

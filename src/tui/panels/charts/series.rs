@@ -84,7 +84,7 @@ impl Plot {
         };
         let top = quota.map_or_else(|| round_up(peak.max(smallest), metric.unit()), |quota| quota.max(peak));
         let is_notable = match metric {
-            Metric::Commits => true,
+            Metric::Commits => false,
             Metric::Database => quota.is_some_and(|quota| peak > quota / 2.0),
             _ => peak > 5.0 * smallest,
         };
