@@ -223,13 +223,13 @@ impl<'a> Evidence<'a> {
         }
         let lost_us = self.view.real_us.saturating_sub(since_us);
         let timeout_us = self.max_election_timeout_us;
-        let has_heard = |follower: &NodeView| match follower.vitals.polling {
-            Some(_) => lost_us > timeout_us + age_us(follower).min(timeout_us / 4),
-            // A console that has just started must allow for the time between two heartbeats.
-            None => {
-                let limit_us = if node.role.is_some() { lost_us } else { lost_us.max(timeout_us / 4) };
-                follower.vitals.since_leader_us.is_some_and(|us| us.saturating_add(age_us(follower)) < limit_us)
+        let has_heard = |follower: &NodeView| {
+            if follower.vitals.polling.is_some() {
+                return lost_us > timeout_us + age_us(follower).min(timeout_us / 4);
             }
+            // A console that has just started must allow for the time between two heartbeats.
+            let limit_us = if node.role.is_some() { lost_us } else { lost_us.max(timeout_us / 4) };
+            follower.vitals.since_leader_us.is_some_and(|us| us.saturating_add(age_us(follower)) < limit_us)
         };
         !self.reporting().any(|other| other.id != node.id && other.leader == Some(node.id) && has_heard(other))
     }

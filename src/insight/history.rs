@@ -225,7 +225,7 @@ pub(crate) fn state_during(view: &ClusterView, sample: TimelineSample, from_us: 
     });
     let is_replaced = outage.is_some_and(|outage| {
         let is_during = |next: &PastLeader| outage.ended_us.is_none_or(|us| next.since_us <= us);
-        later.first().map_or(outage.ended_us.is_none() && view.known_leader().is_none(), is_during)
+        later.first().map_or_else(|| outage.ended_us.is_none() && view.known_leader().is_none(), is_during)
     });
     let has_committed = view.nodes.iter().any(|node| node.commit.is_some_and(|commit| commit.0 > 0));
     let writes = match outage {

@@ -183,7 +183,7 @@ impl OutageTracker {
             self.leader = Some(WorkingLeader { id, term, seen_us: view.now_us, contact_us });
         }
         let recovery = self.recovery.as_ref()?;
-        let began_us = recovery.missed.as_ref().or(past.ongoing_outage()).map_or(0, |outage| outage.began_us);
+        let began_us = recovery.missed.as_ref().or_else(|| past.ongoing_outage()).map_or(0, |outage| outage.began_us);
         let elected_us = self.times(Mark::Elected, began_us).max();
         let awaits_events = recovery.has_election_events
             && elected_us.is_none_or(|us| self.times(Mark::Committed, us).next().is_none())

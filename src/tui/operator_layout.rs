@@ -27,9 +27,8 @@ pub(crate) fn applies(view: &ClusterView) -> bool {
 /// Returns whether the cluster has data for `pane`.
 pub(crate) fn has_pane(view: &ClusterView, pane: Pane) -> bool {
     match pane {
-        Pane::Nodes | Pane::Events => true,
         Pane::Log if applies(view) => view.nodes.iter().any(|node| node.native.is_some()),
-        Pane::Log => true,
+        Pane::Nodes | Pane::Log | Pane::Events => true,
         Pane::Charts => applies(view),
     }
 }

@@ -50,7 +50,7 @@ fn draw_main(state: &State, theme: &Theme, screen: Rect, popup_rows: u16, buf: &
     let areas = layout::areas_above_popup(screen.width, screen.height, popup_rows, state);
     match active_show(state).filter(|_| areas.class == SizeClass::Full) {
         Some(show) => {
-            presentation::draw(state, show, theme, Rect { height: areas.body.bottom() - popup_rows, ..screen }, buf)
+            presentation::draw(state, show, theme, Rect { height: areas.body.bottom() - popup_rows, ..screen }, buf);
         }
         None => draw_panels(state, theme, &areas, buf),
     }

@@ -2,6 +2,8 @@
 //!
 //! `AGREEMENT_SEEDS` sets the number of runs.
 
+#![expect(clippy::print_stderr, reason = "a failing test shows its seed and operations")]
+
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -38,7 +40,7 @@ use crate::util::units::{age, clock, duration};
 const NODES: u64 = 5;
 
 fn seeds() -> impl Iterator<Item = u64> {
-    let count = std::env::var("AGREEMENT_SEEDS").map_or(sweep(1, 2), |text| text.parse().unwrap());
+    let count = std::env::var("AGREEMENT_SEEDS").map_or_else(|_| sweep(1, 2), |text| text.parse().unwrap());
     // With the first seed, a node's report lags behind its election.
     (12..12 + count).inspect(|seed| eprintln!("seed {seed}"))
 }

@@ -159,7 +159,7 @@ impl StepReport {
 
     /// Returns the longest time without a write.
     fn outage_us(&self) -> Option<u64> {
-        self.client_gap_us().or(self.write_outage.map(|outage| outage.duration_us))
+        self.client_gap_us().or_else(|| self.write_outage.map(|outage| outage.duration_us))
     }
 }
 
