@@ -47,12 +47,13 @@ pub(crate) fn attention(view: &ClusterView, groups: Option<&Result<Arc<GroupList
         findings.push(format!("safety {violated}"));
     }
     let list = groups.and_then(|groups| groups.as_ref().ok());
-    findings.extend(list.and_then(|list| list.stalled()));
-    let is_critical = !findings.is_empty() || matches!(writes, Verdict::Stalled { .. });
+    let stalled = list.and_then(|list| list.stalled());
+    let is_critical = !findings.is_empty() || stalled.is_some() || matches!(writes, Verdict::Stalled { .. });
     let group_causes = list.map(|list| list.causes()).unwrap_or_default();
     let mut in_groups = group_causes.iter().map(|(cause, groups)| format!("{cause} in {groups}"));
     let diagnosis = if diagnosis.is_empty() { in_groups.next().unwrap_or_default() } else { diagnosis };
     findings.insert(if writes.is_healthy() { findings.len() } else { 0 }, diagnosis);
+    findings.extend(stalled);
     findings.extend(cluster_warnings(view));
     findings.extend(maintenance_metrics(view).iter().flat_map(|node| node.warnings(&MaintenanceLimits::default())));
     findings.extend(explanation.reason.problems().is_empty().then(|| broken_links(view)));

@@ -16,7 +16,7 @@ use crate::engine::polled::reading::{
     ClusterAlarm, CounterSample, ListedFollower, ListedMember, RaftPosition, SourceError, SourceReading, SyncHistogram,
 };
 use crate::model::cluster_view::MEMBERS_MAX;
-use crate::model::{AlarmKind, Cause, PeerContact};
+use crate::model::{AlarmKind, Cause, Figure, PeerContact};
 use crate::raft::Role;
 use crate::raft::event::ProgressMode;
 
@@ -282,6 +282,10 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
         }
     }
     reading.measurements = totals.into_measurements();
+    // etcd keeps reporting its last round trip after it has lost all of its peers.
+    if reading.peers.values().all(|contact| *contact == PeerContact::Lost) {
+        reading.measurements.retain(|(figure, _)| *figure != Figure::PeerRoundTrip);
+    }
     // Reject a truncated page. Metrics are sorted by name, so `has_leader` comes after the traffic
     // counters. Its presence shows that no traffic counter was cut off.
     if has_leader.is_none() || !page.ends_with('\n') {

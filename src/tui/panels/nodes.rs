@@ -432,8 +432,10 @@ fn age_of(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
 }
 
 fn lag(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
-    let follows = context.leader.is_some_and(|leader| leader.id != node.id);
-    let Some(lag) = context.view.lag(node).filter(|_| follows) else { return vec![context.unknown()] };
+    // The charts include the leader, which lags if it applies entries slowly.
+    let is_shown =
+        crate::tui::operator_layout::applies(context.view) || context.leader.is_some_and(|leader| leader.id != node.id);
+    let Some(lag) = context.view.lag(node).filter(|_| is_shown) else { return vec![context.unknown()] };
     let slot = match lag {
         0 => Slot::Muted,
         1..10 if !context.is_fresh(node) => Slot::Muted,

@@ -129,8 +129,8 @@ fn legend(state: &State, theme: &Theme, columns: u16) -> Vec<Span> {
     let [longer, shorter] = [BrowseAction::Left, BrowseAction::Right].map(|action| state.keymap.key_of(action));
     let member = |id: NodeId| span(format!("{} {id}  ", glyphs.bar_full), member_style(state, theme, id));
     let mut spans: Vec<_> = nodes::sorted_nodes(state).iter().map(|node| member(node.id)).collect();
-    spans.push(span(format!("{} election", glyphs.vertical), theme.style(Slot::Warn)));
-    spans.push(span(format!("  {} outage", glyphs.bad), theme.style(Slot::Bad)));
+    spans.push(span(format!("{} election", glyphs.vertical), muted));
+    spans.push(span(format!("  {} outage", glyphs.bad), muted));
     spans.push(span(format!("  {longer} {shorter} time span"), muted));
     while spans_width(&spans) > columns && spans.pop().is_some() {}
     spans
