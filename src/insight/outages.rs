@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::diagnose::explain;
 use super::diagnose::reason::{NodeProblem, Reason};
-use super::evidence::{Evidence, Presence, age_us};
+use super::evidence::{Evidence, Presence, age_us, unreachable_problem};
 use super::verdict::{Verdict, is_electing, verdict};
 use crate::model::{ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, Hosting, Interruption, OutagePhases};
 use crate::raft::{Cause, Event, EventKind, Index, MessageKind, NodeId, Term};
@@ -82,7 +82,8 @@ impl OutageTracker {
             EventKind::BecameCandidate if is_transfer(event) => Mark::Transferred,
             EventKind::BecamePreCandidate { .. } | EventKind::BecameCandidate => Mark::Campaigned,
             EventKind::BecameLeader => Mark::Elected,
-            EventKind::Committed { .. } => {
+            // A follower may only be learning what the previous leader committed.
+            EventKind::Committed { .. } if !is_from_leader(event) => {
                 let (term, before_us) = self.last_commit;
                 self.last_commit = (term.max(event.term), at_us);
                 if event.term <= term && at_us < before_us.saturating_add(COMMIT_GAP_US) {
@@ -108,6 +109,11 @@ impl OutageTracker {
             Verdict::Unknown { .. } => None,
             Verdict::Idle | Verdict::Ok { .. } => self.record_working(view, past),
             status @ (Verdict::Slow { .. } | Verdict::Stalled { .. }) => {
+                if self.awaits_first_commit(view, past) {
+                    // The new leader looked healthy only because its first entry had not waited yet.
+                    let missed = self.recovery.take().and_then(|recovery| recovery.missed);
+                    past.interruptions.extend(missed.filter(|outage| self.is_failover(outage.began_us)));
+                }
                 let ended = self.close(view, past);
                 // The time before the cluster's first leader and first commit is not an outage.
                 let has_committed = view.nodes.iter().any(|node| node.commit > Some(Index::ZERO));
@@ -123,6 +129,12 @@ impl OutageTracker {
         self.marks.iter().filter(move |(at_us, mark)| *at_us >= from_us && *mark == wanted).map(|(at_us, _)| *at_us)
     }
 
+    /// Whether a node has campaigned since `from_us`, and no leader has asked for that.
+    fn is_failover(&self, from_us: u64) -> bool {
+        self.times(Mark::Campaigned, from_us).next().is_some()
+            && self.times(Mark::Transferred, from_us).next().is_none()
+    }
+
     /// Returns the last working leader, unless the console has lost sight of the cluster since.
     fn recent_leader(&self, evidence: &Evidence<'_>) -> Option<WorkingLeader> {
         let limit_us = evidence.stale_after_us + 2 * evidence.max_election_timeout_us;
@@ -135,11 +147,18 @@ impl OutageTracker {
         let earliest_us = last_end_us(past);
         let reported_us = view.now_us.saturating_sub(waited_us);
         self.blocked_us = view.now_us;
+        let leader = self.recent_leader(&evidence);
+        // Polled members do not report how long they have waited for their leader, and the others
+        // stop doing so once they have a new one.
+        let lost = leader.filter(|old| {
+            if view.is_polled() {
+                return past.ongoing_outage().is_none() && is_lost(&evidence, old.id);
+            }
+            let is_unreachable = view.node(old.id).is_some_and(|node| node.failure().is_some());
+            view.nodes.iter().any(|node| node.term > old.term) && (is_unreachable || self.is_failover(old.contact_us))
+        });
+        let estimate_us = lost.map_or(reported_us, |leader| leader.contact_us.min(reported_us));
         if past.ongoing_outage().is_none() {
-            let leader = self.recent_leader(&evidence);
-            // Polled members do not report how long they have waited for their leader.
-            let lost = leader.filter(|leader| view.is_polled() && is_lost(&evidence, leader.id));
-            let estimate_us = lost.map_or(reported_us, |leader| leader.contact_us.min(reported_us));
             let from_us = leader.map_or(estimate_us, |leader| leader.seen_us.min(estimate_us));
             let faults = past.faults.iter().filter(|fault| !is_attached && fault.ended_us.is_none());
             let fault_us = faults.map(|fault| fault.began_us).filter(|us| *us >= from_us).max();
@@ -148,7 +167,7 @@ impl OutageTracker {
         let Some(open) = past.interruptions.last_mut() else { return };
         if is_attached {
             // A member that reports later than the others may know of a longer wait.
-            open.began_us = open.began_us.min(reported_us).max(earliest_us);
+            open.began_us = open.began_us.min(estimate_us).max(earliest_us);
         }
         open.noticed_us = open.noticed_us.or_else(|| self.times(Mark::Campaigned, open.began_us).min());
         if lasting_cause(&open.view).is_none() && lasting_cause(view).is_some() {
@@ -182,13 +201,17 @@ impl OutageTracker {
             let contact_us = view.now_us.saturating_sub(silent_us.min(evidence.max_election_timeout_us));
             self.leader = Some(WorkingLeader { id, term, seen_us: view.now_us, contact_us });
         }
-        let recovery = self.recovery.as_ref()?;
+        if self.awaits_first_commit(view, past) { None } else { self.close(view, past) }
+    }
+
+    /// Whether a new leader has just appeared to work, but no event has confirmed that yet.
+    fn awaits_first_commit(&self, view: &ClusterView, past: &ClusterHistory) -> bool {
+        let Some(recovery) = &self.recovery else { return false };
         let began_us = recovery.missed.as_ref().or_else(|| past.ongoing_outage()).map_or(0, |outage| outage.began_us);
         let elected_us = self.times(Mark::Elected, began_us).max();
-        let awaits_events = recovery.has_election_events
+        recovery.has_election_events
             && elected_us.is_none_or(|us| self.times(Mark::Committed, us).next().is_none())
-            && view.now_us < recovery.seen_us.saturating_add(REPORT_SKEW_US);
-        if awaits_events { None } else { self.close(view, past) }
+            && view.now_us < recovery.seen_us.saturating_add(REPORT_SKEW_US)
     }
 
     /// Ends the outage from which the cluster has recovered, if there is one.
@@ -200,7 +223,7 @@ impl OutageTracker {
         outage.elected_us = self.times(Mark::Elected, outage.began_us).max();
         outage.noticed_us = outage.elected_us.map(|elected_us| campaign_us.unwrap_or(elected_us).min(elected_us));
         let from_us = outage.elected_us.unwrap_or(outage.began_us).max(self.blocked_us.saturating_sub(REPORT_SKEW_US));
-        // Without an election, an earlier commit may be a follower's, which does not end the outage.
+        // Without an election, a commit while writes were still slow does not end the outage.
         let from_us = if outage.elected_us.is_some() { from_us } else { from_us.max(self.blocked_us) };
         let ended_us = self.times(Mark::Committed, from_us).min().unwrap_or(seen_us).max(from_us);
         outage.ended_us = Some(ended_us);
@@ -256,6 +279,11 @@ fn is_lost(evidence: &Evidence<'_>, leader: NodeId) -> bool {
     })
 }
 
+/// Whether a leader's message caused the event.
+const fn is_from_leader(event: &Event) -> bool {
+    matches!(event.cause, Cause::Message { kind: MessageKind::AppendEntries | MessageKind::Heartbeat, .. })
+}
+
 pub(super) const fn is_transfer(event: &Event) -> bool {
     matches!(event.cause, Cause::Message { kind: MessageKind::TimeoutNow, .. })
 }
@@ -281,7 +309,10 @@ pub(crate) fn outage_cause(past: &ClusterHistory, outage: &Interruption) -> Reas
             return None;
         }
         let leader = leader.leader;
-        let problem = view.node(leader).and_then(|node| evidence.presence_problem(node));
+        // A new leader counts every node as up for its first election timeout.
+        let problem = view
+            .node(leader)
+            .and_then(|node| evidence.presence_problem(node).or_else(|| unreachable_problem(node, None)));
         Some(Reason::LeaderLost { leader, problems: problem.map(|problem| (leader, problem)).into_iter().collect() })
     };
     lasting_cause(view)

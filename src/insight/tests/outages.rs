@@ -1,7 +1,7 @@
-//! Tests of outages and stopped leaders that a polling console sees only in part.
+//! Tests of outages and stopped leaders that an attached console sees only in part.
 
 use crate::insight::{HistoryTracker, count_up, diagnose_topic};
-use crate::model::{ClusterView, ConnectFailure, Polling, RunState, Topic};
+use crate::model::{Backlog, ClusterView, ConnectFailure, Polling, RunState, Topic};
 use crate::raft::{NodeId, Role, Term};
 use crate::support::views::attached;
 
@@ -59,4 +59,32 @@ fn transfer_between_two_polls_is_no_outage() {
 fn leader_that_refuses_connections_is_up_only_if_it_outlasts_an_election_timeout() {
     let up = |for_us| count_up(&with_n3_refusing(polled(10_000_000, 3, 7), for_us));
     assert_eq!([up(100_000), up(5_000_000)], [Some(4), Some(5)]);
+}
+
+#[test]
+fn outage_first_seen_after_the_election_begins_when_the_leader_was_lost() {
+    let streamed = |now_us, leader, term| {
+        let mut view = with_n3_refusing(polled(now_us, leader, term), now_us - 10_000_000);
+        for node in &mut view.nodes {
+            node.vitals.polling = None;
+        }
+        view.nodes[2].connection.as_mut().unwrap().age_us = Some(now_us - 10_000_000);
+        view
+    };
+    let mut elected = streamed(10_250_000, 1, 8);
+    elected.nodes[0].vitals.backlog = Backlog::Waiting(10_000);
+    let commit = elected.nodes[0].commit.unwrap();
+    let report = elected.nodes[0].native.as_mut().unwrap();
+    let run = report.status.terms.last_mut().unwrap();
+    (run.term, run.first.0) = (Term(8), commit.0 + 1);
+    let mut history = HistoryTracker::default();
+    history.record_view(&mut polled(10_000_000, 3, 7));
+    history.record_view(&mut streamed(10_200_000, 3, 7));
+    history.record_view(&mut elected);
+    let outage = elected.history.ongoing_outage().unwrap();
+    assert_eq!(outage.began_us, 10_000_000);
+    assert_eq!(
+        crate::insight::outage_cause(&elected.history, outage).to_string(),
+        "the leader was lost: n3 does not respond (connection refused)"
+    );
 }
