@@ -121,7 +121,10 @@ impl<W: Workload> Run<W> {
                 self.started + Duration::from_nanos((u128::from(number) * 1_000_000_000 / u128::from(rate)) as u64)
             }
         };
-        let is_expired = self.duration.is_some_and(|duration| due >= self.started + duration);
+        // Clients that are behind schedule get one request timeout to catch up.
+        let is_expired = self.duration.is_some_and(|duration| {
+            due >= self.started + duration || self.started.elapsed() >= duration.saturating_add(self.request_timeout)
+        });
         (!is_expired && !self.workload.is_stopped()).then_some(due)
     }
 

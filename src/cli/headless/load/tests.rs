@@ -172,3 +172,18 @@ fn values_have_the_requested_size_and_do_not_compress() {
         assert!(lz4_flex::compress(&value).len() > size * 9 / 10);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn fixed_rate_load_ends_although_it_is_behind_schedule() {
+    let spec = crate::cli::drill::simulated(crate::cli::drill::spec(3, 1));
+    let (session, _guard) = crate::engine::native::start_simulated(&spec).unwrap();
+    let arguments = arguments(&["--clients", "1", "--rate", "1000/s", "--duration", "2s", "--timeout", "1s"]);
+    let crash = async {
+        session.view.clone().wait_for(|view| view.clients.applied > 0).await.unwrap();
+        session.request(Operation::Crash(Target::All), None).await.unwrap();
+    };
+    let (mut out, mut err, end) = (Vec::new(), Vec::new(), ShutdownSignal::never());
+    let load = load::run(session.clone(), &arguments, &mut out, &mut err, &end);
+    let ended = tokio::time::timeout(Duration::from_secs(8), async { tokio::join!(load, crash) }).await;
+    assert_eq!(ended.expect("the load should end").0.unwrap(), Exit::Success);
+}
