@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use super::evidence::Evidence;
 use super::outages::OutageTracker;
-use super::verdict::{Verdict, as_running, verdict};
+use super::verdict::{Verdict, as_running, is_electing, verdict};
 use crate::model::journal::JournalPart;
 use crate::model::{
-    ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, EarlierEvent, Interruption, JournalHistory, PastFault,
-    PastLeader, PeakLag, RunState, TimelineSample, VerdictKind,
+    ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, EarlierEvent, Interruption, JournalHistory, Latency,
+    PastFault, PastLeader, PeakLag, RunState, TimelineSample, VerdictKind,
 };
 use crate::raft::{EventKind, NodeId};
 
@@ -213,8 +213,11 @@ pub(crate) fn state_during(view: &ClusterView, sample: TimelineSample, from_us: 
         return sample;
     }
     let (earlier, later) = past.leaders.split_at(past.leaders.partition_point(|led| led.since_us <= at_us));
+    let unmeasured = TimelineSample { per_second: None, latency: Latency::default(), ..sample };
     let Some(led) = earlier.last() else {
         let Some(first) = later.first() else { return sample };
+        // Writes may have worked under a leader that this console could not reach.
+        let sample = if sample.writes > VerdictKind::Idle { unmeasured } else { sample };
         return TimelineSample { leader: None, term: sample.term.filter(|term| *term < first.term), ..sample };
     };
     let outage = past.interruptions.iter().rfind(|outage| {
@@ -234,6 +237,7 @@ pub(crate) fn state_during(view: &ClusterView, sample: TimelineSample, from_us: 
         None if sample.per_second.is_some_and(|per_second| per_second > 0.0) => VerdictKind::Ok,
         None => VerdictKind::Idle,
     };
+    let sample = if outage.is_some() { unmeasured } else { sample };
     // The leader of a newer term may be one that this console cannot reach.
     if later.is_empty() && sample.term > Some(led.term) {
         return TimelineSample { writes, leader: None, ..sample };
@@ -266,7 +270,11 @@ fn sample(view: &ClusterView) -> TimelineSample {
     TimelineSample {
         at_us: view.now_us,
         unix_us: view.unix_us,
-        writes: verdict.kind(),
+        writes: if verdict.kind() == VerdictKind::Stalled && is_electing(view) {
+            VerdictKind::Slow
+        } else {
+            verdict.kind()
+        },
         term: view.nodes.iter().filter_map(|node| node.term).max(),
         leader: leader.map(|leader| leader.id),
         per_second,

@@ -541,8 +541,9 @@ impl Lanes<'_> {
         }
         LineWriter::new(buf, area, 0, self.state).spans(&line);
         let by_then = |line: &&EventLine| is_now || event_time_us(line) <= at_us.min(now_us);
-        let lines = self.state.events.lines.iter().rev().filter(by_then);
-        for (row, line) in (1..area.height).zip(lines) {
+        let mut lines: Vec<_> = self.state.events.lines.iter().filter(by_then).collect();
+        lines.sort_by_key(|line| event_time_us(line));
+        for (row, line) in (1..area.height).zip(lines.into_iter().rev()) {
             let mut writer = LineWriter::new(buf, area, row, self.state);
             writer.field(&[span(events::format_time(self.state, line), muted)], LABEL_WIDTH).skip(1);
             let text = truncate_at_word(&self.glyphs.transliterate(&line.text), writer.remaining(), self.glyphs);
