@@ -1,12 +1,14 @@
 //! Summarizes a recording in Markdown, as a starting point for a post-mortem.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::drill::report::document::{Document, ListItem, Span, literal, plain, spans};
 use crate::insight;
 use crate::model::grammar::Grammar;
-use crate::model::{ClusterView, Pace};
-use crate::recording::Recording;
+use crate::model::{ClusterEventKind, ClusterView, Pace};
+use crate::raft::{EventKind, Term};
+use crate::recording::{Record, Recording};
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 use crate::util::text::utc;
@@ -34,11 +36,23 @@ fn outages(page: &mut Document, view: &ClusterView) {
     page.table(&["start", "duration", "cause"], rows);
 }
 
-fn leaders(page: &mut Document, view: &ClusterView) {
+/// Returns the terms whose election is in the recording.
+fn recorded_elections(recording: &Recording) -> BTreeSet<Term> {
+    let records = recording.blocks.iter().flat_map(|block| block.records().unwrap_or_default());
+    let terms = records.filter_map(|timed| {
+        let Record::Event(event) = timed.record else { return None };
+        let ClusterEventKind::Node { event, .. } = event.kind else { return None };
+        (event.kind == EventKind::BecameLeader).then_some(event.term)
+    });
+    terms.collect()
+}
+
+fn leaders(page: &mut Document, view: &ClusterView, elections: &BTreeSet<Term>) {
     page.heading(2, spans!["Leaders"]);
-    let changes = view.history.leaders.iter();
-    let rows =
-        changes.map(|change| spans![time(change.since_us), plain(&change.leader.to_string()), literal(change.term)]);
+    let rows = view.history.leaders.iter().map(|led| {
+        let before = if elections.contains(&led.term) { "" } else { "before " };
+        spans![literal(format!("{before}{}", clock(led.since_us))), plain(&led.leader.to_string()), literal(led.term)]
+    });
     page.table(&["start", "node", "term"], rows);
 }
 
@@ -57,6 +71,7 @@ fn faults(page: &mut Document, view: &ClusterView) {
 
 /// Renders the report.
 pub(crate) fn page(recording: Recording, grammar: Grammar) -> String {
+    let elections = recorded_elections(&recording);
     let mut replay = Replay::from_recording(recording, grammar);
     let first = replay.view();
     replay.seek(Seek::Last);
@@ -83,7 +98,7 @@ pub(crate) fn page(recording: Recording, grammar: Grammar) -> String {
     summary.push(spans!["At the end: ", plain(&insight::summary(&insight::as_running(&view)))]);
     page.list(summary.into_iter().map(ListItem::new));
     outages(&mut page, &view);
-    leaders(&mut page, &view);
+    leaders(&mut page, &view, &elections);
     faults(&mut page, &view);
     let events = replay
         .events()

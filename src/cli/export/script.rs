@@ -71,7 +71,7 @@ struct Script {
     grammar: Grammar,
     lines: Vec<String>,
     view: Box<ClusterView>,
-    /// The last leader under which writes worked since the previous operation.
+    /// The last leader that was elected, or under which writes worked, since the previous operation.
     leader: Option<(NodeId, Option<Term>)>,
     /// The leader that the script has established so far.
     established: Option<(NodeId, Option<Term>)>,
@@ -87,7 +87,8 @@ impl Script {
                 if self.lines.is_empty() && !view.nodes.is_empty() {
                     self.lines = preamble(&view);
                 }
-                self.leader = working_leader(&view).or(self.leader);
+                let elected = view.known_leader().filter(|(_, term)| self.is_new(*term));
+                self.leader = working_leader(&view).or(elected).or(self.leader);
                 let last = view.leader().and_then(|leader| leader.last);
                 self.is_converged = last.is_some()
                     && view.faults.is_empty()
@@ -99,6 +100,11 @@ impl Script {
             Record::Answer { line, is_ok, .. } => self.answer(&sanitize_str(line.trim_start_matches("$ ")), is_ok),
             _ => {}
         }
+    }
+
+    /// Whether `term` is later than that of the leader that the script has established.
+    fn is_new(&self, term: Option<Term>) -> bool {
+        self.established.is_some_and(|(_, established)| term > established)
     }
 
     /// Adds the commands that bring the cluster to the state that the session had reached.
@@ -131,6 +137,9 @@ impl Script {
             Operation::Simulation(_) => omitted("it needs a simulated cluster"),
             _ => {
                 self.catch_up();
+                if self.view.nodes.iter().any(|node| self.is_new(node.term)) {
+                    self.lines.push("# differs: an election had begun, which the script does not wait for".to_owned());
+                }
                 for earlier in &mut self.unanswered {
                     earlier.is_overtaken = true;
                 }
@@ -170,15 +179,18 @@ impl Script {
             *line = format!("# differs: the recording does not show when this was sent: {answer}");
         } else {
             if !is_ok {
-                *line = format!("# failed in the session: {answer}\n{line}");
+                *line = format!("# failed in the session: {answer}\n{TRY}{line}");
             }
             self.mark_overlap(&sent);
         }
     }
 
     fn mark_overlap(&mut self, sent: &Unanswered) {
-        if sent.is_overtaken {
-            self.lines[sent.line].insert_str(0, "# differs: the session went on without waiting for this answer\n");
+        let line = &mut self.lines[sent.line];
+        let is_omitted = line.lines().all(|line| line.starts_with('#'));
+        // A fault takes effect at once, so waiting for its answer changes nothing.
+        if sent.is_overtaken && !is_omitted && !impact::is_fault(&sent.operation) {
+            line.insert_str(0, &format!("# differs: the session did not wait for the answer to `{}`\n", sent.command));
         }
     }
 }
@@ -212,6 +224,9 @@ pub(crate) fn script(recording: &Recording, grammar: Grammar) -> String {
     }
     script.catch_up();
     for sent in std::mem::take(&mut script.unanswered) {
+        if is_client(&sent.operation) {
+            script.lines[sent.line].insert_str(0, &format!("# not answered in the session\n{TRY}"));
+        }
         script.mark_overlap(&sent);
     }
     script.lines.join("\n") + "\n"

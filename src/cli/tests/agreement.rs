@@ -240,6 +240,9 @@ fn check_exports(recording: &Recording) -> Vec<u64> {
 /// Checks that each outage takes its share of the timeline's width, to within a column.
 fn check_timeline(console: &Console, outages: &[u64]) {
     let page = console.page("gt");
+    let times: Vec<_> =
+        page.lines().filter_map(|line| line.split(' ').nth(1)).filter(|word| word.starts_with("00:")).collect();
+    assert!(times.len() > 1 && times.iter().rev().is_sorted(), "{page}");
     let (_, lane) = page.lines().find_map(|line| line.split_once("verdict  ")).expect(&page);
     let lane: Vec<_> = lane.trim_end_matches(['│', '┃', '║', ' ']).chars().collect();
     let view = console.view();
@@ -303,7 +306,8 @@ async fn exported_script_reproduces_write_lost_in_minority() {
         console.run(&format!("isolate {leader}"), 60).await;
         console.run(&format!("submit via {leader} SET city Rome"), 1_500).await;
         console.run("heal", 2_000).await;
-        let (_, output) = run_script(&console, seed, "read GET city\n").await;
+        let (exit, output) = run_script(&console, seed, "read GET city\n").await;
+        assert_eq!(exit, Exit::Success, "{output}");
         assert!(
             output.lines().any(|line| line.contains(&format!("{leader} ")) && line.contains("conflict")),
             "{output}"
@@ -356,4 +360,44 @@ fn markdown_export_escapes_member_names() {
     recorder.record(0, Record::View(Box::new(view)));
     let report = markdown::page(recorder.recording(), Grammar::default());
     assert_has(&report, r"| \<b\>\|x | 7 |");
+}
+
+#[test]
+fn markdown_export_does_not_date_an_election_before_the_recording() {
+    let view = views::healthy(3);
+    let row = format!("| before {} | n3 | 7 |", clock(view.now_us));
+    let mut recorder = SessionRecorder::new(DEFAULT_LIMIT_BYTES);
+    recorder.record(0, Record::View(Box::new(view)));
+    assert_has(&markdown::page(recorder.recording(), Grammar::default()), &row);
+}
+
+#[test]
+fn exported_script_waits_for_a_leader_that_had_not_committed_yet() {
+    let mut elected = views::healthy(3);
+    elected.nodes[2].term = Some(crate::raft::Term(8));
+    elected.nodes[2].vitals.backlog = crate::model::Backlog::Waiting(1_000_000);
+    assert!(!insight::verdict(&elected).is_healthy());
+    let sent = |line: &str| Record::Sent { line: line.into() };
+    let view = |view| Record::View(Box::new(view));
+    let mut recorder = SessionRecorder::new(DEFAULT_LIMIT_BYTES);
+    for (second, record) in
+        (0..).zip([view(views::healthy(3)), sent("isolate n1"), view(elected), sent("stop"), sent("heal")])
+    {
+        recorder.record(second * 1_000, record);
+    }
+    let script = script::script(&recorder.recording(), Grammar::default());
+    assert_has(&script[script.find("isolate n1").unwrap()..script.find("heal").unwrap()], "\nwait ");
+    assert!(!script.contains("did not wait"), "{script}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn timeline_shows_neither_a_stall_nor_writes_during_a_normal_election() {
+    let mut console = Console::start(12).await;
+    console.run("submit SET city Oslo", 200).await;
+    console.run("isolate leader", 2_000).await;
+    let page = console.page("gt");
+    let lane = |name| page.lines().find_map(|line| line.split_once(name)).expect(&page).1;
+    assert!(lane("verdict  ").contains('~') && !lane("verdict  ").contains('█'), "{page}");
+    let mut columns = lane("verdict  ").chars().zip(lane("writes/s ").chars());
+    assert!(columns.all(|(verdict, writes)| verdict != '~' || writes == ' '), "{page}");
 }
