@@ -51,7 +51,9 @@ pub(crate) fn attention(view: &ClusterView, groups: Option<&Result<Arc<GroupList
     let is_critical = !findings.is_empty() || stalled.is_some() || matches!(writes, Verdict::Stalled { .. });
     let group_causes = list.map(|list| list.causes()).unwrap_or_default();
     let mut in_groups = group_causes.iter().map(|(cause, groups)| format!("{cause} in {groups}"));
-    let diagnosis = if diagnosis.is_empty() { in_groups.next().unwrap_or_default() } else { diagnosis };
+    if !is_explained(&explanation) {
+        findings.extend(in_groups.next());
+    }
     findings.insert(if writes.is_healthy() { findings.len() } else { 0 }, diagnosis);
     findings.extend(stalled);
     findings.extend(cluster_warnings(view));
@@ -100,6 +102,14 @@ pub(crate) fn other_alarms(view: &ClusterView) -> Vec<String> {
     view.distinct_alarms().into_iter().filter(is_uncovered).map(|alarm| alarm.prefix() + &safe(&alarm.text)).collect()
 }
 
+/// Returns whether a diagnosis has a cause of its own, rather than none or only a symptom.
+fn is_explained(explanation: &Explanation) -> bool {
+    let is_specific =
+        |(_, problem): &(_, NodeProblem)| !matches!(problem, NodeProblem::Reported(cause) if cause.is_secondary());
+    explanation.next_step.is_some()
+        && (!explanation.reason.is_healthy() || explanation.reason.problems().iter().any(is_specific))
+}
+
 /// Adds the problems of all Raft groups to `explanation`. Returns text to prepend to the
 /// explanation's message, such as `in GROUP, `.
 pub(crate) fn add_groups(
@@ -116,10 +126,7 @@ pub(crate) fn add_groups(
         }
     };
     let causes: Vec<_> = list.causes().iter().map(|(cause, groups)| format!("{cause} in {groups}")).collect();
-    let is_specific =
-        |(_, hold): &(_, NodeProblem)| !matches!(hold, NodeProblem::Reported(cause) if cause.is_secondary());
-    let is_explained = explanation.next_step.is_some()
-        && (!explanation.reason.is_healthy() || explanation.reason.problems().iter().any(is_specific));
+    let is_explained = is_explained(explanation);
     if let Some(worst) = list.groups().first().filter(|group| group.state != GroupState::Ok)
         && (!is_explained
             || (worst.state == GroupState::Critical && explanation.reason.is_healthy() && worst.next_step.is_some()))
