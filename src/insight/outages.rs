@@ -290,6 +290,10 @@ pub(super) const fn is_transfer(event: &Event) -> bool {
 
 /// Returns why writes are blocked, unless the view only shows a stage of an ordinary election.
 fn lasting_cause(view: &ClusterView) -> Option<Reason> {
+    // As the last report of a dead leader ages, its followers appear to be the silent ones.
+    if Evidence::of(view).leader().is_some_and(|leader| leader.failure().is_some()) {
+        return None;
+    }
     let reason = explain(view)?.reason;
     let is_slow =
         |(_, problem): &(NodeId, NodeProblem)| matches!(problem, NodeProblem::Disk { .. } | NodeProblem::Link { .. });
@@ -305,7 +309,7 @@ pub(crate) fn outage_cause(past: &ClusterHistory, outage: &Interruption) -> Reas
     let lost_leader = || {
         let leader = past.leaders.iter().rfind(|led| led.since_us <= outage.began_us)?;
         let evidence = Evidence::of(view);
-        if evidence.leader().is_some_and(|current| current.term == Some(leader.term)) {
+        if evidence.leader().is_some_and(|current| current.term == Some(leader.term) && current.failure().is_none()) {
             return None;
         }
         let leader = leader.leader;

@@ -88,3 +88,14 @@ fn outage_first_seen_after_the_election_begins_when_the_leader_was_lost() {
         "the leader was lost: n3 does not respond (connection refused)"
     );
 }
+
+#[test]
+fn slow_failover_is_not_blamed_on_the_followers_of_the_dead_leader() {
+    let mut view = with_n3_refusing(ClusterView { now_us: 10_800_000, real_us: 10_800_000, ..attached() }, 800_000);
+    for node in &mut view.nodes {
+        node.connection.as_mut().unwrap().age_us = Some(if node.id.0 == 3 { 800_000 } else { 0 });
+        node.vitals.since_leader_us = Some(if node.id.0 == 3 { 0 } else { 800_000 });
+    }
+    let why = why_outage(view);
+    assert!(why.contains("the leader was lost: n3 does not respond"), "{why}");
+}
