@@ -10,6 +10,7 @@ use clap::builder::PossibleValue;
 use clap::{Args, ValueEnum};
 
 use super::contexts::{ClusterContext, TargetError};
+use super::variables::variable;
 use crate::engine::local::{self, LocalSpec};
 use crate::engine::polled::tls::ClientTls;
 use crate::engine::{Credentials, ENGINES, EngineDescriptor, EngineOptions, LocalLauncher, Preset, Scheme};
@@ -190,10 +191,6 @@ pub fn parse_endpoints(endpoints: &[String]) -> Result<Option<(Scheme, Vec<Strin
 
 fn has_port(address: &str) -> bool {
     address.rsplit(']').next().is_some_and(|end| end.contains(':'))
-}
-
-fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 /// Expands a bare scheme such as `etcd://` into the addresses from the engine's environment

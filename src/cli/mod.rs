@@ -38,6 +38,7 @@ pub mod token;
 mod toml_file;
 pub mod trace_check;
 pub mod trace_file;
+mod variables;
 
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};

@@ -44,6 +44,20 @@ impl ClientVariables {
         use_tls: "",
     };
 
+    /// Returns the name and the value of a variable that is set and not empty.
+    ///
+    /// Each `VAULT_` variable may also be spelled with `BAO_`. If both addresses are set, they may
+    /// belong to different clusters, so `BAO_` variables are ignored.
+    pub(crate) fn look_up(name: &str, environment: &dyn Fn(&str) -> Option<String>) -> Option<(String, String)> {
+        let get = |name: &str| Some((name.to_owned(), environment(name).filter(|value| !value.is_empty())?));
+        let bao = || get(&format!("BAO_{}", name.strip_prefix("VAULT_")?));
+        match (get("VAULT_ADDR"), get("BAO_ADDR")) {
+            (Some((_, vault)), Some((_, bao))) if vault != bao => get(name),
+            (None, Some(_)) => bao().or_else(|| get(name)),
+            _ => get(name).or_else(bao),
+        }
+    }
+
     /// Prefixes the shell `command` with the environment variables that it needs to connect to
     /// `address`.
     pub(super) fn command(&self, options: &EngineOptions, address: &str, command: &str) -> String {
