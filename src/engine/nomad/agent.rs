@@ -8,6 +8,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::autopilot::Autopilot;
+use super::client_agent::{self, ClientAgent, Upstream};
 use super::{Product, read};
 use crate::engine::EngineOptions;
 use crate::engine::polled::Source;
@@ -78,6 +79,7 @@ pub(super) struct Agent {
     /// The ID of the server that last responded at this address.
     id: Option<String>,
     denials: u32,
+    upstream: Upstream,
     autopilot: Autopilot,
     autopilot_denied_at: Option<Instant>,
 }
@@ -90,6 +92,7 @@ impl Agent {
             channel: json::channel(&cluster.options, address),
             id: None,
             denials: 0,
+            upstream: Upstream::default(),
             autopilot: Autopilot::default(),
             autopilot_denied_at: None,
         }
@@ -172,6 +175,17 @@ impl Agent {
     async fn read_self(&mut self) -> Result<SourceReading, SourceError> {
         let reply = self.channel.get_with_token("/v1/agent/self", self.cluster.token.get().as_deref(), TIMEOUT).await?;
         let body = reply.json()?;
+        if let Some(cluster_name) = client_agent::cluster_name(&body) {
+            let token = self.cluster.token.get();
+            let agent = ClientAgent {
+                options: &self.cluster.options,
+                address: &self.address,
+                channel: &mut self.channel,
+                token: token.as_deref(),
+                cluster_name,
+            };
+            return agent.read(&mut self.upstream).await;
+        }
         let mut reading = read::agent(&body)?;
         let id = reading.member.clone().unwrap_or_default();
         let mut known = lock(&self.cluster.known);
@@ -211,13 +225,13 @@ impl Agent {
             Err(error) => return self.explain(error).await,
         };
         self.denials = 0;
-        self.id.clone_from(&reading.member);
-        lock(&self.cluster.known).responded_at.extend(self.id.clone().map(|id| (id, Instant::now())));
+        self.id = reading.member.clone().filter(|_| !reading.is_shared_address);
+        lock(&self.cluster.known).responded_at.extend(reading.member.clone().map(|id| (id, Instant::now())));
         reading.peers = self.read_autopilot(&reading).await.unwrap_or_default();
         self.autopilot.progress.apply(&mut reading);
 
         let mut known = lock(&self.cluster.known);
-        known.names.extend(self.id.clone().zip(reading.name.clone()));
+        known.names.extend(reading.member.clone().zip(reading.name.clone()));
         for member in reading.members.iter_mut().flatten() {
             member.name.clone_from(known.names.get(&member.id).unwrap_or(&member.peer_address));
         }

@@ -5,6 +5,7 @@
 
 mod agent;
 mod autopilot;
+mod client_agent;
 mod read;
 
 use std::sync::Arc;
