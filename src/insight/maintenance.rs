@@ -171,7 +171,7 @@ pub(crate) fn mixed_versions(view: &ClusterView) -> Option<String> {
     differ.then(|| format!("the members run different versions: {}", each.collect::<Vec<_>>().join(", ")))
 }
 
-/// Returns a line for each API call that fails on a running member. Members with the same failure
+/// Returns the API calls that fail on running members. Members and calls with the same failure
 /// share a line. The engine's warnings come last.
 pub(crate) fn missing_sources(view: &ClusterView) -> Vec<String> {
     let mut found: Vec<(&SourceStatus, Vec<NodeId>)> = Vec::new();
@@ -183,12 +183,21 @@ pub(crate) fn missing_sources(view: &ClusterView) -> Vec<String> {
             }
         }
     }
-    let describe = |(source, nodes): (&SourceStatus, Vec<NodeId>)| {
-        let SourceStatus { name, provides, missing } = source;
-        let reason = missing.as_deref().unwrap_or_default();
-        safe(&format!("{name} is missing on {} ({reason}); it shows {provides}", format_node_ids(&nodes)))
+    let mut groups: Vec<(Vec<&SourceStatus>, Vec<NodeId>)> = Vec::new();
+    for (source, nodes) in found {
+        match groups.iter_mut().find(|(sources, on)| *on == nodes && sources[0].missing == source.missing) {
+            Some((sources, _)) => sources.push(source),
+            None => groups.push((vec![source], nodes)),
+        }
+    }
+    let describe = |(sources, nodes): (Vec<&SourceStatus>, Vec<NodeId>)| {
+        let names = sources.iter().map(|source| source.name.as_str()).collect::<Vec<_>>().join(", ");
+        let provides = sources.iter().map(|source| source.provides.as_str()).collect::<Vec<_>>().join("; ");
+        let (is, shows) = if sources.len() == 1 { ("is", "it shows") } else { ("are", "they show") };
+        let reason = sources[0].missing.as_deref().unwrap_or_default();
+        safe(&format!("{names} {is} missing on {} ({reason}); {shows} {provides}", format_node_ids(&nodes)))
     };
-    found
+    groups
         .into_iter()
         .map(describe)
         .chain(super::evidence::indirect_evidence_note(view))

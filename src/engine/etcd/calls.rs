@@ -63,6 +63,9 @@ pub(super) const UNAUTHENTICATED: u32 = 16;
 const TIMEOUT_HINT: &str =
     ": it is frozen, overloaded, or waiting for a majority after a restart (--metrics-port shows which)";
 
+const LOCAL_HTTP_HINT: &str =
+    "if the HTTP port listens only on loopback, as on k3s and RKE2, run raft-tui on each member";
+
 /// The state shared by the connections to all members.
 pub(super) struct Cluster {
     pub(super) options: EngineOptions,
@@ -90,6 +93,8 @@ pub(super) struct Member {
     id: watch::Sender<Option<String>>,
     version: watch::Sender<Option<String>>,
     has_probe: AtomicBool,
+    /// Whether the latest connection to the separate HTTP port was refused.
+    refuses_http: AtomicBool,
     /// Whether several members have responded at this address.
     is_shared: AtomicBool,
     election_timeout_us: AtomicU64,
@@ -222,6 +227,7 @@ impl Member {
             id: watch::Sender::new(None),
             version: watch::Sender::new(None),
             has_probe: AtomicBool::new(true),
+            refuses_http: AtomicBool::new(false),
             is_shared: AtomicBool::new(false),
             election_timeout_us: AtomicU64::new(super::ELECTION_TIMEOUT_US),
             responded_at: watch::Sender::new(None),
@@ -544,7 +550,15 @@ impl Call {
 
     async fn call(&mut self) -> Result<SourceReading, SourceError> {
         let member = Arc::clone(&self.member);
-        let mut reading = self.call_same_member().await?;
+        let result = self.call_same_member().await;
+        if self.kind == Kind::Vars && member.cluster.options.http_port.is_some() {
+            let is_refused = result.as_ref().is_err_and(|error| error.failure == ConnectFailure::Refused);
+            member.refuses_http.store(is_refused, Ordering::Relaxed);
+        }
+        let mut reading = result?;
+        if self.kind == Kind::Status && member.refuses_http.load(Ordering::Relaxed) {
+            reading.warning.get_or_insert_with(|| LOCAL_HTTP_HINT.to_owned());
+        }
         if let Some(members) = &reading.members {
             member.cluster.members.send_replace(members.clone());
         }

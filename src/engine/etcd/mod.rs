@@ -28,7 +28,7 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
     advice: commands::procedures,
     variables: VARIABLES,
     flags: &["--user", "--password-file", "--metrics-port", "--http-port", "--key-prefix"],
-    presets: &[presets::KUBEADM, presets::K3S],
+    presets: &[presets::KUBEADM, presets::K3S, presets::RKE2],
     trusts_system_cas: false,
     urls_imply_http_port: false,
     launcher: Some(LocalLauncher { server: &local::EtcdServer, noun: "etcd members" }),

@@ -43,11 +43,20 @@ pub(super) const K3S: Preset = Preset {
     // The election timeout is normally read from etcd's command line. k3s embeds etcd as a library,
     // so the value is hard-coded here.
     election_timeout: Some(Duration::from_secs(5)),
-    fallback_addresses: || {
-        let dir = Path::new("/var/lib/rancher/k3s/server/db/etcd");
-        client_addresses(&dir.join("member/snap/db"), &dir.join("config"))
-    },
+    fallback_addresses: || rancher_addresses(Path::new("/var/lib/rancher/k3s/server/db/etcd")),
 };
+
+/// RKE2 configures etcd with the code of k3s, so only the directories differ.
+pub(super) const RKE2: Preset = Preset {
+    name: "rke2",
+    tls_dir: "/var/lib/rancher/rke2/server/tls/etcd",
+    fallback_addresses: || rancher_addresses(Path::new("/var/lib/rancher/rke2/server/db/etcd")),
+    ..K3S
+};
+
+fn rancher_addresses(data_dir: &Path) -> Vec<String> {
+    client_addresses(&data_dir.join("member/snap/db"), &data_dir.join("config"))
+}
 
 #[derive(Deserialize)]
 struct StoredMember {
