@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::Exit;
+use super::addresses::explain_failure;
 use super::contexts::{ContextsFile, TargetError};
 use super::frontend::FrontendArguments;
 use super::target::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
@@ -24,6 +25,10 @@ pub struct AttachArguments {
     /// [env: `RAFT_TUI_ENDPOINTS`] [default: from the context]
     #[arg(value_name = "HOST:PORT", value_delimiter = ',')]
     pub addresses: Vec<String>,
+
+    /// The addresses as a flag, as other subcommands take them
+    #[arg(long, alias = "endpoint", value_name = "ADDR,…", value_delimiter = ',')]
+    pub endpoints: Vec<String>,
 
     #[command(flatten)]
     pub connect: ConnectArgs,
@@ -69,7 +74,8 @@ impl AttachArguments {
 
 /// Attaches to the cluster and runs the dashboard until the user quits.
 pub(crate) fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
-    let target = arguments.connect.resolve(&arguments.addresses, &Environment::from_process())?;
+    let addresses = [&arguments.addresses[..], &arguments.endpoints].concat();
+    let target = arguments.connect.resolve(&addresses, &Environment::from_process())?;
     let spec = arguments.spec(&target)?;
     let contexts = ContextsFile::path()
         .ok()
@@ -81,7 +87,8 @@ pub(crate) fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
     let is_production = arguments.production || target.cluster.production;
     let attachment = Attachment { arguments: target.arguments(), is_production, contexts, notice: None };
     let show = FrontendArguments { attachment, ..arguments.show.clone() };
-    let start = async { Ok(attach(spec.clone()).await?) };
+    let start =
+        async { attach(spec.clone()).await.map_err(|error| explain_failure(error.into(), &target.cluster.endpoints)) };
     show.run_with(
         None,
         start,

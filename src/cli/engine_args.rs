@@ -9,6 +9,7 @@ use anyhow::Context as _;
 use clap::builder::PossibleValue;
 use clap::{Args, ValueEnum};
 
+pub use super::addresses::parse_endpoints;
 use super::contexts::{ClusterContext, TargetError};
 use super::variables::variable;
 use crate::engine::local::{self, LocalSpec};
@@ -16,7 +17,6 @@ use crate::engine::polled::tls::ClientTls;
 use crate::engine::{Credentials, ENGINES, EngineDescriptor, EngineOptions, LocalLauncher, Preset, Scheme};
 use crate::model::values;
 use crate::session::{Guard, Session};
-use crate::transport::address::{self, Purpose};
 use crate::util::secrets::{self, SecretFileError};
 use crate::util::units::exact_duration;
 
@@ -163,62 +163,6 @@ pub(super) fn check_flags(
         }
     }
     Ok(())
-}
-
-/// Parses the endpoints of an external engine into a scheme and addresses. Returns `None` if there
-/// is no scheme, which means that they are raft-tui nodes.
-///
-/// The first endpoint's scheme applies to the whole list. An address without a port gets the
-/// engine's default port.
-pub fn parse_endpoints(endpoints: &[String]) -> Result<Option<(Scheme, Vec<String>)>, TargetError> {
-    let scheme_of = |endpoint: &String| {
-        let (scheme, _) = endpoint.split_once("://")?;
-        Some(Scheme::parse(scheme).ok_or_else(|| TargetError::Scheme(endpoint.clone())))
-    };
-    let schemes = endpoints.iter().filter_map(scheme_of).collect::<Result<Vec<_>, _>>()?;
-    let Some(scheme) = schemes.first().copied() else { return Ok(None) };
-    if schemes.iter().any(|other| *other != scheme) || endpoints.first().and_then(scheme_of).is_none() {
-        return Err(TargetError::Setting("put one scheme before the first address; it applies to all of them".into()));
-    }
-    let address = |endpoint: &String| {
-        let rest = endpoint.split_once("://").map_or(endpoint.as_str(), |(_, rest)| rest).trim_end_matches('/');
-        let address = if has_port(rest) { rest.to_owned() } else { format!("{rest}:{}", scheme.engine.default_port) };
-        let invalid = |_| TargetError::Address(format!("{scheme}HOST:{}", scheme.engine.default_port));
-        address::check(&address, Purpose::Connect).map(|()| address).map_err(invalid)
-    };
-    Ok(Some((scheme, endpoints.iter().map(address).collect::<Result<_, _>>()?)))
-}
-
-fn has_port(address: &str) -> bool {
-    address.rsplit(']').next().is_some_and(|end| end.contains(':'))
-}
-
-/// Expands a bare scheme such as `etcd://` into the addresses from the engine's environment
-/// variable, such as `ETCDCTL_ENDPOINTS`. Returns `None` unless `endpoints` is a single bare
-/// scheme.
-pub(super) fn from_client_environment(endpoints: &[String]) -> Option<Result<Vec<String>, TargetError>> {
-    let [only] = endpoints else { return None };
-    let Scheme { engine, tls } = Scheme::parse(only.strip_suffix("://")?)?;
-    let name = engine.variables.endpoints;
-    let Some(urls) = variable(name) else {
-        let or = if name.is_empty() { "" } else { ", or the variable " };
-        return Some(Err(TargetError::Setting(format!("{only} needs an address{or}{name}"))));
-    };
-    let tls =
-        tls || variable(engine.variables.use_tls).is_some_and(|it| ["1", "t", "true"].contains(&&*it.to_lowercase()));
-    let convert = |url: &str| {
-        let (scheme, rest) = url.split_once("://").unwrap_or(("", url));
-        let tls = tls || scheme == "https" || (scheme.is_empty() && variable(engine.variables.ca).is_some());
-        let rest = rest.trim_end_matches('/');
-        let port = match scheme {
-            _ if !engine.urls_imply_http_port || has_port(rest) => "",
-            "https" => ":443",
-            "http" => ":80",
-            _ => "",
-        };
-        format!("{}{rest}{port}", Scheme { engine, tls })
-    };
-    Some(Ok(super::parse::list_parts(&urls).map(convert).collect()))
 }
 
 /// Reads the first line of a file, which must be readable only by its owner.

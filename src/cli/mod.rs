@@ -2,6 +2,7 @@
 //!
 //! An invalid command line changes nothing, prints an error and exits with code 64.
 
+mod addresses;
 pub mod attach;
 pub mod certs;
 pub mod config;

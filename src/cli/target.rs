@@ -179,7 +179,7 @@ impl ConnectArgs {
         if to.is_empty() {
             return Err(TargetError::NoEndpoints.into());
         }
-        if let Some(expanded) = engine_args::from_client_environment(to) {
+        if let Some(expanded) = super::addresses::from_client_environment(to) {
             *to = expanded?;
         }
         self.engine.apply(self.tls_ca.as_ref(), &mut target.cluster);

@@ -168,8 +168,7 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
         "Check that a member is running there, and that this is its API address. List several \
          members, in case one is down"
     } else {
-        "Check that a node is running there, and that this is its control address. For etcd, use \
-         etcd://HOST:PORT"
+        "Check that a node is running there, and that this is its control address"
     };
     let launcher = RemoteCluster { dial, addresses: spec.addresses, clock: ClusterClock::new(1, 1) };
     let mut hub = Hub::new(hub, Box::new(launcher));

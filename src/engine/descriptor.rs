@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::addressing::Addressing;
 use super::local::LocalServer;
 use super::plan::Planner;
 use super::{AttachSpec, ClientVariables, ENGINES, EngineOptions, ExternalEngine};
@@ -26,6 +27,7 @@ pub struct EngineDescriptor {
     pub name: &'static str,
     /// The port to use if an endpoint does not specify one.
     pub default_port: u16,
+    pub addressing: Addressing,
     /// Starts watching a cluster. Must be called within a tokio runtime.
     pub connect: fn(&EngineOptions) -> Dial,
     /// Returns the repair instructions that `raft-tui why` suggests.
@@ -66,6 +68,7 @@ impl EngineDescriptor {
             scheme,
             name,
             default_port,
+            addressing: Addressing::NONE,
             connect,
             advice: |_| Vec::new(),
             variables: ClientVariables::NONE,

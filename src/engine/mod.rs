@@ -1,6 +1,8 @@
 //! The Raft implementations that a session can use: raft-tui's own nodes in [`native`], and the
 //! other engines in the registry below. See `docs/internals/adding-an-engine.md`.
 
+#[cfg(feature = "engines")]
+pub mod addressing;
 pub mod attach;
 #[cfg(feature = "engines")]
 mod descriptor;

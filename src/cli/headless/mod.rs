@@ -10,6 +10,7 @@ pub mod context;
 pub mod ctl;
 pub mod forecast;
 mod groups;
+mod hints;
 pub mod load;
 pub mod manual;
 pub mod member;
@@ -32,6 +33,7 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::Exit;
+use super::addresses::explain_failure;
 use super::contexts::ContextsFile;
 use super::errors::{NotAllowed, UnreachableError};
 pub use super::shutdown::ShutdownSignal;
@@ -261,18 +263,24 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOption
             }
         }
     });
-    match attached.await {
+    let error = match attached.await {
+        Ok(Ok(attached)) => return Ok(attached),
         Ok(Err(error @ (ClusterError::Unreachable { .. } | ClusterError::NoRaftState { .. }))) => {
-            Err(UnreachableError(error.to_string()).into())
+            UnreachableError(error.to_string()).into()
         }
-        Ok(attached) => Ok(attached?),
-        Err(_) => Err(UnreachableError(message).into()),
-    }
+        Ok(Err(error)) => error.into(),
+        Err(_) => UnreachableError(message).into(),
+    };
+    Err(explain_failure(error, &target.cluster.endpoints))
 }
 
 impl Headless {
     /// Runs the subcommand. Results go to `out`, and progress to `err`.
     pub(crate) fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> anyhow::Result<Exit> {
+        self.dispatch(out, err).map_err(|error| self.explain(error))
+    }
+
+    fn dispatch(&self, out: &mut dyn Write, err: &mut dyn Write) -> anyhow::Result<Exit> {
         match self {
             Self::Groups(arguments) => groups::run(arguments, out),
             Self::Member(arguments) if arguments.is_change() => Self::Ctl(arguments.to_ctl()).run(out, err),

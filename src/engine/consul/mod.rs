@@ -1,11 +1,23 @@
 //! The read-only Consul engine, which shares its implementation with Nomad.
 
+use super::addressing::{Addressing, BYPASS_REVERSE_PROXY};
 use super::nomad::{Product, connect, procedures};
 use super::{ClientVariables, EngineDescriptor};
 
 pub static ENGINE: EngineDescriptor = EngineDescriptor {
     advice: |options| procedures(&CONSUL, options),
     variables: CONSUL.variables,
+    addressing: Addressing {
+        default_url: "127.0.0.1:8500",
+        tls_port: Some(8501),
+        other_ports: &[8300, 8301, 8502],
+        unsupported: &[
+            ("CONSUL_HTTP_AUTH", BYPASS_REVERSE_PROXY),
+            ("CONSUL_NAMESPACE", "use a token of the default namespace"),
+            ("CONSUL_PARTITION", "use an agent and a token of the default partition"),
+        ],
+        ..Addressing::NONE
+    },
     ..EngineDescriptor::new("consul", CONSUL.name, 8500, |options| connect(&CONSUL, options))
 };
 

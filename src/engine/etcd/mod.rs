@@ -17,6 +17,7 @@ mod symptoms;
 
 use std::sync::Arc;
 
+use super::addressing::Addressing;
 use super::polled::directory::Directory;
 use super::polled::operable::operable;
 use super::polled::track::TrackerConfig;
@@ -35,6 +36,18 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
     is_read_only: false,
     planner: Some(planner::operation),
     supports_hook_drills: true,
+    addressing: Addressing {
+        default_url: "127.0.0.1:2379",
+        discovery_variable: "ETCDCTL_DISCOVERY_SRV",
+        tls_switches: &[("ETCDCTL_INSECURE_TRANSPORT", false), ("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", true)],
+        other_ports: &[2380],
+        unsupported: &[
+            ("ETCDCTL_DISCOVERY_SRV", "give one address from `etcdctl member list`, as in etcd://HOST:2379"),
+            ("ETCDCTL_AUTH_JWT_TOKEN", "log in with --user or a client certificate"),
+            ("ETCDCTL_DIAL_TIMEOUT", "if calls take over 2 s, run raft-tui closer to the cluster"),
+        ],
+        ..Addressing::NONE
+    },
     ..EngineDescriptor::new("etcd", "etcd", 2379, connect)
 };
 

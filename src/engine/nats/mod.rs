@@ -15,6 +15,7 @@ mod source;
 
 use std::sync::Arc;
 
+use super::addressing::Addressing;
 use super::polled::directory::Directory;
 use super::polled::operable::operable;
 use super::polled::track::TrackerConfig;
@@ -30,6 +31,7 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
     groups: Some(|options| Box::new(groups::Survey::new(options))),
     launcher: Some(LocalLauncher { server: &local::NatsServer, noun: "NATS servers" }),
     is_read_only: false,
+    addressing: Addressing { other_ports: &[4222, 6222], ..Addressing::NONE },
     ..EngineDescriptor::new("nats", "NATS", 8222, connect)
 };
 

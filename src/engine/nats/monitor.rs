@@ -141,7 +141,7 @@ impl Monitor {
         self.has_worked |= called.is_ok();
         called.map_err(|error| match error.failure {
             ConnectFailure::Other if !self.has_worked => {
-                let hint = "use the monitoring port of NATS, usually 8222; http_base_path is not supported";
+                let hint = "use the monitoring port of NATS, usually 8222; http_base_path is not supported, so remove it or add a reverse proxy that prepends it";
                 SourceError { message: format!("{}; {hint}", error.message), ..error }
             }
             _ => error,

@@ -10,6 +10,7 @@ mod read;
 
 use std::sync::Arc;
 
+use super::addressing::{Addressing, BYPASS_REVERSE_PROXY};
 use super::polled::directory::Directory;
 use super::polled::track::TrackerConfig;
 use super::{ClientVariables, EngineDescriptor, EngineOptions, polled};
@@ -20,6 +21,15 @@ use agent::{Agent, Cluster};
 pub static ENGINE: EngineDescriptor = EngineDescriptor {
     advice: |options| procedures(&NOMAD, options),
     variables: NOMAD.variables,
+    addressing: Addressing {
+        default_url: "http://127.0.0.1:4646",
+        other_ports: &[4647, 4648],
+        unsupported: &[
+            ("NOMAD_HTTP_AUTH", BYPASS_REVERSE_PROXY),
+            ("NOMAD_REGION", "give the address of an agent in that region"),
+        ],
+        ..Addressing::NONE
+    },
     ..EngineDescriptor::new("nomad", NOMAD.name, 4646, |options| connect(&NOMAD, options))
 };
 

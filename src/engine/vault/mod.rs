@@ -9,6 +9,7 @@ mod read;
 
 use std::sync::Arc;
 
+use super::addressing::{Addressing, BYPASS_REVERSE_PROXY};
 use super::polled::directory::Directory;
 use super::polled::track::TrackerConfig;
 use super::{ClientVariables, EngineDescriptor, EngineOptions, polled};
@@ -20,6 +21,19 @@ use member::Member;
 pub static ENGINE: EngineDescriptor = EngineDescriptor {
     advice: procedures,
     variables: VARIABLES,
+    addressing: Addressing {
+        default_url: "https://127.0.0.1:8200",
+        agent_variable: "VAULT_AGENT_ADDR",
+        other_ports: &[8201],
+        unsupported: &[
+            ("VAULT_SRV_LOOKUP", "give the host and the port of the SRV record"),
+            ("VAULT_NAMESPACE", "use a token of the root namespace, which has the Raft state"),
+            ("VAULT_HEADERS", BYPASS_REVERSE_PROXY),
+            ("VAULT_MFA", "use a token that needs no MFA"),
+            ("VAULT_CONFIG_PATH", "with a token helper, set VAULT_TOKEN to the output of `vault print token`"),
+        ],
+        ..Addressing::NONE
+    },
     ..EngineDescriptor::new("vault", "Vault", 8200, connect)
 };
 

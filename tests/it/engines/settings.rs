@@ -8,7 +8,7 @@ fn invalid_engine_settings_are_rejected_with_hint() {
         (&["--endpoints", "http://127.0.0.1:1"], 64, "use etcd://HOST:PORT or etcd+tls://HOST:PORT"),
         (&["--endpoints", "etcd://127.0.0.1:1,etcd+tls://127.0.0.1:2"], 64, "one scheme"),
         (&["--endpoints", "etcd://root:hunter2@127.0.0.1:1"], 64, "without a user"),
-        (&["--endpoints", "etcd://"], 64, "ETCDCTL_ENDPOINTS"),
+        (&["--endpoints", "etcd://unix:"], 64, "invalid endpoint"),
         (&["--endpoints", "etcd+tls://127.0.0.1:1"], 64, "--tls-ca"),
         (&["--endpoints", "etcd://127.0.0.1:1", "--tls-ca", "ca"], 64, "write etcd+tls://"),
         (&["--endpoints", "etcd+tls://127.0.0.1:1", "--tls-ca", "ca", "--tls-cert", "c"], 64, "--tls-key"),
