@@ -48,6 +48,9 @@ fn check_contexts(path: &Path) -> anyhow::Result<()> {
             cluster.endpoints = split_endpoints(cluster.endpoints.iter().map(String::as_str));
             anyhow::ensure!(!cluster.endpoints.is_empty(), "no endpoints are set");
             check_cluster(&cluster)?;
+            // Checking a file must not run kubectl.
+            cluster.endpoints = super::route::endpoints(&cluster);
+            cluster.kube = None;
             ClusterTarget { cluster, context: Some(name.clone()) }.spec(TokenChoice::Best)
         };
         if let Err(error) = check() {

@@ -65,6 +65,12 @@ pub struct ClusterContext {
     pub tls_server_name: Option<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_discover: bool,
+    /// The URL of a SOCKS5 or HTTP proxy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<String>,
+    /// The pods to reach through `kubectl`, as `NAMESPACE/SELECTOR`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kube: Option<String>,
     /// The highest access to request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<AccessArg>,
@@ -190,6 +196,8 @@ fn example(name: &str) -> Option<String> {
         "http_port" => "http_port = 2382",
         "election_timeout" => "election_timeout = \"1s\"",
         "no_discover" => "no_discover = true",
+        "proxy" => "proxy = \"socks5://127.0.0.1:1080\"",
+        "kube" => "kube = \"kube-system/component=etcd\"",
         "access" => "access = \"operator\"",
         "name" => "name = \"ann\"",
         "key_prefix" => "key_prefix = \"/raft-tui/\"",

@@ -24,7 +24,7 @@ use crate::util::units::exact_duration;
 const SYSTEM_CAS: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
-/// The connection flags that apply only to other engines.
+/// The connection flags of other engines, and the route to any cluster.
 #[derive(Clone, Debug, Default, Args)]
 pub struct EngineArgs {
     /// etcd: use the address and the certificates of a Kubernetes control plane node
@@ -74,6 +74,9 @@ pub struct EngineArgs {
     /// Use only the given addresses of another engine (useful with tunnels)
     #[arg(long)]
     pub no_discover: bool,
+
+    #[command(flatten)]
+    pub route: super::route::RouteArgs,
 }
 
 fn election_timeout(text: &str) -> Result<Duration, String> {
@@ -124,6 +127,7 @@ impl EngineArgs {
         set(&mut to.group, self.group.as_ref());
         set(&mut to.tls_server_name, self.tls_server_name.as_ref());
         to.no_discover |= self.no_discover;
+        self.route.apply(to);
     }
 }
 

@@ -26,6 +26,7 @@ pub mod plain;
 pub mod preferences;
 pub mod repeats;
 pub mod replay;
+mod route;
 pub mod scene;
 mod shutdown;
 pub mod sim;

@@ -13,6 +13,7 @@ use std::env;
 use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use clap::builder::{EnumValueParser, PossibleValue, TypedValueParser};
 use clap::{Arg, Args, Command};
@@ -22,6 +23,7 @@ use super::engine_args;
 use super::engine_args::EngineArgs;
 use super::errors::NotAllowed;
 use super::parse::list_parts;
+use super::route;
 use crate::engine::AttachSpec;
 use crate::engine::{EngineDescriptor, EngineOptions};
 use crate::model::Access;
@@ -29,7 +31,6 @@ use crate::server::control::tokens::{Tokens, is_valid_name};
 use crate::session::member::READ_ONLY;
 use crate::transport::address;
 use crate::transport::address::Purpose;
-use crate::transport::net::Tcp;
 use crate::transport::tls::Tls;
 
 /// How to connect to a cluster.
@@ -161,6 +162,14 @@ impl ConnectArgs {
             // setting except the endpoints.
             name = environment.context.as_ref();
         }
+        if endpoints.is_empty()
+            && name.is_none()
+            && self.engine.route.kube.as_ref().is_some_and(|pods| !pods.is_empty())
+        {
+            let message =
+                "--kube needs an endpoint without a host: ENGINE://, ENGINE://:PORT, or :PORT for raft-tui nodes";
+            return Err(TargetError::Setting(message.into()).into());
+        }
         let mut target = ClusterTarget { cluster: ClusterContext::default(), context: None };
         if endpoints.is_empty() || name.is_some() {
             let path = ContextsFile::path()?;
@@ -169,6 +178,8 @@ impl ConnectArgs {
             target = ClusterTarget { cluster: settings.get(name, &path)?.resolved(&path), context: Some(name.clone()) };
         }
         target.cluster.endpoints = split_endpoints(target.cluster.endpoints.iter().map(String::as_str));
+        self.engine.route.apply(&mut target.cluster);
+        let uses_pods = target.cluster.kube.is_some();
         let ClusterContext { endpoints: to, token_file, access, name, .. } = &mut target.cluster;
         if !endpoints.is_empty() {
             *to = endpoints;
@@ -179,7 +190,7 @@ impl ConnectArgs {
         if to.is_empty() {
             return Err(TargetError::NoEndpoints.into());
         }
-        if let Some(expanded) = super::addresses::from_client_environment(to) {
+        if let Some(expanded) = super::addresses::from_client_environment(to).filter(|_| !uses_pods) {
             *to = expanded?;
         }
         self.engine.apply(self.tls_ca.as_ref(), &mut target.cluster);
@@ -200,7 +211,7 @@ impl ClusterTarget {
 
     /// Returns the cluster's engine, or `None` for raft-tui nodes.
     pub(super) fn engine(&self) -> Option<&'static EngineDescriptor> {
-        Some(engine_args::parse_endpoints(&self.cluster.endpoints).ok()??.0.engine)
+        Some(engine_args::parse_endpoints(&route::endpoints(&self.cluster)).ok()??.0.engine)
     }
 
     /// Returns `N` if the endpoint is `lab:N`, which stands for a new in-process cluster.
@@ -218,7 +229,11 @@ impl ClusterTarget {
             ("--token-file", path(token_file)),
             ("--tls-ca", path(tls_ca)),
         ];
-        let set = flags.into_iter().filter(|(_, value)| value.is_some()).chain(engine_args::flags(&self.cluster));
+        let set = flags
+            .into_iter()
+            .filter(|(_, value)| value.is_some())
+            .chain(engine_args::flags(&self.cluster))
+            .chain(route::flag(&self.cluster));
         set.flat_map(|(flag, value)| [Some(flag.to_owned()), value]).flatten().collect()
     }
 
@@ -242,15 +257,31 @@ impl ClusterTarget {
 
     /// Builds the settings for attaching. Fails if a file is invalid or no token grants the access.
     pub(crate) fn spec(&self, choice: TokenChoice) -> anyhow::Result<AttachSpec> {
-        let ClusterContext { endpoints, token_file, tls_ca, access: access_limit, name, .. } = &self.cluster;
-        if let Some((scheme, addresses)) = engine_args::parse_endpoints(endpoints)? {
-            let access = self.engine_access(choice)?;
-            let options =
-                EngineOptions { access: Some(access), ..engine_args::options(&self.cluster, scheme, addresses)? };
-            return Ok(scheme.engine.attach_spec(options));
+        self.spec_within(choice, None)
+    }
+
+    /// Returns the options of an external engine with its route, or `None` for raft-tui nodes.
+    pub(super) fn engine_options(&self, timeout: Option<Duration>) -> anyhow::Result<Option<EngineOptions>> {
+        let Some((scheme, addresses)) = engine_args::parse_endpoints(&route::endpoints(&self.cluster))? else {
+            return Ok(None);
+        };
+        let mut options = engine_args::options(&self.cluster, scheme, addresses)?;
+        options.dialer = route::open(&self.cluster, Some(scheme), &mut options.addresses, timeout)?;
+        Ok(Some(options))
+    }
+
+    /// Like [`Self::spec`], with a time limit for listing pods.
+    pub(super) fn spec_within(&self, choice: TokenChoice, timeout: Option<Duration>) -> anyhow::Result<AttachSpec> {
+        let mut endpoints = route::endpoints(&self.cluster);
+        let ClusterContext { token_file, tls_ca, access: access_limit, name, .. } = &self.cluster;
+        if let Some(engine) = self.engine()
+            && let access = self.engine_access(choice)?
+            && let Some(options) = self.engine_options(timeout)?
+        {
+            return Ok(engine.attach_spec(EngineOptions { access: Some(access), ..options }));
         }
         let access_limit = access_limit.map(Access::from);
-        let mut spec = AttachSpec::new(Arc::new(Tcp), endpoints.clone());
+        let mut spec = AttachSpec::through(route::open(&self.cluster, None, &mut endpoints, timeout)?, endpoints);
         if let (TokenChoice::For(needed), Some(access_limit)) = (choice, access_limit)
             && needed > access_limit
         {
@@ -289,12 +320,14 @@ impl ClusterTarget {
 
 /// Checks that the endpoints are valid, and that the other settings fit their engine.
 pub(crate) fn check_cluster(cluster: &ClusterContext) -> Result<(), TargetError> {
-    let engine = engine_args::parse_endpoints(&cluster.endpoints)?.map(|(scheme, _)| scheme.engine);
+    route::check(cluster)?;
+    let endpoints = route::endpoints(cluster);
+    let engine = engine_args::parse_endpoints(&endpoints)?.map(|(scheme, _)| scheme.engine);
     engine_args::check_flags(cluster, engine)?;
     if engine.is_some() {
         return Ok(());
     }
-    cluster.endpoints.iter().try_for_each(|endpoint| check_endpoint(endpoint))
+    endpoints.iter().try_for_each(|endpoint| check_endpoint(endpoint))
 }
 
 /// Validates an endpoint. It must be a node's control address, or `lab:N` for a new in-process

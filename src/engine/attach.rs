@@ -6,6 +6,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use super::dial::Dialer;
 use super::native::member;
 use crate::machine::CommandSet;
 use crate::model::{Access, Capabilities, EngineInfo, Hosting, Pace, Supported};
@@ -56,6 +57,8 @@ pub struct AttachSpec {
     pub engine: Option<ExternalEngine>,
     /// The network that is used to connect to the nodes.
     pub net: Arc<dyn Net>,
+    /// The route that `net` takes.
+    pub route: Dialer,
     /// The control addresses of one or more nodes, as `host:port`.
     pub addresses: Vec<String>,
     /// The addresses to try if none of the primary addresses works.
@@ -97,6 +100,7 @@ impl AttachSpec {
     /// Resolves the host names, and returns when the first lookup completes. The other lookups
     /// continue.
     pub(crate) async fn resolve_hosts(&self) {
+        self.route.prepare(&self.addresses).await;
         if !self.addresses.is_empty() {
             futures_util::future::select_all(self.addresses.iter().map(|address| self.net.look_up(address))).await;
         }
@@ -108,6 +112,7 @@ impl AttachSpec {
         Self {
             engine: None,
             net,
+            route: Dialer::Direct,
             addresses,
             fallback_addresses: Vec::new(),
             access: Access::Operator,
@@ -123,6 +128,12 @@ impl AttachSpec {
             commands: None,
             requires_one_cluster: false,
         }
+    }
+
+    /// Returns the default settings for a cluster that is reached through `route`.
+    #[must_use]
+    pub fn through(route: Dialer, addresses: Vec<String>) -> Self {
+        Self { route: route.clone(), ..Self::new(Arc::new(route), addresses) }
     }
 
     /// Returns the hub's configuration and a function for connecting to nodes. The two share a new
@@ -149,12 +160,13 @@ impl AttachSpec {
             client_timeout_ticks: self.client_timeout_ticks,
             follow_events: self.follow_events,
             reads_journals: self.follow_events || self.reads_journals,
-            mask_values: self.mask_values,
+            // Behind a route, even a loopback address is on another machine.
+            mask_values: self.mask_values.or_else(|| self.route.is_routed().then_some(true)),
             engine: Arc::new(self.engine.as_ref().map_or_else(EngineInfo::native, |engine| engine.info.clone())),
             commands: self.commands,
             outlives_session: true,
         };
-        (self.engine.as_ref().map_or(dial, |engine| (engine.connect)()), hub)
+        (self.route.supervise(self.engine.as_ref().map_or(dial, |engine| (engine.connect)())), hub)
     }
 }
 
@@ -174,6 +186,9 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
     let mut hub = Hub::new(hub, Box::new(launcher));
     hub.fall_back_to(&spec.fallback_addresses).await;
     hub.wait_for_first_response().await.map_err(|error| match error {
+        ClusterError::Unreachable { .. } if let Some(cause) = hub.route_failure() => {
+            ClusterError::Unreachable { reason: format!("{cause}. The cluster may be working") }
+        }
         ClusterError::Unreachable { reason } => ClusterError::Unreachable { reason: format!("{reason}. {advice}") },
         other => other,
     })?;

@@ -12,7 +12,6 @@ use super::{AttachSpec, ClientVariables, ENGINES, EngineOptions, ExternalEngine}
 use crate::model::{Access, EngineInfo, Procedure};
 use crate::session::groups::SurveyGroups;
 use crate::session::member::Dial;
-use crate::transport::net::Tcp;
 
 /// The connection flags that every engine accepts.
 const COMMON_FLAGS: [&str; 5] = ["--tls-cert", "--tls-key", "--tls-server-name", "--election-timeout", "--no-discover"];
@@ -33,6 +32,8 @@ pub struct EngineDescriptor {
     /// Returns the repair instructions that `raft-tui why` suggests.
     pub advice: fn(&EngineOptions) -> Vec<Procedure>,
     pub variables: ClientVariables,
+    /// Returns the variables from which the engine's own client reads its proxy, with or without TLS.
+    pub proxy_variables: fn(bool) -> Vec<&'static str>,
     /// The connection flags that this engine accepts in addition to the common flags.
     pub flags: &'static [&'static str],
     pub presets: &'static [Preset],
@@ -72,6 +73,7 @@ impl EngineDescriptor {
             connect,
             advice: |_| Vec::new(),
             variables: ClientVariables::NONE,
+            proxy_variables: |tls| vec![super::dial::http_proxy_variable(tls)],
             flags: &[],
             presets: &[],
             trusts_system_cas: true,
@@ -111,7 +113,7 @@ impl EngineDescriptor {
 
     /// Returns the settings for attaching to a cluster of this engine.
     pub fn attach_spec(&self, options: EngineOptions) -> AttachSpec {
-        let defaults = AttachSpec::new(Arc::new(Tcp), options.addresses.clone());
+        let defaults = AttachSpec::through(options.dialer.clone(), options.addresses.clone());
         AttachSpec {
             access: options.access.unwrap_or(Access::Viewer),
             fallback_addresses: options.fallback_addresses.clone(),

@@ -6,6 +6,7 @@ pub mod addressing;
 pub mod attach;
 #[cfg(feature = "engines")]
 mod descriptor;
+pub mod dial;
 #[cfg(feature = "engines")]
 pub mod local;
 pub mod native;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::dial::{Dialer, http_proxy_variable};
 use super::polled::http::Interceptor;
 use super::polled::tls::ClientTls;
 use crate::model::Access;
@@ -68,7 +69,11 @@ impl ClientVariables {
             words.extend(files.map(|(name, file)| format!("{name}={}", absolute_shell_path(file))));
             words.extend(tls.server_name.iter().map(|name| format!("{}={}", self.server_name, shell_word(name))));
         }
-        format!("{} {command}", words.join(" "))
+        options.dialer.client_command(
+            &format!("{} {command}", words.join(" ")),
+            http_proxy_variable(options.tls.is_some()),
+            true,
+        )
     }
 }
 
@@ -88,6 +93,7 @@ pub struct EngineOptions {
     pub addresses: Vec<String>,
     /// The addresses to try if none of `addresses` responds.
     pub fallback_addresses: Vec<String>,
+    pub dialer: Dialer,
     pub tls: Option<ClientTls>,
     pub credentials: Option<Credentials>,
     pub token: Option<String>,

@@ -106,7 +106,15 @@ impl<'a> Evidence<'a> {
     }
 
     pub(super) fn has_current_report(&self) -> bool {
-        self.silent_us.is_some_and(|us| us < self.stale_after_us) && self.reporting().next().is_some()
+        self.silent_us.is_some_and(|us| us < self.stale_after_us)
+            && self.reporting().next().is_some()
+            && !self.is_hidden_by_route()
+    }
+
+    /// Whether a failed route leaves too few members in sight to judge the cluster.
+    fn is_hidden_by_route(&self) -> bool {
+        let is_visible = |voter| self.view.node(voter).is_none_or(|node| route_error(node).is_none());
+        route_failure(self.view).is_some() && !self.view.members.is_majority(is_visible)
     }
 
     /// Returns the real time between the node's report and the newest report of any node.
@@ -375,11 +383,14 @@ impl<'a> Evidence<'a> {
 
     /// Whether the console cannot tell if a polled member is up or down.
     pub(super) fn is_state_unknown(&self, node: &NodeView) -> bool {
-        node.label.is_some()
+        (node.label.is_some() || route_error(node).is_some())
             && self.presence(node) == Presence::NoData
             && !is_lost_by_peers(node)
             && !matches!(node.failure(), Some(ConnectFailure::Reported(_)))
-            && (node.indirect().is_out_of_reach || is_rejected(node) || self.leads_without_majority())
+            && (node.indirect().is_out_of_reach
+                || route_error(node).is_some()
+                || is_rejected(node)
+                || self.leads_without_majority())
     }
 
     pub(super) fn unknown_members(&self) -> Vec<NodeId> {
@@ -517,6 +528,17 @@ pub(super) fn is_confirmed_by_peers(node: &NodeView, lost_us: u64) -> bool {
     }
 }
 
+/// Returns the error of the route to `node`, unless its peers have lost the node too.
+fn route_error(node: &NodeView) -> Option<&str> {
+    let RunState::Unreachable { reason, .. } = &node.run_state else { return None };
+    (node.failure() == Some(ConnectFailure::Route) && !is_lost_by_peers(node)).then_some(reason)
+}
+
+/// Returns a member that a failed proxy or port forward hides, and the error.
+pub(crate) fn route_failure(view: &ClusterView) -> Option<(NodeId, &str)> {
+    view.nodes.iter().find_map(|node| Some((node.id, route_error(node)?)))
+}
+
 /// Whether a member responds, but TLS or the credentials fail.
 fn is_rejected(node: &NodeView) -> bool {
     matches!(node.failure(), Some(ConnectFailure::Tls | ConnectFailure::Denied))
@@ -526,8 +548,8 @@ fn is_rejected(node: &NodeView) -> bool {
 pub(super) fn unreachable_problem(node: &NodeView, silent_us: Option<u64>) -> Option<NodeProblem> {
     match node.failure() {
         Some(ConnectFailure::Reported(cause)) => Some(NodeProblem::Reported(cause)),
+        None | Some(ConnectFailure::Route) => is_lost_by_peers(node).then_some(NodeProblem::Lost),
         Some(failure) => Some(NodeProblem::Unreachable { failure, silent_us }),
-        None => is_lost_by_peers(node).then_some(NodeProblem::Lost),
     }
 }
 

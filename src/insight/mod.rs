@@ -30,7 +30,7 @@ pub use diagnose::reason::{NodeProblem, Reason, VoterSet};
 pub(crate) use diagnose::watch_time::{time_to_count_members, time_to_diagnose};
 pub use diagnose::{Explanation, diagnose_topic, explain};
 pub use evidence::{Presence, count_up, presence, spare_voters};
-pub(crate) use evidence::{is_known, is_up_by_peers, quorum_margin, tolerated_failures};
+pub(crate) use evidence::{is_known, is_up_by_peers, quorum_margin, route_failure, tolerated_failures};
 pub(crate) use forecast::forecast;
 pub(crate) use forecast::score::ForecastTracker;
 #[cfg(test)]

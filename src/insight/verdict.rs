@@ -259,7 +259,7 @@ impl Evidence<'_> {
             // Count only the connection failures that suggest a stopped or disabled process.
             let is_lost = match node.failure() {
                 _ if self.is_state_unknown(node) => false,
-                None => is_lost_by_peers(node) && is_overdue,
+                None | Some(ConnectFailure::Route) => is_lost_by_peers(node) && is_overdue,
                 Some(ConnectFailure::Reported(cause)) => cause.can_disable() || is_overdue,
                 Some(ConnectFailure::Refused) => true,
                 Some(ConnectFailure::Timeout | ConnectFailure::NoAnswer | ConnectFailure::Other) => is_overdue,

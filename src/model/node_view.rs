@@ -220,6 +220,8 @@ pub enum ConnectFailure {
     Other,
     /// The member responds with an error that explains why it has no Raft state.
     Reported(Cause),
+    /// The proxy or port forward failed, which says nothing about the member.
+    Route,
 }
 
 impl ConnectFailure {
@@ -231,6 +233,7 @@ impl ConnectFailure {
             Self::NoAnswer => "no-answer",
             Self::Tls => "tls",
             Self::Denied => "denied",
+            Self::Route => "route",
             Self::Other | Self::Reported(_) => "other",
         }
     }

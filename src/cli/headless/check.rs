@@ -530,6 +530,11 @@ pub fn evaluate(view: &ClusterView, arguments: &CheckArguments) -> CheckResult {
 }
 
 fn evaluate_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: &CheckArguments) -> CheckResult {
+    if let Some((node, cause)) = insight::route_failure(view)
+        && Findings::of(view, arguments).critical.is_empty()
+    {
+        return CheckResult::unknown(&format!("the route to {node} is down: {cause}"), arguments);
+    }
     if !is_reached(view) {
         return CheckResult::unknown("no node was reached in time", arguments);
     }

@@ -166,7 +166,7 @@ fn show(name: &str, cluster: &ClusterContext, out: &mut dyn Write) -> std::io::R
     for (label, value) in rows {
         writeln!(out, "{label:<12}{}", sanitize_str(&value.unwrap_or_else(|| "none".into())))?;
     }
-    for (flag, value) in engine_args::flags(cluster) {
+    for (flag, value) in engine_args::flags(cluster).into_iter().chain(crate::cli::route::flag(cluster)) {
         let label = flag.trim_start_matches('-').replace('-', " ");
         writeln!(out, "{label:<11} {}", sanitize_str(value.as_deref().unwrap_or("yes")))?;
     }

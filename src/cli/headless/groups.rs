@@ -16,7 +16,7 @@ use crate::util::text::columns;
 
 /// Reads all Raft groups. Returns `None` if the engine has a single group.
 async fn survey(endpoints: &Endpoints) -> anyhow::Result<Option<SurveyResult>> {
-    let spec = endpoints.resolve()?.spec(TokenChoice::For(Access::Viewer))?;
+    let spec = endpoints.resolve()?.spec_within(TokenChoice::For(Access::Viewer), endpoints.timeout)?;
     let Some(mut source) = spec.groups() else { return Ok(None) };
     spec.resolve_hosts().await;
     Ok(Some(groups::list(&mut *source).await))

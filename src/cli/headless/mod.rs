@@ -241,7 +241,7 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOption
         mask_values: needs.masking.mask_values,
         fault_duration: needs.faults_last,
         requires_one_cluster: access > Access::Viewer || needs.requires_one_cluster,
-        ..target.spec(TokenChoice::For(access))?
+        ..target.spec_within(TokenChoice::For(access), endpoints.timeout)?
     };
     // Resolve host names before the default timeout starts. If a name server is down, the lookup
     // alone would use up that timeout.
@@ -250,7 +250,9 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOption
     }
     let to = target.cluster.endpoints.join(", ");
     let timeout_text = units::exact_duration(u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX));
-    let mut message = format!("no node at {to} responded within {timeout_text}; check that a node is running there");
+    let route = spec.route.timeout_suffix();
+    let mut message =
+        format!("no node at {to} responded within {timeout_text}{route}; check that a node is running there");
     let attached = tokio::time::timeout(timeout, async {
         loop {
             match attach(spec.clone()).await {

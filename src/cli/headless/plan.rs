@@ -11,11 +11,11 @@ use clap::Args;
 use serde::Serialize;
 
 use super::{Endpoints, Output, OutputArguments, SIGNAL_GRACE};
+use crate::cli::Exit;
 use crate::cli::contexts::TargetError;
 use crate::cli::errors::{NotAllowed, UnreachableError, with_causes};
 use crate::cli::shutdown::shutdown_on_signal;
 use crate::cli::target::{ClusterTarget, TokenChoice};
-use crate::cli::{Exit, engine_args};
 use crate::engine::EngineDescriptor;
 use crate::engine::plan::{Effect, Plan, PlanError, PlanRequest, PlannedOperation, Planner, StepOutcome};
 use crate::model::Access;
@@ -145,8 +145,8 @@ pub(super) async fn run(
     out: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let target = endpoints.resolve()?;
-    let (scheme, addresses) = engine_args::parse_endpoints(&target.cluster.endpoints)?.ok_or_else(unsupported)?;
-    let options = engine_args::options(&target.cluster, scheme, addresses)?;
+    let options = target.engine_options(endpoints.timeout)?.ok_or_else(unsupported)?;
+    options.dialer.prepare(&options.addresses).await;
     let (mut plan, mut runner) = operation.plan(options).await.map_err(with_exit_code)?;
     if target.cluster.production {
         plan.notes.push("this cluster is in production".to_owned());

@@ -32,8 +32,10 @@ pub(super) struct Api {
 
 impl From<SourceError> for RequestError {
     fn from(error: SourceError) -> Self {
-        let is_unsent =
-            matches!(error.failure, ConnectFailure::Refused | ConnectFailure::Timeout | ConnectFailure::Denied);
+        let is_unsent = matches!(
+            error.failure,
+            ConnectFailure::Refused | ConnectFailure::Timeout | ConnectFailure::Denied | ConnectFailure::Route
+        );
         Self { was_sent: !is_unsent, message: safe(&error.message) }
     }
 }

@@ -160,7 +160,7 @@ impl Cluster {
     }
 
     fn given(&self, address: &str) -> Option<&String> {
-        self.options.addresses.iter().find(|given| address::is_same(given, address))
+        self.options.addresses.iter().find(|given| self.options.dialer.is_same(given, address))
     }
 }
 
@@ -326,6 +326,14 @@ impl Member {
         let mut valid: Vec<_> = addresses.filter(|it| address::check(it, Purpose::Advertise).is_ok()).collect();
         if let Some(given) = valid.iter().find_map(|it| self.cluster.given(it)) {
             return Some(given.clone());
+        }
+        if let Some(pod) = options
+            .dialer
+            .kube()
+            .filter(|_| !options.no_discover)
+            .and_then(|kube| kube.endpoint(&valid, &options.addresses))
+        {
+            return Some(pod);
         }
         // Ignore loopback addresses that a remote member advertises, because they would lead to
         // this machine.
@@ -519,7 +527,10 @@ impl Call {
             (Err(error), Some(alternative))
                 if matches!(
                     error.failure,
-                    ConnectFailure::Refused | ConnectFailure::Timeout | ConnectFailure::NoAnswer
+                    ConnectFailure::Refused
+                        | ConnectFailure::Timeout
+                        | ConnectFailure::NoAnswer
+                        | ConnectFailure::Route
                 ) =>
             {
                 std::mem::swap(&mut self.channel, alternative);

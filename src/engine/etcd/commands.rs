@@ -79,7 +79,11 @@ pub(super) fn etcdctl(options: &EngineOptions, address: &str, arguments: &str) -
             words.push(format!("{flag} {value}"));
         }
     }
-    format!("{} {arguments}", [variables, words].concat().join(" "))
+    options.dialer.client_command(
+        &format!("{} {arguments}", [variables, words].concat().join(" ")),
+        "HTTPS_PROXY",
+        false,
+    )
 }
 
 pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {

@@ -48,6 +48,8 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
         ],
         ..Addressing::NONE
     },
+    // gRPC reads this variable even without TLS.
+    proxy_variables: |_| vec!["HTTPS_PROXY"],
     ..EngineDescriptor::new("etcd", "etcd", 2379, connect)
 };
 

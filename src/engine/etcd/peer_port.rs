@@ -76,6 +76,7 @@ impl PeerPort {
         if is_remote || address::check(peer, Purpose::Connect).is_err() {
             return Err(SourceError::new(ConnectFailure::Other, "its address cannot be used from here"));
         }
+        self.member.cluster.options.dialer.prepare(&[peer]).await;
         let channel = Channel::new(&self.member.cluster.options, peer, Protocol::Http1, "");
         if url.starts_with("https:") {
             return channel.inspect_certificate(TIMEOUT).await;
@@ -107,8 +108,11 @@ impl PeerPort {
             Ok(Some(certificate)) => certificate,
             Ok(None) => return Ok(SourceReading { timeout_cause: is_silent.then_some(not_ready), ..reading }),
             Err(error) => {
-                let real =
-                    if error.failure == ConnectFailure::NoAnswer { None } else { self.find_actual_url(url).await };
+                let real = if matches!(error.failure, ConnectFailure::NoAnswer | ConnectFailure::Route) {
+                    None
+                } else {
+                    self.find_actual_url(url).await
+                };
                 let problem = real.map(|real| {
                     (Cause::PeerAddress, format!("it listens at {real}, but its peer URL is {url} ({})", error.message))
                 });

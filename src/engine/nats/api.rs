@@ -77,6 +77,7 @@ impl Api {
             .map_err(|error| failed(false, error.message))?
             .client_port;
         let address = format!("{}:{port}", address::host(&self.address));
+        options.dialer.prepare(&[&address]).await;
         let opened =
             timeout(REQUEST_TIMEOUT, Connection::open(options, &address)).await.unwrap_or_else(|late| Err(late.into()));
         opened.map_err(|error| failed(false, format!("{address}: {error}")))

@@ -7,8 +7,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 
 use crate::engine::EngineOptions;
 use crate::engine::polled::reading::SourceError;
-use crate::transport::address;
-use crate::transport::net::{Net as _, Tcp, Wire};
+use crate::transport::net::Wire;
 use crate::util::random;
 
 /// The maximum size of a protocol line or a reply.
@@ -24,13 +23,13 @@ impl Connection {
     /// Connects and logs in.
     pub(super) async fn open(options: &EngineOptions, address: &str) -> io::Result<Self> {
         let mut this = Self {
-            wire: BufReader::new(Tcp.dial(address).await?),
+            wire: BufReader::new(options.dialer.connect(address).await?),
             inbox: format!("_INBOX.{:x}", random::id()),
             requests: 0,
         };
         let info: Value = serde_json::from_str(this.line().await?.strip_prefix("INFO ").unwrap_or_default())?;
         if let Some(tls) = &options.tls {
-            let secured = tls.connect(this.wire.into_inner(), address::host(address), b"nats").await;
+            let secured = tls.connect(this.wire.into_inner(), &options.dialer.server_name(address), b"nats").await;
             this.wire = BufReader::new(secured.map_err(|SourceError { message, .. }| io::Error::other(message))?.wire);
         } else if info["tls_required"] == true {
             return Err(io::Error::other("the client port requires TLS: use nats+tls:// with the server's https_port"));

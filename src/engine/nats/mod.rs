@@ -32,6 +32,7 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
     launcher: Some(LocalLauncher { server: &local::NatsServer, noun: "NATS servers" }),
     is_read_only: false,
     addressing: Addressing { other_ports: &[4222, 6222], ..Addressing::NONE },
+    proxy_variables: |_| vec!["NATS_SOCKS_PROXY"],
     ..EngineDescriptor::new("nats", "NATS", 8222, connect)
 };
 

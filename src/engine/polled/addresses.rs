@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::reading::{ListedMember, SourceError, SourceReading};
 use crate::engine::EngineOptions;
+use crate::engine::dial::Dialer;
 use crate::model::ConnectFailure;
 use crate::transport::address;
 
 #[derive(Debug, Default)]
 pub(super) struct MemberAddresses {
     given: Vec<String>,
+    dialer: Dialer,
     /// The API port to try on a member's Raft host if the member advertises no API address.
     guessed_port: Option<String>,
     /// The member that last responded at each address.
@@ -36,7 +38,12 @@ impl MemberAddresses {
     pub(super) fn new(options: &EngineOptions) -> Self {
         let port =
             options.addresses.first().and_then(|first| first.rsplit(':').next()).filter(|_| !options.no_discover);
-        Self { given: options.addresses.clone(), guessed_port: port.map(str::to_owned), ..Self::default() }
+        Self {
+            given: options.addresses.clone(),
+            dialer: options.dialer.clone(),
+            guessed_port: port.map(str::to_owned),
+            ..Self::default()
+        }
     }
 
     /// Records which member responded at `address`. Sets `is_shared_address` in `result` if the
@@ -72,6 +79,14 @@ impl MemberAddresses {
     }
 
     fn locate_one(&self, member: &ListedMember, all: &[ListedMember]) -> Option<Location> {
+        if let Some(kube) = self.dialer.kube().filter(|_| !member.has_never_started && self.guessed_port.is_some())
+            && let Some(pod) = kube.endpoint(
+                &[member.address.as_deref().unwrap_or_default(), &member.peer_address, &member.name],
+                &self.given,
+            )
+        {
+            return Some(Location::known(&pod));
+        }
         let responded =
             self.identified.iter().find(|(address, id)| **id == member.id && !self.shared.contains(*address));
         if let Some(address) = member.address.as_ref().or_else(|| Some(responded?.0)) {

@@ -2,7 +2,6 @@
 //! follows no redirect.
 
 use std::error::Error;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,9 +18,10 @@ use super::certificate::{CertificateStatus, ServerCertificate};
 use super::reading::{SourceError, SourceReading};
 use super::tls::{self, ClientTls};
 use crate::engine::EngineOptions;
+use crate::engine::dial::{Dialer, authority};
 use crate::model::ConnectFailure;
 use crate::transport::address;
-use crate::transport::net::{BoxFuture, Net as _, Tcp, Wire};
+use crate::transport::net::{BoxFuture, Wire};
 use crate::util::units::size;
 
 /// The default size limit for a reply. A metrics page has a few hundred kilobytes.
@@ -54,6 +54,7 @@ struct Connection {
 /// One connection to one address, which is opened again after a failure.
 pub(in crate::engine) struct Channel {
     address: String,
+    dialer: Dialer,
     protocol: Protocol,
     tls: Option<ClientTls>,
     /// The hint that is added to the error if the server accepts the connection but does not
@@ -152,6 +153,7 @@ impl Channel {
     ) -> Self {
         Self {
             address: address.to_owned(),
+            dialer: options.dialer.clone(),
             protocol,
             tls: options.tls.clone(),
             timeout_hint,
@@ -188,7 +190,7 @@ impl Channel {
         token: Option<&str>,
         time_limit: Duration,
     ) -> Result<Reply, SourceError> {
-        let mut request = Request::get(path).header(HOST, &self.address);
+        let mut request = Request::get(path).header(HOST, authority(&self.address));
         if let Some(token) = token {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
         }
@@ -246,7 +248,7 @@ impl Channel {
         let invalid = |error: &dyn Error| SourceError::new(ConnectFailure::Other, error.to_string());
         let body = [&[0], &(message.len() as u32).to_be_bytes()[..], message].concat();
         let scheme = if self.tls.is_some() { "https" } else { "http" };
-        let mut request = Request::post(format!("{scheme}://{}{method}", self.address))
+        let mut request = Request::post(format!("{scheme}://{}{method}", authority(&self.address)))
             .header("content-type", "application/grpc")
             .header("te", "trailers");
         for (name, value) in metadata {
@@ -330,12 +332,34 @@ impl Channel {
     }
 
     async fn dial(&self, deadline: Instant, time_limit: Duration) -> Result<Wire, SourceError> {
-        let late =
-            |_| SourceError::new(ConnectFailure::Timeout, format!("no connection within {} s", time_limit.as_secs()));
-        timeout_at(deadline, Tcp.dial(&self.address)).await.map_err(late)?.map_err(|error| match error.kind() {
-            io::ErrorKind::ConnectionRefused => SourceError::new(ConnectFailure::Refused, "connection refused"),
-            _ => SourceError::new(ConnectFailure::Other, error.to_string()),
-        })
+        let late = |_| {
+            SourceError::new(
+                ConnectFailure::Timeout,
+                format!("no connection within {} s{}", time_limit.as_secs(), self.dialer.timeout_suffix()),
+            )
+        };
+        timeout_at(deadline, self.dialer.connect(&self.address))
+            .await
+            .map_err(late)?
+            .map_err(|error| SourceError::new(error.failure, error.message))
+    }
+
+    /// Performs the TLS handshake. A pod has several names, and its certificate may list any of them.
+    async fn secure(&self, tls: &ClientTls, wire: Wire, protocol: &[u8]) -> Result<tls::Secured, SourceError> {
+        let Self { address, dialer, .. } = self;
+        let error = match tls.connect(wire, &dialer.server_name(address), protocol).await {
+            Err(error) if error.failure == ConnectFailure::Tls && tls.server_name.is_none() => error,
+            result => return result,
+        };
+        let Some(kube) = dialer.kube() else { return Err(error) };
+        for name in kube.server_names(address) {
+            let Ok(wire) = dialer.connect(address).await else { break };
+            if let Ok(secured) = tls.connect(wire, &name, protocol).await {
+                kube.set_server_name(address, name);
+                return Ok(secured);
+            }
+        }
+        Err(error)
     }
 
     async fn connect(
@@ -349,7 +373,7 @@ impl Channel {
         let mut if_closed = None;
         if let Some(tls) = &self.tls {
             let protocol: &[u8] = if self.protocol == Protocol::Grpc { b"h2" } else { b"http/1.1" };
-            let handshake = timeout_at(deadline, tls.connect(wire, address::host(&self.address), protocol));
+            let handshake = timeout_at(deadline, self.secure(tls, wire, protocol));
             let secured = handshake.await.map_err(|_| silent.clone())??;
             wire = secured.wire;
             certificate = secured.certificate;

@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout};
 use super::HEARTBEAT_US;
 use super::read::{self, MemberStatus};
 use crate::engine::EngineOptions;
+use crate::engine::dial::Dialer;
 use crate::engine::polled::http::Channel;
 use crate::engine::polled::json::TIMEOUT;
 use crate::engine::polled::progress::ReportedProgress;
@@ -72,9 +73,12 @@ pub(super) struct List {
 }
 
 /// Whether two addresses lead to one host.
-async fn is_same_host(one: &str, other: &str) -> bool {
+async fn is_same_host(dialer: &Dialer, one: &str, other: &str) -> bool {
     if address::host(one) == address::host(other) {
         return true;
+    }
+    if dialer.is_routed() {
+        return dialer.kube().is_some_and(|kube| kube.is_same_pod(one, other));
     }
     // Put a timeout on the DNS lookups. Looking up a name that exists only inside the cluster can
     // hang for a long time.
@@ -107,7 +111,7 @@ impl List {
 
     /// Finds the member with this API or cluster address. The cluster port defaults to the API port
     /// plus one.
-    pub(super) async fn member_at(&self, address: &str) -> Option<String> {
+    pub(super) async fn member_at(&self, dialer: &Dialer, address: &str) -> Option<String> {
         let is_exact =
             |member: &&ListedMember| member.peer_address == address || member.address.as_deref() == Some(address);
         if let Some(member) = self.members.iter().find(is_exact) {
@@ -118,19 +122,19 @@ impl List {
             let api = member.address.as_deref();
             let has_api_port = api.and_then(port) == Some(own_port);
             let has_port = has_api_port || port(&member.peer_address) == Some(own_port + 1);
-            let is_match = (has_port && is_same_host(address, &member.peer_address).await)
-                || (has_api_port && is_same_host(address, api?).await);
+            let is_match = (has_port && is_same_host(dialer, address, &member.peer_address).await)
+                || (has_api_port && is_same_host(dialer, address, api?).await);
             is_match.then(|| member.id.clone())
         });
         join_all(matches).await.into_iter().flatten().next()
     }
 
     /// Adds the active member's reports about its peers to a reading.
-    pub(super) async fn add_peers(&self, reading: &mut SourceReading) {
+    pub(super) async fn add_peers(&self, dialer: &Dialer, reading: &mut SourceReading) {
         reading.peers = self.peers();
         self.progress.apply(reading);
         if let Some((ListedMember { id, peer_address: listed, .. }, real)) = &self.moved
-            && (port(listed) != port(real) || !is_same_host(listed, real).await)
+            && (port(listed) != port(real) || (!dialer.is_routed() && !is_same_host(dialer, listed, real).await))
         {
             reading.peer_problems.push((
                 id.clone(),

@@ -71,7 +71,7 @@ impl Member {
         let list = lock(&self.cluster.list).clone();
         if state.health.sealed
             && self.cluster.options.addresses == [self.address.as_str()]
-            && list.member_at(&self.address).await.is_none()
+            && list.member_at(&self.cluster.options.dialer, &self.address).await.is_none()
         {
             for _ in 0..RECONNECTS {
                 self.channel.disconnect();
@@ -131,7 +131,8 @@ impl Member {
         let has_several = list.members.len() > 1;
         let mut named = None;
         for address in [state.leader_cluster_address(), state.leader_api_address()].into_iter().flatten() {
-            named = named.or(list.member_at(&address).await.filter(|id| *id != self.address));
+            named =
+                named.or(list.member_at(&self.cluster.options.dialer, &address).await.filter(|id| *id != self.address));
         }
         let named = named.or_else(|| state.leader_cluster_address().filter(|_| !has_several));
         let has_forwarding_failed = error.as_ref().is_some_and(|error| !error.is_persistent);
@@ -166,7 +167,7 @@ impl Member {
         mut list: List,
     ) -> Result<SourceReading, SourceError> {
         let named = match state.leader_cluster_address() {
-            Some(address) => list.member_at(&address).await,
+            Some(address) => list.member_at(&self.cluster.options.dialer, &address).await,
             None => None,
         };
         let active = named.clone().or_else(|| list.leader.clone());
@@ -193,7 +194,7 @@ impl Member {
             },
         };
         reading.is_shared_address |= list.shared.contains(&self.address);
-        list.add_peers(&mut reading).await;
+        list.add_peers(&self.cluster.options.dialer, &mut reading).await;
         if let Some(position) =
             reading.position.as_mut().filter(|position| position.has_lease && position.leader == list.leader)
         {
@@ -243,7 +244,8 @@ impl Member {
             // A member sends this header only if `enable_response_header_raft_node_id` is set in
             // its configuration.
             let header = reply.headers.get("x-vault-raft-node-id").and_then(|id| id.to_str().ok()).map(str::to_owned);
-            self.read_listed(&state, header.or(list.member_at(&self.address).await), list).await?
+            self.read_listed(&state, header.or(list.member_at(&self.cluster.options.dialer, &self.address).await), list)
+                .await?
         };
         if let Some(id) = reading.member.clone().filter(|_| state.is_active()) {
             lock(&cluster.identified).insert(self.address.clone(), id.clone());

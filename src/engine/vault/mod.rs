@@ -34,6 +34,7 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
         ],
         ..Addressing::NONE
     },
+    proxy_variables: |tls| vec!["VAULT_PROXY_ADDR", "VAULT_HTTP_PROXY", super::dial::http_proxy_variable(tls)],
     ..EngineDescriptor::new("vault", "Vault", 8200, connect)
 };
 

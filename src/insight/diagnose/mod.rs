@@ -159,6 +159,9 @@ impl Evidence<'_> {
     }
 
     fn explain_view_lost(&self) -> Reason {
+        if let Some((_, cause)) = super::route_failure(self.view) {
+            return Reason::NoReports { cause: Some(cause.to_owned()) };
+        }
         let reason = |node: &NodeView| match &node.run_state {
             RunState::Unreachable { reason, .. } => Some(reason.clone()),
             _ => None,

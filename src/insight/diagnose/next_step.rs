@@ -49,6 +49,7 @@ fn console_connection_step(member: &NodeView) -> NextStep {
     let address = address(member);
     NextStep::new(match member.connection.as_ref().and_then(|connection| connection.failure) {
         Some(ConnectFailure::Tls) => format!("check the certificate of {node}, and the CA that this console trusts"),
+        Some(ConnectFailure::Route) => format!("restore the proxy or port forward to {node}"),
         Some(ConnectFailure::Denied) => format!("check that {node} accepts the credentials of this console"),
         Some(ConnectFailure::NoAnswer) => {
             format!("read the log of {node}: it may be overloaded, or have reached its limit of open files")
@@ -127,6 +128,9 @@ impl Evidence<'_> {
                  restored or forced into a cluster of its own: decide which cluster has the right data, and stop the \
                  servers of the others. Move their data directories aside, and join them to that cluster",
             )),
+            Reason::NoReports { .. } if crate::insight::route_failure(self.view).is_some() => {
+                Some(NextStep::new("restore the proxy or kubectl, or run raft-tui on a member's host over ssh"))
+            }
             Reason::NoReports { .. } => Some(NextStep::new("check the network from this machine to the nodes")),
             Reason::UnreachableFromConsole { node, .. } | Reason::LeaderNotReporting { leader: Some(node) } => {
                 Some(console_connection_step(self.view.node(*node)?))

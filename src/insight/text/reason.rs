@@ -145,6 +145,7 @@ fn describe_symptom(problem: &NodeProblem, names: &str, is_singular: bool, us: u
                 ConnectFailure::NoAnswer => "connected, but timed out",
                 ConnectFailure::Tls => "TLS error",
                 ConnectFailure::Denied => "access denied",
+                ConnectFailure::Route => "the route failed",
                 ConnectFailure::Other | ConnectFailure::Reported(_) => "connection failed",
             };
             format!("{names} {does} not respond ({how})")

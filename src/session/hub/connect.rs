@@ -69,6 +69,15 @@ impl Hub {
         }
     }
 
+    /// Returns the error of the proxy or port forward, if every connection has failed there.
+    pub(crate) fn route_failure(&self) -> Option<String> {
+        let errors = self.nodes.all().iter().map(|node| match &node.snapshot.connection {
+            ConnectionState::Lost { failure: Some(ConnectFailure::Route), message, .. } => Some(message),
+            _ => None,
+        });
+        errors.reduce(Option::and)?.cloned()
+    }
+
     /// Waits briefly until most endpoints report the same cluster. Otherwise the fastest endpoint
     /// would decide which cluster is shown.
     async fn choose_cluster(&mut self) {

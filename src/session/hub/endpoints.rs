@@ -16,7 +16,9 @@ pub(super) fn add_indirect_evidence(member: &mut NodeView, open: &[Node], listed
     reach.indirect.peers = live().filter_map(|node| node.snapshot.state.as_ref()?.contact_with(member.id)).min();
 
     let discovery_works = open.iter().any(|node| node.polled().is_some() && !listed.contains(&node.address));
-    let is_expected = listed.contains(&reach.address) || (discovery_works && !reach.address.is_empty());
+    let is_expected = reach.failure == Some(ConnectFailure::Route)
+        || listed.contains(&reach.address)
+        || (discovery_works && !reach.address.is_empty());
     let has_responded = reach.age_us.is_some() || matches!(reach.failure, Some(ConnectFailure::Reported(_)));
     reach.indirect.is_out_of_reach = !is_expected && !has_responded;
 

@@ -222,6 +222,8 @@ pub(crate) fn draw_one_line(state: &State, theme: &Theme, area: Rect, buf: &mut 
     let view = &state.view;
     let leaders = view.self_declared_leaders();
     let leads = match leaders[..] {
+        [] if let Some((leader, _)) = view.unreachable_leader() => format!("{leader} leads"),
+        [] if !insight::is_known(view) && view.session.hosting == Hosting::Attached => "leader unknown".into(),
         [] => String::from("no leader"),
         [leader] => format!("{} leads", leader.id),
         [..] => format!("{} leaders", leaders.len()),

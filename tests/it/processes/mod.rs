@@ -47,6 +47,7 @@ mod power_failure;
 mod repeated_commands;
 mod resource_faults;
 mod restored_disks;
+mod routes;
 mod scripts;
 mod second_cluster;
 mod service_user;

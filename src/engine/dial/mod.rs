@@ -1,0 +1,224 @@
+//! Opens the console's connections to the members of any engine: directly, through a proxy, or
+//! through `kubectl port-forward`.
+//!
+//! A failure of the route says nothing about the member behind it, so [`DialError`] keeps the two
+//! apart.
+
+mod environment;
+mod forward;
+mod kube;
+mod kubectl;
+mod member;
+mod pod;
+mod proxy;
+
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, io};
+
+use tokio::net::UnixStream;
+use tokio::time::timeout;
+
+use crate::model::ConnectFailure;
+use crate::transport::address;
+use crate::transport::net::{BoxFuture, Listener, Net, Tcp, Wire};
+use crate::util::text::shell_word;
+pub use environment::EnvironmentProxy;
+pub use kube::{Kube, PodSelector};
+pub use proxy::Proxy;
+
+/// How long a connection waits for the route itself. Every API call has a longer time limit, so a
+/// hung route is not mistaken for a hung member.
+const ROUTE_TIMEOUT: Duration = Duration::from_millis(1_300);
+
+/// Why a connection could not be opened.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct DialError {
+    pub failure: ConnectFailure,
+    pub message: String,
+}
+
+impl DialError {
+    const fn route(message: String) -> Self {
+        Self { failure: ConnectFailure::Route, message }
+    }
+
+    fn refused(message: impl Into<String>) -> Self {
+        Self { failure: ConnectFailure::Refused, message: message.into() }
+    }
+}
+
+impl From<io::Error> for DialError {
+    fn from(error: io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::ConnectionRefused => Self::refused("connection refused"),
+            _ => Self { failure: ConnectFailure::Other, message: error.to_string() },
+        }
+    }
+}
+
+impl From<DialError> for io::Error {
+    fn from(error: DialError) -> Self {
+        match error.failure {
+            ConnectFailure::Refused => Self::new(io::ErrorKind::ConnectionRefused, error.message),
+            _ => Self::other(error.message),
+        }
+    }
+}
+
+/// The route to a cluster. Clones share their state.
+#[derive(Clone, Default)]
+pub enum Dialer {
+    #[default]
+    Direct,
+    Proxy(Arc<Proxy>),
+    Environment(Arc<EnvironmentProxy>),
+    Kube(Arc<Kube>),
+}
+
+impl Dialer {
+    /// Connects to `HOST:PORT`, or to the local socket `unix:PATH`.
+    pub async fn connect(&self, address: &str) -> Result<Wire, DialError> {
+        if let Some(path) = socket_path(address) {
+            return match UnixStream::connect(path).await {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                    Err(DialError::refused("the socket does not exist"))
+                }
+                stream => Ok(Box::new(stream?)),
+            };
+        }
+        match self {
+            Self::Direct => Ok(Tcp.dial(address).await?),
+            Self::Proxy(proxy) => proxy.connect(address).await,
+            Self::Environment(proxy) => proxy.connect(address).await,
+            Self::Kube(kube) => kube.connect(address).await,
+        }
+    }
+
+    /// Whether connections take a route, on whose far side host names are resolved.
+    #[must_use]
+    pub fn is_routed(&self) -> bool {
+        match self {
+            Self::Direct => false,
+            Self::Environment(proxy) => proxy.is_in_use(),
+            Self::Proxy(_) | Self::Kube(_) => true,
+        }
+    }
+
+    /// Starts the port forwards to `addresses`, so that they do not use up the time of a call.
+    pub async fn prepare(&self, addresses: &[impl AsRef<str> + Sync]) {
+        let Self::Kube(kube) = self else { return };
+        let mut forwards = Vec::new();
+        for address in addresses {
+            forwards.extend(kube.forward(address.as_ref()));
+        }
+        for forward in forwards {
+            drop(forward.local_port().await);
+        }
+    }
+
+    /// Returns what the route knows about a failed connection to `address`, if anything.
+    async fn diagnose(&self, address: &str) -> Option<DialError> {
+        match self {
+            Self::Kube(kube) => kube.check(address).await.err(),
+            _ => timeout(ROUTE_TIMEOUT + Duration::from_millis(100), self.connect(address)).await.ok()?.err(),
+        }
+    }
+
+    /// Returns a suffix that names the route, for a timeout that it may have caused.
+    #[must_use]
+    pub fn timeout_suffix(&self) -> String {
+        match self {
+            Self::Direct => String::new(),
+            Self::Proxy(proxy) => format!(" through the proxy {proxy}"),
+            Self::Environment(proxy) => proxy.timeout_suffix(),
+            Self::Kube(_) => format!(" through kubectl ({})", kubectl::USE_SSH),
+        }
+    }
+
+    /// Returns the pods, if the route is `--kube`.
+    #[must_use]
+    pub fn kube(&self) -> Option<&Kube> {
+        if let Self::Kube(kube) = self { Some(kube) } else { None }
+    }
+
+    /// Whether two addresses lead to one port of one host, without resolving names.
+    #[must_use]
+    pub fn is_same(&self, one: &str, other: &str) -> bool {
+        address::is_same(one, other)
+            || (port(one) == port(other) && self.kube().is_some_and(|kube| kube.is_same_pod(one, other)))
+    }
+
+    /// Returns the name to verify in the certificate of the server at `address`.
+    #[must_use]
+    pub fn server_name(&self, address: &str) -> String {
+        self.kube()
+            .and_then(|kube| kube.server_name(address))
+            .unwrap_or_else(|| address::host(authority(address)).to_owned())
+    }
+
+    /// Adds the route to a shell command of an engine's own client, which reads its proxy from
+    /// `variable`. If the client cannot take the route, a comment says where to run the command.
+    #[must_use]
+    pub fn client_command(&self, command: &str, variable: &str, supports_socks: bool) -> String {
+        match self {
+            Self::Direct | Self::Environment(_) => command.to_owned(),
+            Self::Proxy(proxy) if supports_socks || !proxy.is_socks() => {
+                format!("{variable}={} {command}", shell_word(&proxy.to_string()))
+            }
+            Self::Proxy(_) => format!("{command} # on a host behind the proxy"),
+            Self::Kube(_) => format!("{command} # inside the Kubernetes cluster"),
+        }
+    }
+}
+
+impl fmt::Debug for Dialer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Dialer").field("is_routed", &self.is_routed()).finish()
+    }
+}
+
+fn socket_path(address: &str) -> Option<&str> {
+    address.strip_prefix("unix:").filter(|path| !path.bytes().all(|byte| byte.is_ascii_digit()))
+}
+
+/// Returns the host and port to name in an HTTP request to `address`.
+#[must_use]
+pub fn authority(address: &str) -> &str {
+    socket_path(address).map_or(address, |_| "localhost")
+}
+
+fn port(address: &str) -> Option<u16> {
+    address.rsplit_once(':')?.1.parse().ok()
+}
+
+/// Returns the host of an address, without the brackets of IPv6.
+fn bare_host(address: &str) -> &str {
+    address::host(address).trim_matches(['[', ']'])
+}
+
+impl Net for Dialer {
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Wire>> {
+        Box::pin(async move { Ok(self.connect(address).await?) })
+    }
+
+    fn look_up<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
+        match self {
+            _ if socket_path(address).is_some() => Box::pin(async {}),
+            Self::Direct | Self::Environment(_) => Tcp.look_up(address),
+            Self::Proxy(proxy) => Tcp.look_up(&proxy.address),
+            Self::Kube(_) => Box::pin(async move { self.prepare(&[address]).await }),
+        }
+    }
+
+    fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
+        Tcp.listen(address)
+    }
+}
+
+/// Returns the variable from which Go's HTTP client reads its proxy.
+#[must_use]
+pub const fn http_proxy_variable(uses_tls: bool) -> &'static str {
+    if uses_tls { "HTTPS_PROXY" } else { "HTTP_PROXY" }
+}
