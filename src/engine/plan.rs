@@ -22,6 +22,8 @@ pub enum PlanRequest {
     Ctl(String),
     SaveSnapshot {
         file: PathBuf,
+        /// The destination as the user named it. If that is a pipe, `file` is a temporary file.
+        shown: PathBuf,
         overwrite: bool,
     },
     UpgradeCheck,

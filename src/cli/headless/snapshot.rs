@@ -198,7 +198,8 @@ pub(super) fn save_with_plan(arguments: &SaveArguments, out: &mut dyn Write) -> 
     }
     let spool = if arguments.plan.dry_run { None } else { Some(Spool::new(file)?) };
     let file = spool.as_ref().map_or_else(|| file.clone(), Spool::file);
-    let operation = plan::require(endpoints, PlanRequest::SaveSnapshot { file, overwrite: *force })?;
+    let operation =
+        plan::require(endpoints, PlanRequest::SaveSnapshot { file, shown: arguments.file.clone(), overwrite: *force })?;
     let exit = super::block_on(plan::run(&*operation, endpoints, arguments.plan.approval(), output.output, out))?;
     if let Some(spool) = spool {
         spool.drain()?;

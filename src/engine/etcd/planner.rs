@@ -20,7 +20,9 @@ const WRONG_MEMBERS: &str =
 pub(super) fn operation(request: PlanRequest) -> Result<Option<Box<dyn PlannedOperation>>, GrammarError> {
     let operation = match request {
         PlanRequest::Ctl(line) => parse(&line)?,
-        PlanRequest::SaveSnapshot { file, overwrite } => Some(EtcdOperation::SaveSnapshot { file, overwrite }),
+        PlanRequest::SaveSnapshot { file, shown, overwrite } => {
+            Some(EtcdOperation::SaveSnapshot { file, shown, overwrite })
+        }
         PlanRequest::UpgradeCheck => Some(EtcdOperation::UpgradeCheck),
     };
     Ok(operation.map(|operation| Box::new(operation) as Box<dyn PlannedOperation>))

@@ -61,7 +61,8 @@ async fn run_with_failures(cluster: &SecuredEtcd, operation: EtcdOperation) -> S
 async fn maintenance_stops_at_any_step_when_a_member_fails() {
     let Some(cluster) = SecuredEtcd::start(CALM) else { return };
     cluster.shell.write("backup", "the previous backup");
-    let save = EtcdOperation::SaveSnapshot { file: cluster.shell.path("backup"), overwrite: true };
+    let save =
+        EtcdOperation::SaveSnapshot { file: cluster.shell.path("backup"), shown: "backup".into(), overwrite: true };
     let (mut operator, plan) = plan(&cluster, &save).await;
     let source = (0..3).find(|member| plan.steps[0].text.contains(&Etcd::name(*member))).unwrap();
     cluster.etcd.signal(source, Signal::STOP);

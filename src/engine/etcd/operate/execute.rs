@@ -47,14 +47,14 @@ impl Step {
                 )
             }
             Self::ClearAlarms => clear_alarms(api, survey).await?,
-            Self::SaveSnapshot { file, replaces, .. } => {
+            Self::SaveSnapshot { file, shown, replaces, .. } => {
                 let failed = |source| EtcdError::File { context: format!("writing {}", file.display()), source };
                 NewFile::remove_abandoned(file);
                 let mut new = NewFile::new(file, durable::PRIVATE).map_err(failed)?;
                 let bytes = snapshot::download(api, &mut new).await?;
                 let contents = snapshot::contents(new.as_file()).map_err(failed)?;
                 new.publish(*replaces).map_err(failed)?;
-                let text = format!("saved {} to {} ({contents}); its SHA-256 matches", size(bytes), file.display());
+                let text = format!("saved {} to {} ({contents}); its SHA-256 matches", size(bytes), shown.display());
                 return Ok(StepResult { ok: true, text, backup: Some(contents) });
             }
             Self::CheckStoredMembers(_) => {

@@ -48,7 +48,7 @@ pub enum EtcdOperation {
     Replace { old: String, name: String, peer_url: String },
     Defragment,
     Reclaim,
-    SaveSnapshot { file: PathBuf, overwrite: bool },
+    SaveSnapshot { file: PathBuf, shown: PathBuf, overwrite: bool },
     UpgradeCheck,
 }
 

@@ -25,7 +25,7 @@ pub(super) enum Step {
     Compact { revision: i64 },
     Defragment(u64),
     ClearAlarms,
-    SaveSnapshot { from: u64, file: PathBuf, replaces: bool },
+    SaveSnapshot { from: u64, file: PathBuf, shown: PathBuf, replaces: bool },
     CheckStoredMembers(u64),
 }
 
@@ -104,7 +104,7 @@ fn steps(operation: &EtcdOperation, survey: &Survey) -> Result<Vec<Step>, EtcdEr
             let revision = survey.leader()?.status.header.unwrap_or_default().revision;
             [vec![Step::Compact { revision }], defragmentation(survey)?, vec![Step::ClearAlarms]].concat()
         }
-        EtcdOperation::SaveSnapshot { file, overwrite: replaces } => {
+        EtcdOperation::SaveSnapshot { file, shown, overwrite: replaces } => {
             // Prefer a healthy follower, but accept any voter: a backup matters most when the
             // majority is lost.
             let answering = survey.members.iter().filter(|member| can_be_saved(member));
@@ -119,6 +119,7 @@ fn steps(operation: &EtcdOperation, survey: &Survey) -> Result<Vec<Step>, EtcdEr
             vec![Step::SaveSnapshot {
                 from: best.map_or_else(|| survey.leader(), Ok)?.id,
                 file: file.clone(),
+                shown: shown.clone(),
                 replaces: *replaces,
             }]
         }
@@ -228,7 +229,7 @@ impl Step {
     /// Returns the expected cluster state after this step. Fails if the step is unsafe.
     pub(super) fn after(&self, survey: &Survey) -> Result<Survey, EtcdError> {
         let mut projected = survey.clone();
-        if let Self::SaveSnapshot { from, file, replaces } = self {
+        if let Self::SaveSnapshot { from, file, replaces, .. } = self {
             let source = survey.member(*from)?;
             if !can_be_saved(source) {
                 source.require_healthy()?;
@@ -313,9 +314,9 @@ impl Step {
                 format!("defrag {LONG_TIMEOUT}"),
             ),
             Self::ClearAlarms => ("clear the NOSPACE alarms".into(), "alarm disarm".into()),
-            Self::SaveSnapshot { file, .. } => (
+            Self::SaveSnapshot { shown, .. } => (
                 format!("download {total} from {receiver}, and verify the checksum"),
-                format!("snapshot save {}", shell_path(file)),
+                format!("snapshot save {}", shell_path(shown)),
             ),
             Self::CheckStoredMembers(id) => (
                 format!("download {total} from {receiver} to a temporary file, and read its stored members"),
