@@ -15,6 +15,7 @@ excluded=(
   --skip engines::etcd_local::etcd_drill_with_disabled_injector
   --skip engines::hooks::no_op_hook
   --skip engines::hooks::shipped_drills
+  --skip engines::own_clients
   --skip engines::read_only_servers
   --skip processes::incidents
   --skip processes::injectors::disabled_injector_makes_process_drill_inconclusive

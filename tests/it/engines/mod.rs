@@ -1,6 +1,7 @@
 //! Tests the support for other Raft implementations. The tests cover the reply parsers, the
 //! interface that all engines share, and real servers.
 
+mod addresses;
 mod conformance;
 mod deployments;
 #[cfg(target_os = "linux")]
@@ -19,6 +20,8 @@ mod hooks;
 mod hostile;
 #[cfg(target_os = "linux")]
 mod nats;
+#[cfg(target_os = "linux")]
+mod own_clients;
 #[cfg(target_os = "linux")]
 mod read_only_servers;
 mod recorded_replies;

@@ -28,7 +28,7 @@ pub fn program(engine: &'static EngineDescriptor) -> Option<PathBuf> {
 
 /// Returns true if the current test runs in its own network namespace. Otherwise reruns the test in
 /// a new namespace, asserts that it passes, and returns false.
-fn is_isolated() -> bool {
+pub fn is_isolated() -> bool {
     if std::env::var_os("RAFT_TUI_TEST_ISOLATED").is_some() {
         return true;
     }
