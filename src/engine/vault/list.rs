@@ -37,7 +37,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
 /// Autopilot's update interval. The contact times that it reports may be too low by this much.
 const AUTOPILOT_INTERVAL_US: u64 = 2_000_000;
 
-const NEEDS_TOKEN: &str = "the member list needs a valid token that can read sys/storage/raft/autopilot/state and sys/ha-status: set VAULT_TOKEN or --token-file";
+const NEEDS_TOKEN: &str = "the member list needs a valid token that can read sys/storage/raft/autopilot/state and sys/ha-status in the root namespace: set VAULT_TOKEN or --token-file (token helpers are not run)";
 pub(super) const RATE_LIMITED: &str = "a rate limit quota rejects this console's calls, so indices or members are unknown: exempt sys/leader, sys/ha-status and sys/storage/raft/autopilot/state";
 
 pub(super) struct Cluster {
