@@ -168,10 +168,13 @@ fn verdict_from_reports(view: &ClusterView) -> Verdict {
     let per_second = vitals.applied_per_second.filter(|_| vitals.polling.is_some() || evidence.leader().is_some());
     let is_written = per_second.is_some_and(|per_second| per_second > 0.0);
     let is_served = || evidence.reporting().any(|node| node.vitals.read_probe == Some(ReadProbe::Ok));
+    // Without any index, writes cannot be seen, so the cluster must not be called idle.
+    let has_polled_index =
+        vitals.polling.is_some() && view.nodes.iter().any(|node| node.applied.or(node.commit).is_some());
     match (vitals.backlog, &vitals.read_probe) {
         (_, Some(ReadProbe::Waiting { for_us })) if !is_written && !is_served() => Verdict::Slow { for_us: *for_us },
         (Backlog::Unknown, _) if !is_written && !is_served() => Verdict::Unknown { for_us: None },
-        _ if waits_us == 0 && !is_written && (per_second.is_some() || vitals.polling.is_some()) => Verdict::Idle,
+        _ if waits_us == 0 && !is_written && (per_second.is_some() || has_polled_index) => Verdict::Idle,
         _ => Verdict::Ok { per_second, latency: vitals.apply_latency },
     }
 }

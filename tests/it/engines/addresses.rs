@@ -79,6 +79,7 @@ fn client_agent_shows_the_leader_that_it_forwards_to() {
         &format!("consul://{}", agent.address),
     ]);
     assert_eq!(ran.json()["leader"], "s2", "{ran:?}");
+    assert!(!ran.text.contains("idle"), "{ran:?}");
 }
 
 #[test]
