@@ -204,7 +204,9 @@ pub(super) fn explain_failure(error: anyhow::Error, endpoints: &[String]) -> any
     }
     let hints = match parse_endpoints(endpoints) {
         Ok(Some((scheme, addresses))) => engine_hints(scheme, &addresses),
-        _ => match endpoints.iter().find_map(|endpoint| suggest_by_port(endpoint)) {
+        // With `--kube`, an endpoint may be a bare scheme.
+        Err(_) => Vec::new(),
+        Ok(None) => match endpoints.iter().find_map(|endpoint| suggest_by_port(endpoint)) {
             Some(hint) => vec![hint],
             None if is_denied => Vec::new(),
             None => vec![format!("Other engines need a scheme, as in {}://HOST:PORT", ENGINES[0].scheme)],

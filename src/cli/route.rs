@@ -28,7 +28,20 @@ pub struct RouteArgs {
     pub kube: Option<String>,
 }
 
+/// The variables that give the route to the cluster of `RAFT_TUI_ENDPOINTS`.
+const VARIABLES: [&str; 2] = ["RAFT_TUI_PROXY", "RAFT_TUI_KUBE"];
+
+/// Returns the variables that pass a cluster's route to a child process.
+pub(super) fn variables(cluster: &ClusterContext) -> impl Iterator<Item = (&'static str, Option<String>)> {
+    VARIABLES.into_iter().zip([cluster.proxy.clone(), cluster.kube.clone()])
+}
+
 impl RouteArgs {
+    pub(super) fn from_variables() -> Self {
+        let [proxy, kube] = VARIABLES.map(variable);
+        Self { proxy, kube }
+    }
+
     /// Replaces the route of a context if either flag is given. An empty value removes it.
     pub(super) fn apply(&self, to: &mut ClusterContext) {
         if self.proxy.is_some() || self.kube.is_some() {

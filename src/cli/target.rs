@@ -156,7 +156,8 @@ impl ConnectArgs {
         {
             endpoints.push(preset.endpoint.to_owned());
         }
-        if endpoints.is_empty() && name.is_none() {
+        let uses_variables = endpoints.is_empty() && name.is_none();
+        if uses_variables {
             endpoints.clone_from(&environment.endpoints);
             // If the environment names both endpoints and a context, the context supplies every
             // setting except the endpoints.
@@ -178,6 +179,9 @@ impl ConnectArgs {
             target = ClusterTarget { cluster: settings.get(name, &path)?.resolved(&path), context: Some(name.clone()) };
         }
         target.cluster.endpoints = split_endpoints(target.cluster.endpoints.iter().map(String::as_str));
+        if uses_variables && !environment.endpoints.is_empty() {
+            route::RouteArgs::from_variables().apply(&mut target.cluster);
+        }
         self.engine.route.apply(&mut target.cluster);
         let uses_pods = target.cluster.kube.is_some();
         let ClusterContext { endpoints: to, token_file, access, name, .. } = &mut target.cluster;

@@ -75,7 +75,7 @@ impl Hub {
             ConnectionState::Lost { failure: Some(ConnectFailure::Route), message, .. } => Some(message),
             _ => None,
         });
-        errors.reduce(Option::and)?.cloned()
+        Some(format!("{}: {}", self.nodes.listed().join(", "), errors.reduce(Option::and)??))
     }
 
     /// Waits briefly until most endpoints report the same cluster. Otherwise the fastest endpoint

@@ -118,6 +118,11 @@ fn proxy_shows_dead_members_and_its_own_failure_is_unknown() {
     );
     expect(dir, "context show", 0, "socks5://ann@127.0.0.1");
     expect(dir, &format!("check --expect 3 --proxy http://{address}"), 0, "3/3 nodes");
+    let mut command = console(dir, "status --timeout 1m");
+    command
+        .env("RAFT_TUI_ENDPOINTS", format!("far.invalid:{}", cluster.control(1)))
+        .env("RAFT_TUI_PROXY", format!("http://{address}"));
+    assert!(command.output().is_ok_and(|output| output.status.success()));
     let _watch = Watch::start(dir);
     wait_for_status(dir, "3 of 3");
     cluster.terminate(3);
