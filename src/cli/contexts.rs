@@ -64,6 +64,10 @@ pub struct ClusterContext {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_server_name: Option<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tls_skip_verify: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub creds: Option<PathBuf>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_discover: bool,
     /// The URL of a SOCKS5 or HTTP proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -91,8 +95,8 @@ pub struct ClusterContext {
 impl ClusterContext {
     /// Returns the settings that are file paths.
     fn paths(&mut self) -> impl Iterator<Item = &mut PathBuf> {
-        let Self { token_file, tls_ca, tls_cert, tls_key, password_file, .. } = self;
-        [token_file, tls_ca, tls_cert, tls_key, password_file].into_iter().flatten()
+        let Self { token_file, tls_ca, tls_cert, tls_key, password_file, creds, .. } = self;
+        [token_file, tls_ca, tls_cert, tls_key, password_file, creds].into_iter().flatten()
     }
 
     /// Returns a copy with relative paths resolved against the contexts file `file`.
@@ -192,6 +196,7 @@ fn example(name: &str) -> Option<String> {
         "current" => "current = \"prod\"",
         "token_file" => "token_file = \"/home/ann/prod.token\"",
         "tls_ca" => "tls_ca = \"/home/ann/prod-ca.pem\"",
+"tls_skip_verify" => "tls_skip_verify = true",
         "metrics_port" => "metrics_port = 2381",
         "http_port" => "http_port = 2382",
         "election_timeout" => "election_timeout = \"1s\"",

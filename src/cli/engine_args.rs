@@ -13,16 +13,12 @@ pub use super::addresses::parse_endpoints;
 use super::contexts::{ClusterContext, TargetError};
 use super::variables::variable;
 use crate::engine::local::{self, LocalSpec};
-use crate::engine::polled::tls::ClientTls;
+use super::{client_port, engine_tls, stdio};
 use crate::engine::{Credentials, ENGINES, EngineDescriptor, EngineOptions, LocalLauncher, Preset, Scheme};
 use crate::model::values;
 use crate::session::{Guard, Session};
-use crate::util::secrets::{self, SecretFileError};
+use crate::util::secrets;
 use crate::util::units::exact_duration;
-
-/// The usual locations of the system's CA bundle.
-const SYSTEM_CAS: [&str; 3] =
-    ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
 /// The connection flags of other engines, and the route to any cluster.
 #[derive(Clone, Debug, Default, Args)]
@@ -43,6 +39,14 @@ pub struct EngineArgs {
     #[arg(long, value_name = "NAME")]
     pub tls_server_name: Option<String>,
 
+    /// Accept any server certificate of another engine (insecure)
+    #[arg(long)]
+    pub tls_skip_verify: bool,
+
+    /// NATS: a user's .creds file or NKey seed file [env: `NATS_CREDS`, `NATS_NKEY`]
+    #[arg(long, value_name = "FILE")]
+    pub creds: Option<PathBuf>,
+
     /// NATS: the Raft group to follow, as `raft-tui groups` names it [default: the metadata group]
     #[arg(long, value_name = "NAME")]
     pub group: Option<String>,
@@ -51,7 +55,7 @@ pub struct EngineArgs {
     #[arg(long, value_name = "NAME")]
     pub user: Option<String>,
 
-    /// etcd, NATS: file of mode 0600 with the user's password [env: `ETCDCTL_PASSWORD` or `NATS_PASSWORD`, the password itself]
+    /// etcd, NATS: file with the user's password [env: `ETCDCTL_PASSWORD` or `NATS_PASSWORD`, the password itself]
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
 
@@ -117,6 +121,9 @@ impl EngineArgs {
         set(&mut to.tls_ca, tls_ca);
         set(&mut to.tls_cert, self.tls_cert.as_ref());
         set(&mut to.tls_key, self.tls_key.as_ref());
+        // A new CA turns verification back on.
+        to.tls_skip_verify = self.tls_skip_verify || (to.tls_skip_verify && tls_ca.is_none());
+        set(&mut to.creds, self.creds.as_ref());
         set(&mut to.user, self.user.as_ref());
         set(&mut to.password_file, self.password_file.as_ref());
         set(&mut to.metrics_port, self.metrics_port.as_ref());
@@ -139,6 +146,7 @@ pub(super) fn flags(cluster: &ClusterContext) -> Vec<(&'static str, Option<Strin
         ("--tls-key", path(&cluster.tls_key)),
         ("--tls-server-name", cluster.tls_server_name.clone()),
         ("--group", cluster.group.clone()),
+("--creds", path(&cluster.creds)),
         ("--user", cluster.user.clone()),
         ("--password-file", path(&cluster.password_file)),
         ("--metrics-port", cluster.metrics_port.map(|port| port.to_string())),
@@ -147,7 +155,7 @@ pub(super) fn flags(cluster: &ClusterContext) -> Vec<(&'static str, Option<Strin
         ("--election-timeout", cluster.election_timeout.clone()),
     ];
     let set = valued.into_iter().filter(|(_, value)| value.is_some());
-    set.chain(cluster.no_discover.then_some(("--no-discover", None))).collect()
+    set.chain(cluster.tls_skip_verify.then_some(("--tls-skip-verify", None))).chain(cluster.no_discover.then_some(("--no-discover", None))).collect()
 }
 
 /// Refuses a setting that the engine would ignore.
@@ -169,16 +177,18 @@ pub(super) fn check_flags(
     Ok(())
 }
 
-/// Reads the first line of a file, which must be readable only by its owner.
+/// Reads a file with a secret, and warns if other users have access to it.
+pub(super) fn read_secret_file(kind: &str, path: &Path) -> Result<String, TargetError> {
+    let bytes = secrets::read_external(path).map_err(|error| TargetError::Password(format!("cannot read {}: {error}", path.display())))?;
+    if let Some(warning) = secrets::warning(kind, path) {
+        stdio::warn(&warning);
+    }
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Reads the first line of a file with a secret.
 fn read_secret(kind: &str, path: &Path) -> Result<String, TargetError> {
-    let unusable = |error| match error {
-        SecretFileError::Io(error) => TargetError::Password(format!("cannot read {}: {error}", path.display())),
-        SecretFileError::Insecure(message) => {
-            TargetError::Password(format!("the {kind} file {} {message}", path.display()))
-        }
-    };
-    let bytes = secrets::read(path).map_err(unusable)?;
-    Ok(String::from_utf8_lossy(&bytes).lines().next().unwrap_or_default().to_owned())
+    Ok(read_secret_file(kind, path)?.lines().next().unwrap_or_default().to_owned())
 }
 
 /// Returns the authentication token for an external engine, if one is needed. If it came from a
@@ -223,6 +233,8 @@ fn credentials(
         (Some(user), _) => (user.clone(), None),
         (None, Some(both)) => match both.split_once(':').filter(|_| password.is_none()) {
             Some((user, inline)) => (user.to_owned(), Some(inline.to_owned())),
+            // `client_port` finds the password in a profile, or uses the name as a token.
+None if password.is_none() && engine.login_files.is_some() => return Ok(None),
             None => (both, None),
         },
         (None, None) if cluster.password_file.is_some() => {
@@ -234,46 +246,19 @@ fn credentials(
     Ok(Some(Credentials { user, password, password_file: cluster.password_file.clone() }))
 }
 
-fn tls(cluster: &ClusterContext, scheme: Scheme) -> anyhow::Result<Option<ClientTls>> {
-    let setting = |message: String| anyhow::Error::from(TargetError::Setting(message));
-    let secure = Scheme { tls: true, ..scheme };
-    if !scheme.tls {
-        let has_files = cluster.tls_ca.is_some() || cluster.tls_cert.is_some() || cluster.tls_key.is_some();
-        return if has_files {
-            Err(setting(format!("{scheme} does not use certificates: write {secure}")))
-        } else {
-            Ok(None)
-        };
-    }
-    let names = scheme.engine.variables;
-    let file = |set: &Option<PathBuf>, name| set.clone().or_else(|| variable(name).map(PathBuf::from));
-    let system =
-        || SYSTEM_CAS.into_iter().map(PathBuf::from).find(|file| scheme.engine.trusts_system_cas && file.is_file());
-    let ca = file(&cluster.tls_ca, names.ca)
-        .or_else(system)
-        .ok_or_else(|| setting(format!("{secure} needs the cluster's CA: pass --tls-ca")))?;
-    let identity = match (file(&cluster.tls_cert, names.cert), file(&cluster.tls_key, names.key)) {
-        (Some(cert), Some(key)) => Some((cert, key)),
-        (None, None) => None,
-        _ => return Err(setting("--tls-cert and --tls-key must be used together".into())),
-    };
-    let mut tls = ClientTls::load(&ca, identity.as_ref().map(|(cert, key)| (cert.as_path(), key.as_path())))?;
-    tls.server_name = cluster.tls_server_name.clone().or_else(|| variable(names.server_name));
-    Ok(Some(tls))
-}
-
 /// Builds the engine options for a cluster, and reads its certificate, token and password files.
 pub fn options(cluster: &ClusterContext, scheme: Scheme, addresses: Vec<String>) -> anyhow::Result<EngineOptions> {
     let timeout = cluster.election_timeout.as_deref().map(election_timeout).transpose();
     let (token, token_file) = token(cluster, scheme.engine)?;
     let preset = detect_preset(cluster);
-    Ok(EngineOptions {
+let profile = client_port::profile(cluster, scheme, &addresses)?;
+let options = EngineOptions {
         fallback_addresses: preset
             .filter(|_| !cluster.no_discover)
             .map(|preset| (preset.fallback_addresses)())
             .unwrap_or_default(),
         addresses,
-        tls: tls(cluster, scheme)?,
+        tls: engine_tls::for_endpoints(cluster, scheme, &profile)?,
         credentials: credentials(cluster, scheme.engine)?,
         token,
         token_file,
@@ -286,7 +271,8 @@ pub fn options(cluster: &ClusterContext, scheme: Scheme, addresses: Vec<String>)
         no_discover: cluster.no_discover,
         key_prefix: cluster.key_prefix.clone().unwrap_or_default(),
         ..EngineOptions::default()
-    })
+};
+client_port::configure(cluster, scheme, profile, options)
 }
 
 /// An engine that `--engine` can start.

@@ -10,6 +10,8 @@ pub mod contexts;
 pub mod core;
 pub mod drill;
 pub mod engine_args;
+mod engine_tls;
+mod client_port;
 pub mod errors;
 pub mod exit;
 pub mod export;

@@ -88,6 +88,8 @@ pub struct AttachSpec {
     /// Whether attaching fails if the addresses belong to different clusters. If false, this only
     /// raises an alarm.
     pub requires_one_cluster: bool,
+    /// Whether another engine's certificates are accepted without verification.
+    pub is_unverified: bool,
 }
 
 impl AttachSpec {
@@ -110,7 +112,7 @@ impl AttachSpec {
     #[must_use]
     pub fn new(net: Arc<dyn Net>, addresses: Vec<String>) -> Self {
         Self {
-            engine: None,
+            engine: None, is_unverified: false,
             net,
             route: Dialer::Direct,
             addresses,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::addressing::Addressing;
 use super::local::LocalServer;
+use super::login::LoginFiles;
 use super::plan::Planner;
 use super::{AttachSpec, ClientVariables, ENGINES, EngineOptions, ExternalEngine};
 use crate::model::{Access, EngineInfo, Procedure};
@@ -14,7 +15,7 @@ use crate::session::groups::SurveyGroups;
 use crate::session::member::Dial;
 
 /// The connection flags that every engine accepts.
-const COMMON_FLAGS: [&str; 5] = ["--tls-cert", "--tls-key", "--tls-server-name", "--election-timeout", "--no-discover"];
+const COMMON_FLAGS: [&str; 6] = ["--tls-cert", "--tls-key", "--tls-server-name", "--tls-skip-verify", "--election-timeout", "--no-discover"];
 
 type NewGroupReader = fn(&EngineOptions) -> Box<dyn SurveyGroups>;
 
@@ -37,8 +38,8 @@ pub struct EngineDescriptor {
     /// The connection flags that this engine accepts in addition to the common flags.
     pub flags: &'static [&'static str],
     pub presets: &'static [Preset],
-    /// Whether TLS falls back to the system's CA bundle if no CA is given.
-    pub trusts_system_cas: bool,
+    /// Set if operations go to a client port with its own logins.
+    pub login_files: Option<LoginFiles>,
     /// The engine's endpoints may be given as URLs in an environment variable. If this is true,
     /// such a URL defaults to port 80 or 443 instead of `default_port`.
     pub urls_imply_http_port: bool,
@@ -76,7 +77,7 @@ impl EngineDescriptor {
             proxy_variables: |tls| vec![super::dial::http_proxy_variable(tls)],
             flags: &[],
             presets: &[],
-            trusts_system_cas: true,
+            login_files: None,
             urls_imply_http_port: true,
             watching_needs_token: true,
             groups: None,
@@ -115,6 +116,7 @@ impl EngineDescriptor {
     pub fn attach_spec(&self, options: EngineOptions) -> AttachSpec {
         let defaults = AttachSpec::through(options.dialer.clone(), options.addresses.clone());
         AttachSpec {
+is_unverified: options.tls.iter().chain(&options.client_port.tls).any(|tls| tls.is_unverified),
             access: options.access.unwrap_or(Access::Viewer),
             fallback_addresses: options.fallback_addresses.clone(),
             engine: Some(self.configure(options)),

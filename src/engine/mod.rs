@@ -9,6 +9,8 @@ mod descriptor;
 pub mod dial;
 #[cfg(feature = "engines")]
 pub mod local;
+#[cfg(feature = "engines")]
+pub mod login;
 pub mod native;
 #[cfg(feature = "engines")]
 mod options;

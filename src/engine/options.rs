@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::dial::{Dialer, http_proxy_variable};
+use super::login::ClientPort;
 use super::polled::http::Interceptor;
 use super::polled::tls::ClientTls;
 use crate::model::Access;
@@ -17,6 +18,11 @@ use crate::util::text::{absolute_shell_path, shell_word};
 pub struct ClientVariables {
     pub endpoints: &'static str,
     pub ca: &'static str,
+    /// The variable with the CA certificates themselves.
+    pub ca_pem: &'static str,
+    pub ca_directory: &'static str,
+    /// A Boolean variable, and the value of it that turns off the verification of servers.
+    pub skip_verify: (&'static str, bool),
     pub cert: &'static str,
     pub key: &'static str,
     /// The variable with the user name, or with `user:password`.
@@ -33,7 +39,7 @@ pub struct ClientVariables {
 impl ClientVariables {
     pub(super) const NONE: Self = Self {
         endpoints: "",
-        ca: "",
+        ca: "", ca_pem: "", ca_directory: "", skip_verify: ("", true),
         cert: "",
         key: "",
         user: "",
@@ -65,8 +71,10 @@ impl ClientVariables {
         let scheme = if options.tls.is_some() { "https" } else { "http" };
         let mut words = vec![format!("{}={scheme}://{address}", self.endpoints)];
         if let Some(tls) = &options.tls {
-            let files = [self.ca, self.cert, self.key].into_iter().zip(&tls.files);
-            words.extend(files.map(|(name, file)| format!("{name}={}", absolute_shell_path(file))));
+let ca = if tls.files[0].as_ref().is_some_and(|path| path.is_dir()) { self.ca_directory } else { self.ca };
+let files = [ca, self.cert, self.key].into_iter().zip(&tls.files);
+words.extend(files.filter_map(|(name, file)| Some(format!("{name}={}", absolute_shell_path(file.as_ref()?)))));
+words.extend(tls.is_unverified.then(|| format!("{}={}", self.skip_verify.0, self.skip_verify.1)));
             words.extend(tls.server_name.iter().map(|name| format!("{}={}", self.server_name, shell_word(name))));
         }
         options.dialer.client_command(
@@ -95,6 +103,7 @@ pub struct EngineOptions {
     pub fallback_addresses: Vec<String>,
     pub dialer: Dialer,
     pub tls: Option<ClientTls>,
+    pub client_port: ClientPort,
     pub credentials: Option<Credentials>,
     pub token: Option<String>,
     /// The file from which to reload the token after a request is denied.

@@ -512,13 +512,8 @@ pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'stati
 }
 
 /// Reads a file of CAs to trust.
-pub(crate) fn read_roots(path: &Path) -> Result<RootCertStore, TlsError> {
+fn read_roots(path: &Path) -> Result<RootCertStore, TlsError> {
     root_store(path, &read_certificates(path)?)
-}
-
-/// Reads a private key, refusing a file that other users can access.
-pub(crate) fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
-    parse_key(path, &read_secret(path)?)
 }
 
 fn read_secret(path: &Path) -> Result<Vec<u8>, TlsError> {
@@ -528,7 +523,7 @@ fn read_secret(path: &Path) -> Result<Vec<u8>, TlsError> {
     })
 }
 
-fn parse_key(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
+pub(crate) fn parse_key(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
     PrivateKeyDer::from_pem_slice(pem).map_err(|error| TlsError::Pem {
         path: path.to_owned(),
         wanted: KEY,
@@ -565,7 +560,7 @@ fn no_certificate(path: &Path, reason: &dyn fmt::Display) -> TlsError {
     TlsError::Pem { path: path.to_owned(), wanted: CERTIFICATE, reason: reason.to_string() }
 }
 
-fn parse_certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(crate) fn parse_certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     let found = found.map_err(|error| no_certificate(path, &error))?;
     if found.is_empty() { Err(no_certificate(path, &missing_pem(pem))) } else { Ok(found) }

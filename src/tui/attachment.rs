@@ -12,6 +12,8 @@ pub struct Attachment {
     pub arguments: Vec<String>,
     /// Marks the cluster as production in the header, and makes the default theme red.
     pub is_production: bool,
+    /// Whether server certificates are accepted without verification.
+    pub is_unverified: bool,
     /// The contexts that `:ctx` can switch to.
     pub contexts: Vec<String>,
     /// A message to show when the dashboard opens, such as why `:ctx` failed to switch clusters.

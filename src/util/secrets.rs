@@ -7,8 +7,10 @@
 //!
 //! Permissions are checked on the open file, so a concurrent rename can't bypass them. Opening a
 //! pipe without a writer doesn't block.
+//!
+//! The files of other engines are not ours to change, so they get a warning instead.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{File, Metadata, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
@@ -27,6 +29,7 @@ pub(crate) enum SecretFileError {
     Insecure(&'static str),
 }
 
+const NOT_A_FILE: &str = "is not a file: pass a file that contains the secret";
 const INSECURE_MODE: &str = "can be read or written by others: chmod 600 it (or 440 for read-only group access; in \
  Kubernetes, set `defaultMode: 0440`), and replace the secret if others may have read it";
 
@@ -38,19 +41,36 @@ impl From<io::Error> for SecretFileError {
 
 /// Opens a secret file and checks its type, owner and permissions.
 pub(crate) fn open(path: &Path, options: &mut OpenOptions) -> Result<File, SecretFileError> {
-    // Opening a pipe must not wait for a writer.
-    let file = options.custom_flags(OFlags::NONBLOCK.bits().cast_signed()).open(path)?;
+    let file = open_unchecked(path, options)?;
     let meta = file.metadata()?;
-    if !meta.is_file() && !meta.file_type().is_fifo() {
-        return Err(SecretFileError::Insecure("is not a file: pass a file that contains the secret"));
+    if !is_file_or_pipe(&meta) {
+        return Err(SecretFileError::Insecure(NOT_A_FILE));
     }
-    if ![0, rustix::process::geteuid().as_raw()].contains(&meta.uid()) {
+    if has_other_owner(&meta) {
         return Err(SecretFileError::Insecure("belongs to another user: chown it, or run this as that user"));
     }
-    let forbidden_with_group = if meta.uid() == 0 { 0o137 } else { 0o337 };
-    if meta.is_file() && meta.mode() & 0o077 != 0 && meta.mode() & forbidden_with_group != 0 {
+    if is_exposed(&meta) {
         return Err(SecretFileError::Insecure(INSECURE_MODE));
     }
+    Ok(file)
+}
+
+fn is_file_or_pipe(meta: &Metadata) -> bool {
+    meta.is_file() || meta.file_type().is_fifo()
+}
+
+fn has_other_owner(meta: &Metadata) -> bool {
+    ![0, rustix::process::geteuid().as_raw()].contains(&meta.uid())
+}
+
+fn is_exposed(meta: &Metadata) -> bool {
+    let forbidden_with_group = if meta.uid() == 0 { 0o137 } else { 0o337 };
+    meta.is_file() && meta.mode() & 0o077 != 0 && meta.mode() & forbidden_with_group != 0
+}
+
+fn open_unchecked(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
+    // Opening a pipe must not wait for a writer.
+    let file = options.custom_flags(OFlags::NONBLOCK.bits().cast_signed()).open(path)?;
     // Switch back to blocking mode, so that a pipe is read to its end.
     let flags = rustix::fs::fcntl_getfl(&file).map_err(io::Error::from)?;
     rustix::fs::fcntl_setfl(&file, flags.difference(OFlags::NONBLOCK)).map_err(io::Error::from)?;
@@ -63,4 +83,29 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, SecretFileError> {
         let file = if input::is_stdio(path) { input::open(path)? } else { open(path, OpenOptions::new().read(true))? };
         Ok(input::normalize(input::read_rest(&file, input::CREDENTIALS, Vec::new())?))
     })
+}
+
+/// Reads a secret of another engine, whatever its owner and permissions.
+#[cfg(feature = "engines")]
+pub(crate) fn read_external(path: &Path) -> io::Result<Vec<u8>> {
+    input::read_caching_pipes(path, || {
+        let is_stdin = input::is_stdio(path);
+        let file = if is_stdin { input::open(path)? } else { open_unchecked(path, OpenOptions::new().read(true))? };
+        if !is_stdin && !is_file_or_pipe(&file.metadata()?) {
+            return Err(io::Error::other(format!("it {NOT_A_FILE}")));
+        }
+        Ok(input::normalize(input::read_rest(&file, input::CREDENTIALS, Vec::new())?))
+    })
+}
+
+/// Returns a warning if [`read`] would refuse the file for its owner or permissions.
+#[cfg(feature = "console")]
+pub(crate) fn warning(kind: &str, path: &Path) -> Option<String> {
+    let meta = path.metadata().ok().filter(|_| !input::is_stdio(path))?;
+    let problem = if has_other_owner(&meta) {
+        "belongs to another user"
+    } else {
+        is_exposed(&meta).then_some("can be read or written by others")?
+    };
+    Some(format!("the {kind} file {} {problem} (mode {:04o})", path.display(), meta.mode() & 0o777))
 }

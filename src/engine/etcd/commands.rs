@@ -56,17 +56,24 @@ pub(super) fn etcdctl(options: &EngineOptions, address: &str, arguments: &str) -
     let mut settings = vec![("--endpoints", VARIABLES.endpoints, format!("{scheme}://{address}"))];
     let names = [("--cacert", VARIABLES.ca), ("--cert", VARIABLES.cert), ("--key", VARIABLES.key)];
     let files = options.tls.iter().flat_map(|tls| &tls.files);
-    settings.extend(
-        names.into_iter().zip(files).map(|((flag, variable), file)| (flag, variable, absolute_shell_path(file))),
-    );
     let mut variables = Vec::new();
+    for ((flag, variable), file) in names.into_iter().zip(files) {
+        match file {
+            Some(path) if path.is_dir() => variables.push(format!("SSL_CERT_DIR={}", absolute_shell_path(path))),
+            Some(path) => settings.push((flag, variable, absolute_shell_path(path))),
+            None => {}
+        }
+    }
+    if options.tls.as_ref().is_some_and(|tls| tls.is_unverified) {
+        variables.push(format!("{}=true", VARIABLES.skip_verify.0));
+    }
     let mut words = vec!["etcdctl".to_owned()];
     if let Some(login) = &options.credentials {
         // Have the shell read the password file into an environment variable. The password then
         // appears neither in the printed command nor in the process list.
         let from_file = |file: &Path| format!("{}=\"$(head -n 1 {})\"", VARIABLES.password, absolute_shell_path(file));
         variables.extend(login.password_file.as_deref().map(from_file));
-        if std::env::var(VARIABLES.user) != Ok(format!("{}:{}", login.user, login.password)) || !variables.is_empty() {
+        if std::env::var(VARIABLES.user) != Ok(format!("{}:{}", login.user, login.password)) || login.password_file.is_some() {
             settings.push(("--user", VARIABLES.user, shell_word(&login.user)));
         }
     }

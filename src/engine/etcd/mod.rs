@@ -30,7 +30,6 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
     variables: VARIABLES,
     flags: &["--user", "--password-file", "--metrics-port", "--http-port", "--key-prefix"],
     presets: &[presets::KUBEADM, presets::K3S, presets::RKE2],
-    trusts_system_cas: false,
     urls_imply_http_port: false,
     launcher: Some(LocalLauncher { server: &local::EtcdServer, noun: "etcd members" }),
     is_read_only: false,
@@ -55,7 +54,7 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
 
 const VARIABLES: ClientVariables = ClientVariables {
     endpoints: "ETCDCTL_ENDPOINTS",
-    ca: "ETCDCTL_CACERT",
+    ca: "ETCDCTL_CACERT",skip_verify: ("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", true),
     cert: "ETCDCTL_CERT",
     key: "ETCDCTL_KEY",
     user: "ETCDCTL_USER",

@@ -36,6 +36,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// A connection that has been idle for this long is not reused, because this client does not answer
 /// the server's pings while idle.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+
+const NO_GREETING: &str = "the login timed out; if the server has `handshake_first`, use a nats context with `tls_first`";
+
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(12);
 /// The JetStream error code for a subject that has no messages.
 const NO_MESSAGE: u64 = 10_037;
@@ -79,8 +82,9 @@ impl Api {
         let address = format!("{}:{port}", address::host(&self.address));
         options.dialer.prepare(&[&address]).await;
         let opened =
-            timeout(REQUEST_TIMEOUT, Connection::open(options, &address)).await.unwrap_or_else(|late| Err(late.into()));
-        opened.map_err(|error| failed(false, format!("{address}: {error}")))
+            timeout(REQUEST_TIMEOUT, Connection::open(options, &address)).await.unwrap_or_else(|_| Err(std::io::Error::other(NO_GREETING)));
+let unused = options.client_port.unused.as_ref().map(|it| format!("; {it}")).unwrap_or_default();
+        opened.map_err(|error| failed(false, format!("{address}: {error}{unused}")))
     }
 
     pub(super) async fn request(&self, subject: &str, headers: &str, body: &[u8]) -> Result<Value, RequestError> {

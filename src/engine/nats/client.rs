@@ -17,6 +17,8 @@ pub(super) struct Connection {
     wire: BufReader<Wire>,
     inbox: String,
     requests: u64,
+    /// What a broken connection means during the login, if the server asked for a certificate.
+    rejection: Option<&'static str>,
 }
 
 impl Connection {
@@ -24,22 +26,39 @@ impl Connection {
     pub(super) async fn open(options: &EngineOptions, address: &str) -> io::Result<Self> {
         let mut this = Self {
             wire: BufReader::new(options.dialer.connect(address).await?),
-            inbox: format!("_INBOX.{:x}", random::id()),
-            requests: 0,
+            inbox: format!("{}.{:x}", options.client_port.inbox_prefix.as_deref().unwrap_or("_INBOX"), random::id()),
+            requests: 0, rejection: None,
         };
+        let port = &options.client_port;
+        if port.tls_first {
+            this = this.secure(options, address).await?;
+        }
         let info: Value = serde_json::from_str(this.line().await?.strip_prefix("INFO ").unwrap_or_default())?;
-        if let Some(tls) = &options.tls {
-            let secured = tls.connect(this.wire.into_inner(), &options.dialer.server_name(address), b"nats").await;
-            this.wire = BufReader::new(secured.map_err(|SourceError { message, .. }| io::Error::other(message))?.wire);
-        } else if info["tls_required"] == true {
-            return Err(io::Error::other("the client port requires TLS: use nats+tls:// with the server's https_port"));
+        if !port.tls_first && (options.tls.is_some() || port.requires_tls || info["tls_required"] == true) {
+            if info["tls_required"] != true && info["tls_available"] != true {
+                return Err(io::Error::other("the client port does not use TLS: leave out the TLS settings"));
+            }
+            this = this.secure(options, address).await?;
         }
         let login = options.credentials.as_ref();
-        let connect = json!({"verbose": false, "headers": true, "no_responders": true, "name": "raft-tui",
+        let mut connect = json!({"verbose": false, "headers": true, "no_responders": true, "name": "raft-tui",
             "user": login.map(|it| &it.user), "pass": login.map(|it| &it.password), "auth_token": options.token});
+        if let Some((key, nonce)) = port.key.as_ref().zip(info["nonce"].as_str()) {
+            super::login::sign(key, nonce, &mut connect)?;
+        }
         this.send(format!("CONNECT {connect}\r\nSUB {}.* 1\r\nPING\r\n", this.inbox).as_bytes()).await?;
-        while this.line().await? != "PONG" {}
+        let rejection = this.rejection;
+        let explain = |error: io::Error| rejection.filter(|_| error.kind() != io::ErrorKind::Other).map_or(error, io::Error::other);
+        while this.line().await.map_err(explain)? != "PONG" {}
         Ok(this)
+    }
+
+    async fn secure(self, options: &EngineOptions, address: &str) -> io::Result<Self> {
+        let tls = options.tls.as_ref().or(options.client_port.tls.as_ref());
+        let tls = tls.ok_or_else(|| io::Error::other("the client port requires TLS: pass --tls-ca"))?;
+        let secured = tls.connect(self.wire.into_inner(), &options.dialer.server_name(address), b"nats").await;
+        let secured = secured.map_err(|SourceError { message, .. }| io::Error::other(message))?;
+        Ok(Self { wire: BufReader::new(secured.wire), rejection: secured.if_closed, ..self })
     }
 
     async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
@@ -53,7 +72,7 @@ impl Connection {
         match line.strip_suffix("\r\n") {
             None => Err(io::Error::other("the server closed the connection")),
             Some(line) if let Some(message) = line.strip_prefix("-ERR ") => {
-                Err(io::Error::other(format!("{message}; check --user and --password-file, or --token-file")))
+                Err(io::Error::other(format!("{message}; check --creds, --user and --password-file, or --token-file")))
             }
             Some("PING") => self.send(b"PONG\r\n").await.map(|()| String::new()),
             Some(line) => Ok(line.to_owned()),

@@ -9,6 +9,7 @@ mod client;
 pub mod groups;
 mod health;
 pub mod local;
+mod login;
 mod monitor;
 pub mod read;
 mod source;
@@ -26,7 +27,8 @@ use crate::session::member::Dial;
 pub static ENGINE: EngineDescriptor = EngineDescriptor {
     advice: procedures,
     variables: VARIABLES,
-    flags: &["--user", "--password-file", "--group"],
+    flags: &["--user", "--password-file", "--creds", "--group"],
+login_files: Some(login::FILES),
     watching_needs_token: false,
     groups: Some(|options| Box::new(groups::Survey::new(options))),
     launcher: Some(LocalLauncher { server: &local::NatsServer, noun: "NATS servers" }),

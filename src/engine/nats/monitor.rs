@@ -67,6 +67,8 @@ fn measurements(varz: &Value) -> Vec<(Figure, Measurement)> {
 pub(super) struct Group {
     /// The NATS account. For the metadata group, both `account` and `stream` are empty.
     pub(super) account: String,
+    /// The account's name for people. In operator mode, `account` is a public key.
+    account_name: String,
     pub(super) stream: String,
     pub(super) consumer: Option<String>,
     /// The group's internal name on the server.
@@ -90,10 +92,19 @@ impl Group {
     /// Returns the name for `--group`, with the prefix `ACCOUNT:` unless the account is the
     /// default.
     pub(super) fn name(&self) -> String {
+        self.name_in(&self.account_name)
+    }
+
+    /// Like [`Self::name`], but with the account's ID, which is unique.
+    pub(super) fn unique_name(&self) -> String {
+        self.name_in(&self.account)
+    }
+
+    fn name_in(&self, account: &str) -> String {
         if ["", GLOBAL_ACCOUNT].contains(&&*self.account) {
             self.short_name()
         } else {
-            format!("{}:{}", self.account, self.short_name())
+            format!("{account}:{}", self.short_name())
         }
     }
 }
@@ -231,8 +242,10 @@ impl Monitor {
         for (account, stream) in
             jsz.parts.iter().flat_map(|account| account.parts.iter().map(move |stream| (account, stream)))
         {
+            let has_own_name = !account.name.is_empty() && jsz.parts.iter().filter(|it| it.name == account.name).count() == 1;
             let group = |of: &Detail, consumer| Group {
                 account: account.id.clone(),
+account_name: if has_own_name { &account.name } else { &account.id }.clone(),
                 stream: stream.name.clone(),
                 consumer,
                 raft_name: of.raft_group.clone(),

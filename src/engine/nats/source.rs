@@ -52,14 +52,14 @@ impl Cluster {
         let lists = join_all(self.options.addresses.iter().map(|address| list(address))).await;
         let mut followed = lock(&self.group);
         let matches = |group: &&Group| match &*followed {
-            Some(followed) => group.name() == followed.name(),
-            None => [&group.name(), &group.short_name(), &group.raft_name].iter().any(|name| *name == wanted),
+            Some(followed) => group.unique_name() == followed.unique_name(),
+            None => [&group.name(), &group.unique_name(), &group.short_name(), &group.raft_name].iter().any(|name| *name == wanted),
         };
         let mut found: Vec<_> = lists.iter().flatten().flatten().filter(matches).collect();
         if found.iter().any(|group| group.name() == wanted) {
             found.retain(|group| group.name() == wanted);
         }
-        let names: BTreeSet<_> = found.iter().map(|group| group.name()).collect();
+        let names: BTreeSet<_> = found.iter().map(|group| group.unique_name()).collect();
         if names.len() > 1 {
             return Err(format!(
                 "`{wanted}` exists in several accounts: write `{}`",

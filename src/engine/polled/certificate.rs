@@ -60,7 +60,7 @@ impl CertificateStatus {
 }
 
 /// A verifier that records the certificate and accepts it unchecked. No data may be sent on its
-/// connections.
+/// connections, unless the user has turned verification off.
 #[derive(Debug, Default)]
 pub(super) struct Inspector {
     pub(super) seen: OnceLock<ServerCertificate>,
@@ -102,10 +102,6 @@ impl ServerCertVerifier for Inspector {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        let mut schemes =
-            rustls::crypto::ring::default_provider().signature_verification_algorithms.supported_schemes();
-        // Also accept P-521 signatures, because etcd's `--peer-auto-tls` generates P-521 keys.
-        schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
-        schemes
+        super::tls::algorithms::ALGORITHMS.supported_schemes()
     }
 }

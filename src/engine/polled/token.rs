@@ -28,7 +28,7 @@ impl BearerToken {
 
     /// Reads the file again, and returns whether it holds a new token.
     pub(in crate::engine) fn reload(&self) -> bool {
-        let Some(bytes) = self.file.as_ref().and_then(|file| secrets::read(file).ok()) else { return false };
+        let Some(bytes) = self.file.as_ref().and_then(|file| secrets::read_external(file).ok()) else { return false };
         let text = String::from_utf8_lossy(&bytes);
         EngineOptions::parse_token(&text)
             .is_some_and(|token| lock(&self.current).replace(token.to_owned()).as_deref() != Some(token))

@@ -79,6 +79,9 @@ fn identity(state: &State, theme: &Theme) -> Vec<StatusItem> {
             } else {
                 status_item(7, vec![span("ATTACHED", theme.style(Slot::Attached))])
             });
+            if state.session.attachment().is_unverified {
+                all.push(StatusItem { priority: EXPANDABLE, long: band(" TLS UNVERIFIED "), short: band(" UNVERIFIED ") });
+            }
         }
     }
     all.extend(mode(state, theme));

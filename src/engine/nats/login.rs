@@ -1,0 +1,108 @@
+//! Reads `.creds` files, NKey seeds and the contexts of the `nats` command, and signs logins.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use data_encoding::{BASE32_NOPAD, BASE64URL_NOPAD};
+use ring::signature::{Ed25519KeyPair, KeyPair as _};
+use serde_json::Value;
+
+use crate::engine::login::{ClientPort, ClientProfile, LoginFiles, Lookup, UserKey};
+use crate::util::input;
+
+pub(super) const FILES: LoginFiles = LoginFiles { key_variables: &["NATS_CREDS", "NATS_NKEY"], parse_key, profile };
+
+/// The first byte of a user's public key, which base32 shows as `U`.
+const USER_PREFIX: u8 = 20 << 3;
+
+/// The CRC-16/XMODEM that ends every key.
+fn checksum(bytes: &[u8]) -> [u8; 2] {
+    let shift = |crc: u16, _| if crc & 0x8000 == 0 { crc << 1 } else { (crc << 1) ^ 0x1021 };
+    bytes.iter().fold(0_u16, |crc, byte| (0..8).fold(crc ^ (u16::from(*byte) << 8), shift)).to_le_bytes()
+}
+
+/// Parses a `.creds` file, or a file with only a seed.
+fn parse_key(text: &str) -> Result<UserKey, &'static str> {
+    let line = |prefix: &str| text.lines().map(str::trim).find(|line| line.starts_with(prefix));
+    let encoded = line("SU").ok_or("has no user's seed, which starts with SU: pass a .creds or .nk file of a user")?;
+    let bytes = BASE32_NOPAD.decode(encoded.as_bytes()).unwrap_or_default();
+    let checked = bytes.split_last_chunk::<2>().filter(|(body, sum)| checksum(body) == **sum);
+    let seed = checked.and_then(|(body, _)| <[u8; 32]>::try_from(body.get(2..)?).ok());
+    Ok(UserKey { seed: seed.ok_or("has a damaged seed: copy the file again")?, jwt: line("eyJ").map(str::to_owned) })
+}
+
+/// Adds the user's identity and the signature of `nonce` to a `CONNECT` message.
+pub(super) fn sign(key: &UserKey, nonce: &str, connect: &mut Value) -> io::Result<()> {
+    // NATS reserves nonces that start with a brace, so that a server cannot get a document signed.
+    if nonce.starts_with('{') {
+        return Err(io::Error::other("the server sent an invalid login challenge"));
+    }
+    let pair = Ed25519KeyPair::from_seed_unchecked(&key.seed).map_err(|_| io::Error::other("the seed is invalid"))?;
+    connect["sig"] = BASE64URL_NOPAD.encode(pair.sign(nonce.as_bytes()).as_ref()).into();
+    if let Some(jwt) = &key.jwt {
+        connect["jwt"] = jwt.as_str().into();
+    } else {
+        let mut public = vec![USER_PREFIX];
+        public.extend_from_slice(pair.public_key().as_ref());
+        public.extend(checksum(&public));
+        connect["nkey"] = BASE32_NOPAD.encode(&public).into();
+    }
+    Ok(())
+}
+
+/// Splits a URL or an address into its login, if any, and its host.
+fn split_url(url: &str) -> (Option<&str>, &str) {
+    let rest = url.split_once("://").map_or(url, |(_, rest)| rest).trim().trim_end_matches('/');
+    let (login, address) = rest.rsplit_once('@').map_or((None, rest), |(login, address)| (Some(login), address));
+    let host = address.rsplit_once(':').filter(|_| !address.ends_with(']')).map_or(address, |(host, _)| host);
+    (login, if ["", "localhost"].contains(&host) { "127.0.0.1" } else { host })
+}
+
+/// Reads the context that `NATS_CONTEXT` names, or else the selected one. The selected context
+/// applies only if it shares a host with `addresses`, so that its secrets reach no other cluster.
+fn profile(variable: Lookup<'_>, addresses: &[String]) -> Result<ClientProfile, String> {
+    let home = PathBuf::from(variable("HOME").unwrap_or_else(|| "/".into()));
+    let directory = variable("XDG_CONFIG_HOME").map_or_else(|| home.join(".config"), PathBuf::from).join("nats");
+    let read = |path: &Path| input::read_text(path, input::CREDENTIALS).map_err(|error| error.to_string());
+    let named = variable("NATS_CONTEXT");
+    let selected = || Some(read(&directory.join("context.txt")).ok()?.trim().to_owned()).filter(|it| !it.is_empty());
+    let Some(name) = named.clone().or_else(selected) else { return Ok(ClientProfile::default()) };
+    let file = if name.contains('/') { PathBuf::from(&name) } else { directory.join(format!("context/{name}.json")) };
+    let title = format!("the nats context `{name}`");
+    let unused = |reason: String| ClientProfile {
+        port: ClientPort { unused: Some(reason), ..ClientPort::default() },
+        ..ClientProfile::default()
+    };
+    let context = match read(&file).and_then(|text| serde_json::from_str::<Value>(&text).map_err(|it| it.to_string())) {
+        Ok(context) => context,
+        Err(error) if named.is_some() => return Err(format!("NATS_CONTEXT: cannot read {}: {error}", file.display())),
+        Err(error) => return Ok(unused(format!("{title} cannot be read: {error}"))),
+    };
+    let text = |key: &str| context[key].as_str().filter(|it| !it.is_empty()).map(str::to_owned);
+    let path = |key: &str| text(key).map(|it| it.strip_prefix("~/").map_or_else(|| PathBuf::from(&it), |it| home.join(it)));
+    let urls = text("url").unwrap_or_default();
+    let is_ours = |url: &str| addresses.iter().any(|it| split_url(it).1.eq_ignore_ascii_case(split_url(url).1));
+    if named.is_none() && !urls.split(',').any(is_ours) {
+        return Ok(unused(format!("{title} is for other hosts: set NATS_CONTEXT to use it")));
+    }
+    let inline = urls.split(',').find_map(|url| split_url(url).0).map(|it| it.split_once(':').unwrap_or((it, "")));
+    let unsupported = [("nsc", "--creds"), ("user_jwt", "--creds"), ("socks_proxy", "--proxy")];
+    let unsupported = unsupported.into_iter().find(|(key, _)| text(key).is_some());
+    Ok(ClientProfile {
+        user: text("user").or_else(|| Some(inline?.0.to_owned())),
+        password: text("password").or_else(|| Some(inline?.1.to_owned())).filter(|it| !it.is_empty()),
+        token: text("token"),
+        creds: path("creds").or_else(|| path("nkey")),
+        ca: path("ca"),
+        cert: path("cert"),
+        key: path("key"),
+        port: ClientPort {
+            requires_tls: urls.starts_with("tls://") || text("ca").is_some() || text("cert").is_some(),
+            tls_first: context["tls_first"] == true,
+            inbox_prefix: text("inbox_prefix").filter(|it| !it.contains(char::is_whitespace)),
+            unused: unsupported.map(|(key, flag)| format!("`{key}` in {title} is not supported: pass {flag}")),
+            ..ClientPort::default()
+        },
+        name: title,
+    })
+}
