@@ -85,7 +85,13 @@ pub(crate) fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
         .into_keys()
         .collect();
     let is_production = arguments.production || target.cluster.production;
-    let attachment = Attachment { arguments: target.arguments(), is_production, is_unverified: spec.is_unverified, contexts, notice: None };
+    let attachment = Attachment {
+        arguments: target.arguments(),
+        is_production,
+        is_unverified: spec.is_unverified,
+        contexts,
+        notice: None,
+    };
     let show = FrontendArguments { attachment, ..arguments.show.clone() };
     let start =
         async { attach(spec.clone()).await.map_err(|error| explain_failure(error.into(), &target.cluster.endpoints)) };
@@ -147,7 +153,8 @@ impl AttachArguments {
                     spec = next_spec;
                     attachment = Attachment {
                         arguments: target.arguments(),
-                        is_production: target.cluster.production, is_unverified: spec.is_unverified,
+                        is_production: target.cluster.production,
+                        is_unverified: spec.is_unverified,
                         notice: None,
                         ..attachment
                     };

@@ -9,7 +9,11 @@ use crate::engine::login::ClientProfile;
 use crate::engine::{Credentials, EngineOptions, Scheme};
 
 /// Reads the saved settings of the engine's own client, if this session can have a use for them.
-pub(super) fn profile(cluster: &ClusterContext, scheme: Scheme, addresses: &[String]) -> Result<ClientProfile, TargetError> {
+pub(super) fn profile(
+    cluster: &ClusterContext,
+    scheme: Scheme,
+    addresses: &[String],
+) -> Result<ClientProfile, TargetError> {
     match scheme.engine.login_files.filter(|_| scheme.tls || cluster.access.is_some()) {
         Some(files) => (files.profile)(&variable, addresses).map_err(TargetError::Password),
         None => Ok(ClientProfile::default()),
@@ -35,7 +39,9 @@ pub(super) fn configure(
     let mut creds = cluster.creds.clone().or_else(|| from_variable.map(PathBuf::from));
     if creds.is_none() && options.credentials.is_none() && options.token.is_none() {
         match (variable(names.user).or(profile.user), variable(names.password).or(profile.password)) {
-            (Some(user), Some(password)) => options.credentials = Some(Credentials { user, password, password_file: None }),
+            (Some(user), Some(password)) => {
+                options.credentials = Some(Credentials { user, password, password_file: None })
+            }
             // The engine's client treats a user without a password as a token.
             (Some(token), None) => options.token = Some(token),
             (None, _) => (creds, options.token) = (profile.creds, profile.token),
@@ -43,7 +49,8 @@ pub(super) fn configure(
     }
     if let Some(path) = creds {
         let key = (files.parse_key)(&engine_args::read_secret_file("credentials", &path)?);
-        options.client_port.key = Some(key.map_err(|reason| TargetError::Password(format!("{} {reason}", path.display())))?);
+        options.client_port.key =
+            Some(key.map_err(|reason| TargetError::Password(format!("{} {reason}", path.display())))?);
     }
     Ok(options)
 }

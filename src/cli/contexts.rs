@@ -196,7 +196,7 @@ fn example(name: &str) -> Option<String> {
         "current" => "current = \"prod\"",
         "token_file" => "token_file = \"/home/ann/prod.token\"",
         "tls_ca" => "tls_ca = \"/home/ann/prod-ca.pem\"",
-"tls_skip_verify" => "tls_skip_verify = true",
+        "tls_skip_verify" => "tls_skip_verify = true",
         "metrics_port" => "metrics_port = 2381",
         "http_port" => "http_port = 2382",
         "election_timeout" => "election_timeout = \"1s\"",

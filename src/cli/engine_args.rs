@@ -12,8 +12,8 @@ use clap::{Args, ValueEnum};
 pub use super::addresses::parse_endpoints;
 use super::contexts::{ClusterContext, TargetError};
 use super::variables::variable;
-use crate::engine::local::{self, LocalSpec};
 use super::{client_port, engine_tls, stdio};
+use crate::engine::local::{self, LocalSpec};
 use crate::engine::{Credentials, ENGINES, EngineDescriptor, EngineOptions, LocalLauncher, Preset, Scheme};
 use crate::model::values;
 use crate::session::{Guard, Session};
@@ -146,7 +146,7 @@ pub(super) fn flags(cluster: &ClusterContext) -> Vec<(&'static str, Option<Strin
         ("--tls-key", path(&cluster.tls_key)),
         ("--tls-server-name", cluster.tls_server_name.clone()),
         ("--group", cluster.group.clone()),
-("--creds", path(&cluster.creds)),
+        ("--creds", path(&cluster.creds)),
         ("--user", cluster.user.clone()),
         ("--password-file", path(&cluster.password_file)),
         ("--metrics-port", cluster.metrics_port.map(|port| port.to_string())),
@@ -155,7 +155,9 @@ pub(super) fn flags(cluster: &ClusterContext) -> Vec<(&'static str, Option<Strin
         ("--election-timeout", cluster.election_timeout.clone()),
     ];
     let set = valued.into_iter().filter(|(_, value)| value.is_some());
-    set.chain(cluster.tls_skip_verify.then_some(("--tls-skip-verify", None))).chain(cluster.no_discover.then_some(("--no-discover", None))).collect()
+    set.chain(cluster.tls_skip_verify.then_some(("--tls-skip-verify", None)))
+        .chain(cluster.no_discover.then_some(("--no-discover", None)))
+        .collect()
 }
 
 /// Refuses a setting that the engine would ignore.
@@ -179,7 +181,8 @@ pub(super) fn check_flags(
 
 /// Reads a file with a secret, and warns if other users have access to it.
 pub(super) fn read_secret_file(kind: &str, path: &Path) -> Result<String, TargetError> {
-    let bytes = secrets::read_external(path).map_err(|error| TargetError::Password(format!("cannot read {}: {error}", path.display())))?;
+    let bytes = secrets::read_external(path)
+        .map_err(|error| TargetError::Password(format!("cannot read {}: {error}", path.display())))?;
     if let Some(warning) = secrets::warning(kind, path) {
         stdio::warn(&warning);
     }
@@ -234,7 +237,7 @@ fn credentials(
         (None, Some(both)) => match both.split_once(':').filter(|_| password.is_none()) {
             Some((user, inline)) => (user.to_owned(), Some(inline.to_owned())),
             // `client_port` finds the password in a profile, or uses the name as a token.
-None if password.is_none() && engine.login_files.is_some() => return Ok(None),
+            None if password.is_none() && engine.login_files.is_some() => return Ok(None),
             None => (both, None),
         },
         (None, None) if cluster.password_file.is_some() => {
@@ -251,8 +254,8 @@ pub fn options(cluster: &ClusterContext, scheme: Scheme, addresses: Vec<String>)
     let timeout = cluster.election_timeout.as_deref().map(election_timeout).transpose();
     let (token, token_file) = token(cluster, scheme.engine)?;
     let preset = detect_preset(cluster);
-let profile = client_port::profile(cluster, scheme, &addresses)?;
-let options = EngineOptions {
+    let profile = client_port::profile(cluster, scheme, &addresses)?;
+    let options = EngineOptions {
         fallback_addresses: preset
             .filter(|_| !cluster.no_discover)
             .map(|preset| (preset.fallback_addresses)())
@@ -271,8 +274,8 @@ let options = EngineOptions {
         no_discover: cluster.no_discover,
         key_prefix: cluster.key_prefix.clone().unwrap_or_default(),
         ..EngineOptions::default()
-};
-client_port::configure(cluster, scheme, profile, options)
+    };
+    client_port::configure(cluster, scheme, profile, options)
 }
 
 /// An engine that `--engine` can start.

@@ -37,7 +37,8 @@ fn skipped_by(cluster: &ClusterContext, names: &ClientVariables) -> Result<Optio
 
 /// Loads the system's CAs. As in Go, the two variables replace them only if both are set.
 fn system_trust() -> Trust {
-    let set: Vec<_> = ["SSL_CERT_FILE", "SSL_CERT_DIR"].into_iter().filter_map(|it| Some((it, variable(it)?))).collect();
+    let set: Vec<_> =
+        ["SSL_CERT_FILE", "SSL_CERT_DIR"].into_iter().filter_map(|it| Some((it, variable(it)?))).collect();
     let names: Vec<_> = set.iter().map(|(name, _)| *name).collect();
     let mut trust = Trust::new((!names.is_empty()).then(|| names.join(" or ")));
     let bundle = SYSTEM_CAS.into_iter().find(|file| set.len() < 2 && Path::new(file).is_file());
@@ -75,14 +76,19 @@ pub(super) const fn is_configured(cluster: &ClusterContext) -> bool {
 }
 
 /// Reads the certificates and the key, and warns about unsafe settings.
-pub(super) fn load(cluster: &ClusterContext, names: &ClientVariables, profile: &ClientProfile) -> anyhow::Result<ClientTls> {
+pub(super) fn load(
+    cluster: &ClusterContext,
+    names: &ClientVariables,
+    profile: &ClientProfile,
+) -> anyhow::Result<ClientTls> {
     let file = |set: &Option<PathBuf>, name, saved: &Option<PathBuf>| {
         set.clone().or_else(|| variable(name).map(PathBuf::from)).or_else(|| saved.clone())
     };
     let cert = file(&cluster.tls_cert, names.cert, &profile.cert);
     let key = file(&cluster.tls_key, names.key, &profile.key);
     if cert.is_some() != key.is_some() {
-        let message = format!("--tls-cert and --tls-key must be used together, as must {} and {}", names.cert, names.key);
+        let message =
+            format!("--tls-cert and --tls-key must be used together, as must {} and {}", names.cert, names.key);
         return Err(TargetError::Setting(message).into());
     }
     let trust = if let Some(source) = skipped_by(cluster, names)? {
@@ -100,7 +106,11 @@ pub(super) fn load(cluster: &ClusterContext, names: &ClientVariables, profile: &
 }
 
 /// Returns the TLS settings for the endpoints, or `None` if their scheme has no TLS.
-pub(super) fn for_endpoints(cluster: &ClusterContext, scheme: Scheme, profile: &ClientProfile) -> anyhow::Result<Option<ClientTls>> {
+pub(super) fn for_endpoints(
+    cluster: &ClusterContext,
+    scheme: Scheme,
+    profile: &ClientProfile,
+) -> anyhow::Result<Option<ClientTls>> {
     if !scheme.tls && is_configured(cluster) && scheme.engine.login_files.is_none() {
         let secure = Scheme { tls: true, ..scheme };
         return Err(TargetError::Setting(format!("{scheme} does not use certificates: write {secure}")).into());

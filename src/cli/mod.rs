@@ -5,13 +5,13 @@
 mod addresses;
 pub mod attach;
 pub mod certs;
+mod client_port;
 pub mod config;
 pub mod contexts;
 pub mod core;
 pub mod drill;
 pub mod engine_args;
 mod engine_tls;
-mod client_port;
 pub mod errors;
 pub mod exit;
 pub mod export;

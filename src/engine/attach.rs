@@ -112,7 +112,8 @@ impl AttachSpec {
     #[must_use]
     pub fn new(net: Arc<dyn Net>, addresses: Vec<String>) -> Self {
         Self {
-            engine: None, is_unverified: false,
+            engine: None,
+            is_unverified: false,
             net,
             route: Dialer::Direct,
             addresses,

@@ -15,7 +15,8 @@ use crate::session::groups::SurveyGroups;
 use crate::session::member::Dial;
 
 /// The connection flags that every engine accepts.
-const COMMON_FLAGS: [&str; 6] = ["--tls-cert", "--tls-key", "--tls-server-name", "--tls-skip-verify", "--election-timeout", "--no-discover"];
+const COMMON_FLAGS: [&str; 6] =
+    ["--tls-cert", "--tls-key", "--tls-server-name", "--tls-skip-verify", "--election-timeout", "--no-discover"];
 
 type NewGroupReader = fn(&EngineOptions) -> Box<dyn SurveyGroups>;
 
@@ -116,7 +117,7 @@ impl EngineDescriptor {
     pub fn attach_spec(&self, options: EngineOptions) -> AttachSpec {
         let defaults = AttachSpec::through(options.dialer.clone(), options.addresses.clone());
         AttachSpec {
-is_unverified: options.tls.iter().chain(&options.client_port.tls).any(|tls| tls.is_unverified),
+            is_unverified: options.tls.iter().chain(&options.client_port.tls).any(|tls| tls.is_unverified),
             access: options.access.unwrap_or(Access::Viewer),
             fallback_addresses: options.fallback_addresses.clone(),
             engine: Some(self.configure(options)),

@@ -39,7 +39,10 @@ pub struct ClientVariables {
 impl ClientVariables {
     pub(super) const NONE: Self = Self {
         endpoints: "",
-        ca: "", ca_pem: "", ca_directory: "", skip_verify: ("", true),
+        ca: "",
+        ca_pem: "",
+        ca_directory: "",
+        skip_verify: ("", true),
         cert: "",
         key: "",
         user: "",
@@ -71,10 +74,12 @@ impl ClientVariables {
         let scheme = if options.tls.is_some() { "https" } else { "http" };
         let mut words = vec![format!("{}={scheme}://{address}", self.endpoints)];
         if let Some(tls) = &options.tls {
-let ca = if tls.files[0].as_ref().is_some_and(|path| path.is_dir()) { self.ca_directory } else { self.ca };
-let files = [ca, self.cert, self.key].into_iter().zip(&tls.files);
-words.extend(files.filter_map(|(name, file)| Some(format!("{name}={}", absolute_shell_path(file.as_ref()?)))));
-words.extend(tls.is_unverified.then(|| format!("{}={}", self.skip_verify.0, self.skip_verify.1)));
+            let ca = if tls.files[0].as_ref().is_some_and(|path| path.is_dir()) { self.ca_directory } else { self.ca };
+            let files = [ca, self.cert, self.key].into_iter().zip(&tls.files);
+            words.extend(
+                files.filter_map(|(name, file)| Some(format!("{name}={}", absolute_shell_path(file.as_ref()?)))),
+            );
+            words.extend(tls.is_unverified.then(|| format!("{}={}", self.skip_verify.0, self.skip_verify.1)));
             words.extend(tls.server_name.iter().map(|name| format!("{}={}", self.server_name, shell_word(name))));
         }
         options.dialer.client_command(

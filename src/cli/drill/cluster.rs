@@ -165,7 +165,7 @@ fn variables(cluster: &ClusterContext, context: Option<String>, is_attached: boo
             (names.ca, path(&cluster.tls_ca)),
             (names.cert, path(&cluster.tls_cert)),
             (names.key, path(&cluster.tls_key)),
-(names.skip_verify.0, cluster.tls_skip_verify.then(|| names.skip_verify.1.to_string())),
+            (names.skip_verify.0, cluster.tls_skip_verify.then(|| names.skip_verify.1.to_string())),
             (names.user, None),
             (names.password, None),
         ];

@@ -31,7 +31,9 @@ const CONSUL: Product = Product {
     peers_file: "raft/peers.json",
     variables: ClientVariables {
         endpoints: "CONSUL_HTTP_ADDR",
-        ca: "CONSUL_CACERT",ca_directory: "CONSUL_CAPATH", skip_verify: ("CONSUL_HTTP_SSL_VERIFY", false),
+        ca: "CONSUL_CACERT",
+        ca_directory: "CONSUL_CAPATH",
+        skip_verify: ("CONSUL_HTTP_SSL_VERIFY", false),
         cert: "CONSUL_CLIENT_CERT",
         key: "CONSUL_CLIENT_KEY",
         server_name: "CONSUL_TLS_SERVER_NAME",

@@ -73,7 +73,9 @@ pub(super) fn etcdctl(options: &EngineOptions, address: &str, arguments: &str) -
         // appears neither in the printed command nor in the process list.
         let from_file = |file: &Path| format!("{}=\"$(head -n 1 {})\"", VARIABLES.password, absolute_shell_path(file));
         variables.extend(login.password_file.as_deref().map(from_file));
-        if std::env::var(VARIABLES.user) != Ok(format!("{}:{}", login.user, login.password)) || login.password_file.is_some() {
+        if std::env::var(VARIABLES.user) != Ok(format!("{}:{}", login.user, login.password))
+            || login.password_file.is_some()
+        {
             settings.push(("--user", VARIABLES.user, shell_word(&login.user)));
         }
     }

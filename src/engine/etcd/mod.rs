@@ -54,7 +54,8 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
 
 const VARIABLES: ClientVariables = ClientVariables {
     endpoints: "ETCDCTL_ENDPOINTS",
-    ca: "ETCDCTL_CACERT",skip_verify: ("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", true),
+    ca: "ETCDCTL_CACERT",
+    skip_verify: ("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", true),
     cert: "ETCDCTL_CERT",
     key: "ETCDCTL_KEY",
     user: "ETCDCTL_USER",

@@ -37,7 +37,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// the server's pings while idle.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
-const NO_GREETING: &str = "the login timed out; if the server has `handshake_first`, use a nats context with `tls_first`";
+const NO_GREETING: &str =
+    "the login timed out; if the server has `handshake_first`, use a nats context with `tls_first`";
 
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(12);
 /// The JetStream error code for a subject that has no messages.
@@ -81,9 +82,10 @@ impl Api {
             .client_port;
         let address = format!("{}:{port}", address::host(&self.address));
         options.dialer.prepare(&[&address]).await;
-        let opened =
-            timeout(REQUEST_TIMEOUT, Connection::open(options, &address)).await.unwrap_or_else(|_| Err(std::io::Error::other(NO_GREETING)));
-let unused = options.client_port.unused.as_ref().map(|it| format!("; {it}")).unwrap_or_default();
+        let opened = timeout(REQUEST_TIMEOUT, Connection::open(options, &address))
+            .await
+            .unwrap_or_else(|_| Err(std::io::Error::other(NO_GREETING)));
+        let unused = options.client_port.unused.as_ref().map(|it| format!("; {it}")).unwrap_or_default();
         opened.map_err(|error| failed(false, format!("{address}: {error}{unused}")))
     }
 

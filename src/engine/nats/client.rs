@@ -27,7 +27,8 @@ impl Connection {
         let mut this = Self {
             wire: BufReader::new(options.dialer.connect(address).await?),
             inbox: format!("{}.{:x}", options.client_port.inbox_prefix.as_deref().unwrap_or("_INBOX"), random::id()),
-            requests: 0, rejection: None,
+            requests: 0,
+            rejection: None,
         };
         let port = &options.client_port;
         if port.tls_first {
@@ -48,7 +49,9 @@ impl Connection {
         }
         this.send(format!("CONNECT {connect}\r\nSUB {}.* 1\r\nPING\r\n", this.inbox).as_bytes()).await?;
         let rejection = this.rejection;
-        let explain = |error: io::Error| rejection.filter(|_| error.kind() != io::ErrorKind::Other).map_or(error, io::Error::other);
+        let explain = |error: io::Error| {
+            rejection.filter(|_| error.kind() != io::ErrorKind::Other).map_or(error, io::Error::other)
+        };
         while this.line().await.map_err(explain)? != "PONG" {}
         Ok(this)
     }

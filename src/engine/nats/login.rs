@@ -79,7 +79,8 @@ fn profile(variable: Lookup<'_>, addresses: &[String]) -> Result<ClientProfile, 
         Err(error) => return Ok(unused(format!("{title} cannot be read: {error}"))),
     };
     let text = |key: &str| context[key].as_str().filter(|it| !it.is_empty()).map(str::to_owned);
-    let path = |key: &str| text(key).map(|it| it.strip_prefix("~/").map_or_else(|| PathBuf::from(&it), |it| home.join(it)));
+    let path =
+        |key: &str| text(key).map(|it| it.strip_prefix("~/").map_or_else(|| PathBuf::from(&it), |it| home.join(it)));
     let urls = text("url").unwrap_or_default();
     let is_ours = |url: &str| addresses.iter().any(|it| split_url(it).1.eq_ignore_ascii_case(split_url(url).1));
     if named.is_none() && !urls.split(',').any(is_ours) {
@@ -105,4 +106,34 @@ fn profile(variable: Lookup<'_>, addresses: &[String]) -> Result<ClientProfile, 
         },
         name: title,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The bytes 0 to 31. The expected values are from Python's `cryptography`.
+    const SEED: &str = "SUAAAAICAMCAKBQHBAEQUCYMBUHA6EARCIJRIFIWC4MBSGQ3DQOR4H776Y";
+
+    #[test]
+    fn seed_signs_the_nonce_and_damage_is_detected() {
+        let mut connect = Value::Null;
+        sign(&parse_key(SEED).unwrap(), "nonce", &mut connect).unwrap();
+        assert_eq!(connect["nkey"], "UAB2CB576PHBBPQ5ODORRZ2LYCMWPZGWGCN2KDK7DXOIMZASKUY3RLKK");
+        assert!(connect["sig"].as_str().unwrap().starts_with("-HTq4d6DDHVNb8MsTRAZtSIa0vXA_yuZ"));
+        assert_eq!(parse_key(&format!("---\r\neyJ.a.b\r\n---\r\n{SEED}\r\n")).unwrap().jwt.unwrap(), "eyJ.a.b");
+        assert!(parse_key(&SEED.replace('K', "L")).is_err());
+    }
+
+    #[test]
+    fn selected_context_applies_only_to_its_hosts() {
+        let home = tempfile::tempdir().unwrap();
+        let directory = home.path().join(".config/nats");
+        std::fs::create_dir_all(directory.join("context")).unwrap();
+        std::fs::write(directory.join("context.txt"), "prod\n").unwrap();
+        std::fs::write(directory.join("context/prod.json"), r#"{"url": "nats://a:4222,b", "creds": "~/c"}"#).unwrap();
+        let variable = |name: &str| (name == "HOME").then(|| home.path().display().to_string());
+        assert_eq!(profile(&variable, &["b:8222".into()]).unwrap().creds, Some(home.path().join("c")));
+        assert_eq!(profile(&variable, &["c:8222".into()]).unwrap().creds, None);
+    }
 }

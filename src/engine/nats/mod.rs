@@ -28,7 +28,7 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
     advice: procedures,
     variables: VARIABLES,
     flags: &["--user", "--password-file", "--creds", "--group"],
-login_files: Some(login::FILES),
+    login_files: Some(login::FILES),
     watching_needs_token: false,
     groups: Some(|options| Box::new(groups::Survey::new(options))),
     launcher: Some(LocalLauncher { server: &local::NatsServer, noun: "NATS servers" }),

@@ -242,10 +242,11 @@ impl Monitor {
         for (account, stream) in
             jsz.parts.iter().flat_map(|account| account.parts.iter().map(move |stream| (account, stream)))
         {
-            let has_own_name = !account.name.is_empty() && jsz.parts.iter().filter(|it| it.name == account.name).count() == 1;
+            let has_own_name =
+                !account.name.is_empty() && jsz.parts.iter().filter(|it| it.name == account.name).count() == 1;
             let group = |of: &Detail, consumer| Group {
                 account: account.id.clone(),
-account_name: if has_own_name { &account.name } else { &account.id }.clone(),
+                account_name: if has_own_name { &account.name } else { &account.id }.clone(),
                 stream: stream.name.clone(),
                 consumer,
                 raft_name: of.raft_group.clone(),

@@ -53,7 +53,9 @@ impl Cluster {
         let mut followed = lock(&self.group);
         let matches = |group: &&Group| match &*followed {
             Some(followed) => group.unique_name() == followed.unique_name(),
-            None => [&group.name(), &group.unique_name(), &group.short_name(), &group.raft_name].iter().any(|name| *name == wanted),
+            None => [&group.name(), &group.unique_name(), &group.short_name(), &group.raft_name]
+                .iter()
+                .any(|name| *name == wanted),
         };
         let mut found: Vec<_> = lists.iter().flatten().flatten().filter(matches).collect();
         if found.iter().any(|group| group.name() == wanted) {

@@ -60,7 +60,9 @@ const NOMAD: Product = Product {
     peers_file: "server/raft/peers.json",
     variables: ClientVariables {
         endpoints: "NOMAD_ADDR",
-        ca: "NOMAD_CACERT",ca_directory: "NOMAD_CAPATH", skip_verify: ("NOMAD_SKIP_VERIFY", true),
+        ca: "NOMAD_CACERT",
+        ca_directory: "NOMAD_CAPATH",
+        skip_verify: ("NOMAD_SKIP_VERIFY", true),
         cert: "NOMAD_CLIENT_CERT",
         key: "NOMAD_CLIENT_KEY",
         server_name: "NOMAD_TLS_SERVER_NAME",

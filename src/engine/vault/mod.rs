@@ -40,7 +40,10 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
 
 const VARIABLES: ClientVariables = ClientVariables {
     endpoints: "VAULT_ADDR",
-    ca: "VAULT_CACERT",ca_pem: "VAULT_CACERT_BYTES", ca_directory: "VAULT_CAPATH", skip_verify: ("VAULT_SKIP_VERIFY", true),
+    ca: "VAULT_CACERT",
+    ca_pem: "VAULT_CACERT_BYTES",
+    ca_directory: "VAULT_CAPATH",
+    skip_verify: ("VAULT_SKIP_VERIFY", true),
     cert: "VAULT_CLIENT_CERT",
     key: "VAULT_CLIENT_KEY",
     server_name: "VAULT_TLS_SERVER_NAME",

@@ -80,7 +80,11 @@ fn identity(state: &State, theme: &Theme) -> Vec<StatusItem> {
                 status_item(7, vec![span("ATTACHED", theme.style(Slot::Attached))])
             });
             if state.session.attachment().is_unverified {
-                all.push(StatusItem { priority: EXPANDABLE, long: band(" TLS UNVERIFIED "), short: band(" UNVERIFIED ") });
+                all.push(StatusItem {
+                    priority: EXPANDABLE,
+                    long: band(" TLS UNVERIFIED "),
+                    short: band(" UNVERIFIED "),
+                });
             }
         }
     }

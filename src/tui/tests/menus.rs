@@ -145,6 +145,14 @@ fn header_marks_production_and_faults_page_lists_every_fault() {
 }
 
 #[test]
+fn header_shows_that_certificates_are_not_verified() {
+    let mut screen = Screen::new(80, 24, views::drill());
+    assert!(!screen.shows(&["UNVERIFIED"]));
+    screen.state.session.attachment_mut().is_unverified = true;
+    assert!(screen.shows(&["UNVERIFIED"]), "{}", screen.text());
+}
+
+#[test]
 fn menus_completion_and_search_match_snapshots() {
     for (name, script) in
         [("menu_node", "2x"), ("menu_go", "g"), ("completion", ":crash <tab><tab><tab>"), ("search", "gs/leader")]

@@ -139,7 +139,9 @@ pub(super) fn certificate(
         }
         E::NotValidForName | E::NotValidForNameContext { .. } => wrong_name(leaf, host),
         E::Expired | E::ExpiredContext { .. } => format!("{which} has expired: renew it on the server"),
-        E::NotValidYet | E::NotValidYetContext { .. } => format!("{which} is not valid yet: check this machine's clock"),
+        E::NotValidYet | E::NotValidYetContext { .. } => {
+            format!("{which} is not valid yet: check this machine's clock")
+        }
         E::InvalidPurpose | E::InvalidPurposeContext { .. } => {
             "its certificate does not allow server authentication: reissue it with extendedKeyUsage = serverAuth".into()
         }
@@ -151,7 +153,9 @@ pub(super) fn certificate(
         }
         // The second error means that a trusted CA has the issuer's name but another type of key.
         E::BadSignature | E::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => untrusted(),
-        E::UnsupportedSignatureAlgorithmContext { .. } => format!("its CA's signature algorithm is not supported: {PIN}"),
+        E::UnsupportedSignatureAlgorithmContext { .. } => {
+            format!("its CA's signature algorithm is not supported: {PIN}")
+        }
         _ => format!(
             "its certificate has an unsupported extension or breaks a constraint of its CA: check it with `openssl verify`, or {SKIP}"
         ),

@@ -20,7 +20,12 @@ fn identity(name: &str) -> CertifiedKey {
     (*load_identity(&file(name), &file(name)).unwrap()).clone()
 }
 
-async fn handshake(trust: Option<Trust>, server: CertifiedKey, host: &str, version: &'static SupportedProtocolVersion) -> String {
+async fn handshake(
+    trust: Option<Trust>,
+    server: CertifiedKey,
+    host: &str,
+    version: &'static SupportedProtocolVersion,
+) -> String {
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_protocol_versions(&[version])
         .unwrap()
@@ -74,7 +79,9 @@ fn pinned_certificate_is_valid_only_between_its_dates() {
 
 #[test]
 fn unusable_client_key_is_explained() {
-    for (cert, key, expected) in [("ca-rsa1024", "ca-rsa1024", "RSA with 1024 bits"), ("p521", "ca-p521", "another certificate")] {
+    for (cert, key, expected) in
+        [("ca-rsa1024", "ca-rsa1024", "RSA with 1024 bits"), ("p521", "ca-p521", "another certificate")]
+    {
         let error = load_identity(&file(cert), &file(key)).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     }

@@ -53,15 +53,21 @@ impl Trust {
     /// Adds the certificates in a file, or in all files below a directory.
     pub(crate) fn add_path(&mut self, path: &Path) -> Result<(), TlsError> {
         let unreadable = |source| TlsError::Read { path: path.to_owned(), source };
-        let found =
-            if path.is_dir() { read_directory(path, DEPTH_MAX).map_err(unreadable) } else { tls::read_certificates(path) };
+        let found = if path.is_dir() {
+            read_directory(path, DEPTH_MAX).map_err(unreadable)
+        } else {
+            tls::read_certificates(path)
+        };
         self.add(path, found?)
     }
 
     fn add(&mut self, path: &Path, found: Vec<CertificateDer<'static>>) -> Result<(), TlsError> {
         let (added, _) = self.roots.add_parsable_certificates(found.iter().cloned());
         if added == 0 {
-            return Err(TlsError::Defective { cert: path.to_owned(), reason: "has no valid certificate in PEM format" });
+            return Err(TlsError::Defective {
+                cert: path.to_owned(),
+                reason: "has no valid certificate in PEM format",
+            });
         }
         self.certificates.extend(found);
         Ok(())
