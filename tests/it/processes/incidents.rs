@@ -274,11 +274,11 @@ incidents! {
     }
     leader_isolated_is_diagnosed(5, incident) {
         incident.cut("L", "ABCD");
-        incident.expect("writes", WARNING, &["{L} is running but cut off", "firewall between {L} and"]);
+        incident.expect("writes", WARNING, &["{L} is running but cut off", "firewall of {L}"]);
     }
     leader_receiving_no_packets_is_diagnosed(5, incident) {
         incident.drop("ABCD", "L");
-        incident.expect("writes", WARNING, &["{L} is running but cut off", "firewall between {L} and"]);
+        incident.expect("writes", WARNING, &["{L} is running but cut off", "firewall of {L}"]);
     }
     split_in_two_and_three_is_diagnosed(5, incident) {
         incident.cut("LA", "BCD");
