@@ -39,7 +39,7 @@ fn dashboard_injects_faults_and_members_exit_with_console() {
         ("sSET city Oslo\r", "Oslo: stored (term"),
         ("1c", "n1 ✗ DOWN"),
         ("r", "n1 is running"),
-        ("i", "candidate"),
+        ("i", "pre-vote"),
         ("H", "1 more node may fail"),
         ("RLIST\r", "(read from"),
         ("P", "n1 ‖ PAUSED"),

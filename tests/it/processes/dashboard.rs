@@ -89,7 +89,7 @@ fn dashboard_heals_remote_faults_on_quit() {
     terminal.until_shown(&format!("isolate n{follower}"));
     terminal.until_shown("1 fault");
     terminal.press("H");
-    terminal.until_shown("no faults");
+    terminal.until("the fault to end", |screen| screen.contains("writes work") && !screen.contains("1 fault"));
     terminal.press(":delay n1>n2 20ms\r");
     terminal.until_shown("1 fault: delay n1>n2 20ms");
     let mut other = Terminal::start(120, 40, &["attach", &nodes.address(2), "--token-file", &nodes.token("viewer")]);
@@ -106,7 +106,7 @@ fn dashboard_heals_remote_faults_on_quit() {
     terminal.press("\r");
     assert!(terminal.wait().success());
     assert_restored(&terminal);
-    other.until_shown("no faults");
+    other.until("the fault to end", |screen| screen.contains("writes work") && !screen.contains("1 fault"));
     other.press("q");
     assert!(other.wait().success());
     assert_restored(&other);
