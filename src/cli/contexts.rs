@@ -202,7 +202,7 @@ fn example(name: &str) -> Option<String> {
         "election_timeout" => "election_timeout = \"1s\"",
         "no_discover" => "no_discover = true",
         "proxy" => "proxy = \"socks5://127.0.0.1:1080\"",
-        "kube" => "kube = \"kube-system/component=etcd\"",
+        "kube" => "kube = \"prod/app=db\"",
         "access" => "access = \"operator\"",
         "name" => "name = \"ann\"",
         "key_prefix" => "key_prefix = \"/raft-tui/\"",
