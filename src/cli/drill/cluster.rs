@@ -152,8 +152,8 @@ fn variables(cluster: &ClusterContext, context: Option<String>, is_attached: boo
         ("RAFT_TUI_TOKEN_FILE", path(&cluster.token_file)),
         ("RAFT_TUI_TLS_CA", path(&cluster.tls_ca)),
     ];
-all.extend(crate::cli::route::variables(cluster));
-if let Ok(Some((scheme, addresses))) = parse_endpoints(&crate::cli::route::endpoints(cluster))
+    all.extend(crate::cli::route::variables(cluster));
+    if let Ok(Some((scheme, addresses))) = parse_endpoints(&crate::cli::route::endpoints(cluster))
         && scheme.engine.supports_hook_drills
     {
         let urls: Vec<_> = addresses

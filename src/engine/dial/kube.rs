@@ -78,8 +78,8 @@ pub struct Kube {
     refresher: Once,
     /// The forward for each pod name and port.
     forwards: Mutex<BTreeMap<(String, u16), Arc<Forward>>>,
-    /// The name that each host's certificate was last valid for.
-    verified_names: Mutex<BTreeMap<String, String>>,
+    /// The name that each host's certificate lists, if that is not the host itself.
+    listed_names: Mutex<BTreeMap<String, String>>,
 }
 
 impl Kube {
@@ -102,7 +102,7 @@ impl Kube {
             is_list_stale: AtomicBool::new(false),
             refresher: Once::new(),
             forwards: Mutex::default(),
-            verified_names: Mutex::default(),
+            listed_names: Mutex::default(),
         });
         *last = Arc::downgrade(&kube);
         Ok(kube)
@@ -155,7 +155,7 @@ impl Kube {
     }
 
     pub(super) fn server_name(&self, address: &str) -> Option<String> {
-        lock(&self.verified_names).get(bare_host(address)).cloned()
+        lock(&self.listed_names).get(bare_host(address)).cloned()
     }
 
     /// Returns all names for which the certificate of the pod at `address` may be issued.
@@ -164,7 +164,7 @@ impl Kube {
     }
 
     pub fn set_server_name(&self, address: &str, name: String) {
-        lock(&self.verified_names).insert(bare_host(address).to_owned(), name);
+        lock(&self.listed_names).insert(bare_host(address).to_owned(), name);
     }
 
     /// Returns the forward to `address`, and starts it if necessary.

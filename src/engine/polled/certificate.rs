@@ -64,6 +64,17 @@ impl CertificateStatus {
 #[derive(Debug, Default)]
 pub(super) struct Inspector {
     pub(super) seen: OnceLock<ServerCertificate>,
+    der: OnceLock<CertificateDer<'static>>,
+}
+
+impl Inspector {
+    /// Whether the recorded certificate lists `host`.
+    pub(super) fn lists(&self, host: &str) -> bool {
+        let certificate = self.der.get().and_then(|der| ParsedCertificate::try_from(der).ok());
+        certificate
+            .zip(ServerName::try_from(host).ok())
+            .is_some_and(|(certificate, name)| verify_server_name(&certificate, &name).is_ok())
+    }
 }
 
 impl ServerCertVerifier for Inspector {
@@ -75,6 +86,7 @@ impl ServerCertVerifier for Inspector {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        self.der.get_or_init(|| certificate.clone().into_owned());
         let lists_host =
             !ParsedCertificate::try_from(certificate).is_ok_and(|parsed| verify_server_name(&parsed, name).is_err());
         if let Some(certificate) = ServerCertificate::parse(certificate, lists_host) {

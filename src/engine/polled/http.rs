@@ -268,7 +268,7 @@ impl Channel {
             let certificate = handshake
                 .await
                 .ok()
-                .flatten()
+                .and_then(|inspector| inspector?.seen.get().copied())
                 .ok_or_else(|| SourceError::new(ConnectFailure::NoAnswer, "it sent no certificate"))?;
             Ok(Reply { certificate: Some(certificate.status()), ..Reply::default() })
         });
@@ -347,19 +347,20 @@ impl Channel {
     /// Performs the TLS handshake. A pod has several names, and its certificate may list any of them.
     async fn secure(&self, tls: &ClientTls, wire: Wire, protocol: &[u8]) -> Result<tls::Secured, SourceError> {
         let Self { address, dialer, .. } = self;
-        let error = match tls.connect(wire, &dialer.server_name(address), protocol).await {
-            Err(error) if error.failure == ConnectFailure::Tls && tls.server_name.is_none() => error,
-            result => return result,
-        };
-        let Some(kube) = dialer.kube() else { return Err(error) };
-        for name in kube.server_names(address) {
-            let Ok(wire) = dialer.connect(address).await else { break };
-            if let Ok(secured) = tls.connect(wire, &name, protocol).await {
-                kube.set_server_name(address, name);
-                return Ok(secured);
-            }
+        let tried = dialer.server_name(address);
+        let result = tls.connect(wire, &tried, protocol).await;
+        if result.as_ref().is_err_and(|error| error.failure == ConnectFailure::Tls)
+            && tls.server_name.is_none()
+            && let Some(kube) = dialer.kube()
+            && let Ok(wire) = dialer.connect(address).await
+            && let Some(inspector) = tls::inspect(wire, &tried, Some(tls)).await.filter(|it| !it.lists(&tried))
+            && let Some(name) = kube.server_names(address).into_iter().find(|name| inspector.lists(name))
+            && let Ok(wire) = dialer.connect(address).await
+        {
+            kube.set_server_name(address, name.clone());
+            return tls.connect(wire, &name, protocol).await;
         }
-        Err(error)
+        result
     }
 
     async fn connect(

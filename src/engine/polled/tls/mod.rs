@@ -125,14 +125,14 @@ impl ClientTls {
 
 /// Performs a TLS handshake only to read the server's certificate. The client certificate in `own`
 /// is offered, so that the server does not log a rejected connection.
-pub(super) async fn inspect(wire: Wire, host: &str, own: Option<&ClientTls>) -> Option<ServerCertificate> {
+pub(super) async fn inspect(wire: Wire, host: &str, own: Option<&ClientTls>) -> Option<Arc<Inspector>> {
     let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).ok()?;
     let inspector = Arc::new(Inspector::default());
     let offer = Offer { certificate: own.and_then(|tls| tls.certificate.clone()), was_asked: AtomicBool::new(false) };
     let mut config = client_config(Arc::clone(&inspector) as _);
     config.client_auth_cert_resolver = Arc::new(offer);
     drop(TlsConnector::from(Arc::new(config)).connect(name, wire).await);
-    inspector.seen.get().copied()
+    Some(inspector)
 }
 
 fn client_config(verifier: Arc<dyn ServerCertVerifier>) -> ClientConfig {
