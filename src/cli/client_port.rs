@@ -40,7 +40,7 @@ pub(super) fn configure(
     if creds.is_none() && options.credentials.is_none() && options.token.is_none() {
         match (variable(names.user).or(profile.user), variable(names.password).or(profile.password)) {
             (Some(user), Some(password)) => {
-                options.credentials = Some(Credentials { user, password, password_file: None })
+                options.credentials = Some(Credentials { user, password, password_file: None });
             }
             // The engine's client treats a user without a password as a token.
             (Some(token), None) => options.token = Some(token),

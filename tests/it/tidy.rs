@@ -77,7 +77,7 @@ const CRATE_USERS: &[(&str, &[&str])] = &[
     ("rustls", &["transport/tls.rs", "engine/polled/certificate.rs", "engine/polled/tls/"]),
     ("x509_parser", &["transport/certificate.rs", "engine/polled/tls/"]),
     ("toml_edit", &["cli/toml_file.rs"]),
-    ("tokio_rustls", &["transport/tls.rs", "engine/polled/tls.rs"]),
+    ("tokio_rustls", &["transport/tls.rs", "engine/polled/tls/"]),
     ("prost", &["engine/etcd/"]),
     ("rcgen", &["cli/certs.rs"]),
     ("hyper", &["server/host/monitoring/", "engine/"]),

@@ -386,7 +386,7 @@ fn exported_script_waits_for_a_leader_that_had_not_committed_yet() {
         recorder.record(second * 1_000, record);
     }
     let script = script::script(&recorder.recording(), Grammar::default());
-    assert_has(&script[script.find("isolate n1").unwrap()..script.find("heal").unwrap()], "\nwait ");
+    assert_has(script.split_once("isolate n1").unwrap().1.split_once("heal").unwrap().0, "\nwait ");
     assert!(!script.contains("did not wait"), "{script}");
 }
 

@@ -16,11 +16,13 @@ use rustls::pki_types::{
 use rustls::sign::{Signer, SigningKey, public_key_to_spki};
 use rustls::{SignatureAlgorithm, SignatureScheme};
 
+/// Takes a public key, a hash and a signature.
+type Verify = fn(&[u8], &[u8], &[u8]) -> Result<(), p521::ecdsa::Error>;
+
 #[derive(Debug)]
 struct Curve {
     id: AlgorithmIdentifier,
-    /// Takes a public key, a hash and a signature.
-    verify: fn(&[u8], &[u8], &[u8]) -> Result<(), p521::ecdsa::Error>,
+    verify: Verify,
     load: fn(&[u8]) -> Option<EcKey>,
 }
 
