@@ -175,6 +175,7 @@ impl Agent {
     async fn read_self(&mut self) -> Result<SourceReading, SourceError> {
         let reply = self.channel.get_with_token("/v1/agent/self", self.cluster.token.get().as_deref(), TIMEOUT).await?;
         let body = reply.json()?;
+        read::check_product(&body, self.cluster.product.name)?;
         if let Some(cluster_name) = client_agent::cluster_name(&body) {
             let token = self.cluster.token.get();
             let agent = ClientAgent {

@@ -123,6 +123,9 @@ impl ClientAgent<'_> {
                 ..RaftPosition::with_role(Role::Leader)
             }),
             members: Some(members),
+            warning: Some(
+                "no server's API was reached, so terms and indices are unknown: name a server to see them".into(),
+            ),
             ..SourceReading::default()
         };
         Ok(reading.with_cluster_name(self.cluster_name.clone()))

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::engine::polled::json::go_duration;
 use crate::engine::polled::reading::{ListedMember, Measurement, RaftPosition, SourceError, SourceReading, gauges};
-use crate::model::{Cause, Figure};
+use crate::model::{Cause, ConnectFailure, Figure};
 use crate::raft::Role;
 use crate::util::units::or_dash;
 
@@ -57,6 +57,17 @@ fn measurements(stats: &Value, role: Role) -> Vec<(Figure, Measurement)> {
         (Figure::Goroutines, number(&stats["runtime"]["goroutines"])),
         (Figure::LeaderContact, last_contact.and_then(go_duration)),
     ])
+}
+
+/// Fails if the reply comes from Consul where Nomad was expected, or the other way round.
+pub(super) fn check_product(reply: &Value, expected: &str) -> Result<(), SourceError> {
+    for (field, product) in [("Stats", "Consul"), ("stats", "Nomad")] {
+        if reply.get(field).is_some() && product != expected {
+            let message = format!("it is {product}, not {expected}: use {}:// or another port", product.to_lowercase());
+            return Err(SourceError::new(ConnectFailure::Other, message).persistent());
+        }
+    }
+    Ok(())
 }
 
 /// Reads the reply of a Nomad or Consul server.

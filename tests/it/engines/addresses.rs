@@ -80,6 +80,9 @@ fn client_agent_shows_the_leader_that_it_forwards_to() {
     ]);
     assert_eq!(ran.json()["leader"], "s2", "{ran:?}");
     assert!(!ran.text.contains("idle"), "{ran:?}");
+
+    let ran = run(&["check", "--expect=3", "--endpoints", &format!("nomad://{}", agent.address)]);
+    assert!(ran.code == 3 && ran.contains_all(&["it is Consul, not Nomad"]), "{ran:?}");
 }
 
 #[test]
