@@ -108,6 +108,17 @@ fn detect_preset(cluster: &ClusterContext) -> Option<&'static Preset> {
         .find(|preset| cluster.endpoints == [preset.endpoint] && cluster.tls_ca.as_ref() == preset.tls_paths().first())
 }
 
+/// Adds advice to `error` if this machine lacks the files of the chosen preset.
+fn explain_preset(error: anyhow::Error, preset: Option<&Preset>) -> anyhow::Error {
+    let is_installed = |preset: &&Preset| Path::new(preset.tls_dir).try_exists().unwrap_or(true);
+    let Some(preset) = preset.filter(|preset| !is_installed(preset)) else { return error };
+    let hint = Preset::all().find(|other| Path::new(other.tls_dir).exists()).map_or_else(
+        || format!("Run this on a control plane node of {}", preset.name),
+        |other| format!("This machine has the files for --preset {}", other.name),
+    );
+    super::addresses::with_hint(error, &hint)
+}
+
 impl EngineArgs {
     /// Overrides a context's settings with these arguments. Flags take precedence over the preset.
     pub(super) fn apply(&self, tls_ca: Option<&PathBuf>, to: &mut ClusterContext) {
@@ -261,7 +272,7 @@ pub fn options(cluster: &ClusterContext, scheme: Scheme, addresses: Vec<String>)
             .map(|preset| (preset.fallback_addresses)())
             .unwrap_or_default(),
         addresses,
-        tls: engine_tls::for_endpoints(cluster, scheme, &profile)?,
+        tls: engine_tls::for_endpoints(cluster, scheme, &profile).map_err(|error| explain_preset(error, preset))?,
         credentials: credentials(cluster, scheme.engine)?,
         token,
         token_file,

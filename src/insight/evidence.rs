@@ -561,6 +561,17 @@ pub(crate) fn is_up_by_peers(view: &ClusterView, node: &NodeView) -> bool {
 /// Returns a note that names the members that are up only according to their peers.
 pub(super) fn indirect_evidence_note(view: &ClusterView) -> Option<String> {
     let nodes: Vec<_> = view.nodes.iter().filter(|node| is_up_by_peers(view, node)).map(|node| node.id).collect();
-    (!nodes.is_empty())
-        .then(|| format!("only the other members confirm {}, which this console cannot ask", format_node_ids(&nodes)))
+    let rejection = nodes.iter().filter_map(|id| view.node(*id)).find_map(|node| match &node.run_state {
+        RunState::Unreachable { reason, .. } if is_rejected(node) => {
+            Some(format!(" ({}: {})", node.id, crate::util::text::safe(reason)))
+        }
+        _ => None,
+    });
+    let names = format_node_ids(&nodes);
+    (!nodes.is_empty()).then(|| {
+        format!(
+            "only the other members confirm {names}, which this console cannot ask{}",
+            rejection.unwrap_or_default()
+        )
+    })
 }

@@ -540,7 +540,7 @@ fn evaluate_with_groups(view: &ClusterView, groups: Option<&GroupList>, argument
     }
     if let Verdict::Unknown { .. } = insight::verdict(view) {
         let reason: Vec<_> =
-            std::iter::once(insight::describe_writes(view)).chain(insight::engine_warnings(view)).collect();
+            std::iter::once(insight::describe_writes(view)).chain(insight::missing_sources(view)).collect();
         return CheckResult::unknown(&reason.join(", "), arguments);
     }
     let found = Findings::of(view, arguments).with_groups(groups, arguments);

@@ -299,7 +299,7 @@ fn print_forecasts(
     out: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     if !is_reached(view) {
-        return Err(UnreachableError::timed_out().into());
+        return Err(UnreachableError::timed_out(view).into());
     }
     let mut dry_run = DryRun::new(view, capabilities);
     for (input_line, operation) in plan {

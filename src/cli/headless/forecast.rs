@@ -53,7 +53,7 @@ pub(crate) async fn run(
 ) -> anyhow::Result<Exit> {
     let view = session.settled(arguments.endpoints.timeout_or_default()).await;
     if !is_reached(&view) {
-        return Err(UnreachableError::timed_out().into());
+        return Err(UnreachableError::timed_out(&view).into());
     }
     let operation = arguments.parse(&view)?;
     let Some(forecast) = insight::forecast(&view, &operation) else {

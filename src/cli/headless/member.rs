@@ -152,7 +152,7 @@ impl Row {
 pub(crate) async fn list(session: Session, arguments: &CtlArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let view = session.status(arguments.endpoints.timeout_or_default()).await;
     if !is_reached(&view) {
-        return Err(UnreachableError::timed_out().into());
+        return Err(UnreachableError::timed_out(&view).into());
     }
     let rows: Vec<_> = view.nodes.iter().map(|node| Row::of(&view, node)).collect();
     let document = || serde_json::json!({"version": VERSION, "members": rows});

@@ -36,7 +36,7 @@ pub(crate) async fn run(session: Session, arguments: &StatusArguments, out: &mut
             .await;
     write_status(&view, arguments.output.output, out)?;
     if !is_reached(&view) {
-        return Err(UnreachableError::timed_out().into());
+        return Err(UnreachableError::timed_out(&view).into());
     }
     Ok(Exit::Success)
 }

@@ -75,7 +75,7 @@ pub(crate) async fn run(
         () = end.requested() => return Ok(Exit::Success),
     };
     if !is_reached(&first) {
-        return Err(UnreachableError::timed_out().into());
+        return Err(UnreachableError::timed_out(&first).into());
     }
     let mut last = standing(form, &first);
     writeln!(out, "{}", status_line(form, &first))?;

@@ -92,7 +92,7 @@ pub async fn run(
         Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&document())?)?,
     }
     if !is_reached(&view) {
-        return Err(UnreachableError::timed_out().into());
+        return Err(UnreachableError::timed_out(&view).into());
     }
     Ok(if exists { Exit::Success } else { Exit::Failed })
 }

@@ -40,7 +40,7 @@ impl FromStr for PodSelector {
             && !labels.contains(char::is_control);
         is_valid
             .then(|| Self { namespace: namespace.to_owned(), labels: labels.to_owned() })
-            .ok_or("write NAMESPACE/SELECTOR, as in kube-system/component=etcd")
+            .ok_or("write NAMESPACE/SELECTOR, as in vault/component=server")
     }
 }
 
@@ -54,7 +54,9 @@ impl PodSelector {
         let output = output.map_err(|error| failed(&error.to_string()))?;
         if !output.status.success() {
             let error = failed(&String::from_utf8_lossy(&output.stderr));
-            return Err(DialError::route(format!("{error}; without a working kubectl, use ssh")));
+            return Err(DialError::route(format!(
+                "{error}; check KUBECONFIG and its context; without a working kubectl, use ssh"
+            )));
         }
         let list: Value = serde_json::from_slice(&output.stdout).map_err(|_| failed("its output is not JSON"))?;
         let pods: Vec<_> =

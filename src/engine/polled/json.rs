@@ -27,7 +27,10 @@ impl Reply {
     /// Parses the body of a successful reply.
     pub(in crate::engine) fn json<T: DeserializeOwned>(&self) -> Result<T, SourceError> {
         if self.status.as_u16() == 400 && self.body.starts_with(b"Client sent an HTTP request to an HTTPS") {
-            return Err(SourceError::new(crate::model::ConnectFailure::Tls, "it requires TLS: add +tls to the scheme"));
+            return Err(SourceError::new(
+                crate::model::ConnectFailure::Tls,
+                "it requires TLS: add +tls to the scheme, or use https:// in a variable",
+            ));
         }
         parse(self.content()?)
     }

@@ -186,7 +186,7 @@ pub async fn run(
     let history = arguments.history.as_deref().map(|path| HistoryFile::create(path, arguments.clients)).transpose()?;
     let request_timeout = arguments.endpoints.timeout_or_default();
     if !is_reached(&*session.settled(request_timeout).await) {
-        return Err(UnreachableError::timed_out().into());
+        return Err(UnreachableError::timed_out(&session.latest()).into());
     }
     session.arm(Access::Operator, &arguments.arm, request_timeout).await.map_err(arming_error)?;
     // Exclude the first election from the measurement. If no leader emerges, run the load anyway.
