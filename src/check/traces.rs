@@ -78,6 +78,9 @@ pub(crate) enum UnreadableLine {
     /// The line is not in the trace format.
     #[error("it is not a valid trace line: {0}; pass only files that were written with --trace")]
     Format(String),
+    /// The line can be replayed, but lacks a field that the checks need.
+    #[error("the checks need the field `{0}`, which --trace writes")]
+    Unstated(&'static str),
     /// A sequence number was skipped, so an earlier line is missing from the file.
     #[error("it is event number {found} of {node}, but number {wanted} is missing")]
     Missing {
@@ -140,7 +143,10 @@ impl TraceChecker {
             let is_incomplete = error.is_data() && text.trim_start().starts_with('{');
             UnreadableLine::Format(if is_incomplete { incomplete() } else { describe_json_error(&error) })
         })?;
-        let seq = line.seq.ok_or_else(|| UnreadableLine::Format(incomplete()))?;
+        let seq = line.seq.ok_or(UnreadableLine::Unstated("seq"))?;
+        if line.ev == "boot" && line.epoch == 0 {
+            return Err(UnreadableLine::Unstated("epoch"));
+        }
         let name = sanitize_str(&line.node);
         let node = self.nodes.entry(name.clone()).or_default();
         if seq != node.seq + 1 {
@@ -323,7 +329,7 @@ impl NodeState {
     }
 
     fn check_apply(&mut self, name: &str, index: u64, entry: &Entry) -> CheckResult {
-        if index != self.applied + 1 || index > self.commit || index > self.durable {
+        if index != self.applied.saturating_add(1) || index > self.commit || index > self.durable {
             return violation(Property::Order, || {
                 let Self { applied, commit, durable, .. } = self;
                 format!("{name} applies entry {index} after {applied}, with {commit} committed and {durable} durable")
@@ -342,7 +348,7 @@ impl NodeState {
         let index = line.i;
         let last = self.last();
         match line.ev.as_str() {
-            "append" if index != last + 1 => {
+            "append" if index != last.saturating_add(1) => {
                 return violation(Property::Order, || format!("{name} appends entry {index} after {last}"));
             }
             "append" => {
@@ -372,13 +378,13 @@ impl NodeState {
             "commit" => self.commit = index,
             "snapshot" if line.installed => {
                 self.log = OrdMap::new();
-                self.first = index + 1;
+                self.first = index.saturating_add(1);
                 self.durable = index;
                 self.commit = index;
                 self.applied = index;
             }
             "compact" => {
-                self.first = index + 1;
+                self.first = index.saturating_add(1);
                 self.log = self.log.split(&index).1;
             }
             _ => {}

@@ -195,7 +195,7 @@ impl<'a> Evidence<'a> {
 
     pub(super) fn presence(&self, node: &NodeView) -> Presence {
         match &node.run_state {
-            RunState::Crashed { .. } => return Presence::Down,
+            RunState::Crashed { .. } | RunState::Stopped => return Presence::Down,
             RunState::Halted { .. } => return Presence::Halted,
             RunState::Sealed => return Presence::Sealed,
             RunState::Paused => return Presence::Paused,

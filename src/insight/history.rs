@@ -144,6 +144,7 @@ impl HistoryTracker {
         let texts = view.faults.iter().map(|fault| (fault.text.clone(), Some(fault.since_us)));
         let gone = view.nodes.iter().filter_map(|node| match node.run_state {
             RunState::Crashed { .. }
+            | RunState::Stopped
             | RunState::Halted { .. }
             | RunState::Paused
             | RunState::Sealed

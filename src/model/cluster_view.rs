@@ -407,7 +407,11 @@ impl ClusterView {
         let is_current = match node.run_state {
             RunState::Running => !node.is_stale(),
             // A stopped node cannot advance, so its last report is still accurate.
-            RunState::Paused | RunState::Sealed | RunState::Crashed { .. } | RunState::Halted { .. } => true,
+            RunState::Paused
+            | RunState::Sealed
+            | RunState::Crashed { .. }
+            | RunState::Stopped
+            | RunState::Halted { .. } => true,
             RunState::Connecting | RunState::Starting | RunState::Unreachable { .. } => false,
         };
         Some(leader.commit?.0.saturating_sub(node.applied.filter(|_| is_current)?.0))

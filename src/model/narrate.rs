@@ -46,7 +46,12 @@ pub(crate) fn severity(cluster_event: &ClusterEvent) -> Severity {
         ClusterEventKind::Node { event, .. } => event_severity(&event.kind),
         ClusterEventKind::RunState { run_state: RunState::Halted { .. }, .. } => Severity::Error,
         ClusterEventKind::RunState {
-            run_state: RunState::Crashed { .. } | RunState::Paused | RunState::Sealed | RunState::Unreachable { .. },
+            run_state:
+                RunState::Crashed { .. }
+                | RunState::Stopped
+                | RunState::Paused
+                | RunState::Sealed
+                | RunState::Unreachable { .. },
             ..
         }
         | ClusterEventKind::Note { .. }
@@ -97,6 +102,7 @@ pub(crate) fn describe_event(cluster_event: &ClusterEvent) -> Option<String> {
         ClusterEventKind::RunState { node, run_state } => match run_state {
             // The more detailed `Started` event is displayed instead.
             RunState::Connecting | RunState::Starting | RunState::Running => None,
+            RunState::Stopped => Some(format!("{node} shuts down cleanly")),
             RunState::Sealed => Some(format!("{node} is sealed")),
             RunState::Paused => Some(format!("{node} is paused: its process is frozen, its timers will fire late")),
             RunState::Unreachable { reason, .. } => {
@@ -326,6 +332,10 @@ fn describe_raft_event(node: NodeId, event: &Event) -> String {
         }
         EventKind::PeerLostData { peer, had, has } => {
             format!("{peer} has lost entries that it had acknowledged to {node}: it had {had} and has {has}")
+        }
+        // Traces do not state the size.
+        EventKind::SnapshotTaken { last, size_bytes: 0 } => {
+            format!("{node} has written a snapshot of its state at entry {} (§7)", last.index)
         }
         EventKind::SnapshotTaken { last, size_bytes } => {
             format!("{node} has written a snapshot of its state at entry {} ({}, §7)", last.index, size(*size_bytes))

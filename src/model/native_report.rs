@@ -37,6 +37,8 @@ pub enum RunState {
     },
     /// The node responds, but does not participate in Raft until it is unsealed.
     Sealed,
+    /// The node shut down cleanly. Only replayed traces have this state.
+    Stopped,
 }
 
 impl RunState {
@@ -48,6 +50,7 @@ impl RunState {
             Self::Running => "running",
             Self::Paused => "paused",
             Self::Sealed => "sealed",
+            Self::Stopped => "stopped",
             Self::Crashed { .. } => "crashed",
             Self::Halted { .. } => "halted",
             Self::Unreachable { .. } => "unreachable",

@@ -75,7 +75,7 @@ pub(crate) fn forecast(
 pub(crate) fn stopped_nodes(view: &ClusterView) -> Vec<(NodeId, &'static str, &'static str)> {
     let is_own = view.session.hosting != Hosting::Attached;
     let one = |node: &NodeView| match &node.run_state {
-        RunState::Crashed { .. } => {
+        RunState::Crashed { .. } | RunState::Stopped => {
             Some((node.id, "down", if is_own { "r restarts it" } else { "start it on its host" }))
         }
         RunState::Halted { .. } => {

@@ -180,7 +180,7 @@ impl Glyphs {
     /// Returns the symbol for a node's role or run state.
     pub(crate) fn node(&self, node: &NodeView) -> &'static str {
         match (&node.run_state, node.role) {
-            (RunState::Crashed { .. }, _) => self.down,
+            (RunState::Crashed { .. } | RunState::Stopped, _) => self.down,
             (RunState::Halted { .. }, _) => self.halted,
             (RunState::Paused | RunState::Sealed, _) => self.paused,
             (RunState::Unreachable { .. }, _) | (RunState::Running, None) => self.unreachable,

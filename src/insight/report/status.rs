@@ -298,7 +298,8 @@ pub(super) fn run_state_reason(run_state: &RunState) -> Option<String> {
         | RunState::Running
         | RunState::Paused
         | RunState::Sealed
-        | RunState::Crashed { .. } => None,
+        | RunState::Crashed { .. }
+        | RunState::Stopped => None,
     }
 }
 

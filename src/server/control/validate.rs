@@ -112,7 +112,8 @@ fn run_state(state: &mut RunState) {
         | RunState::Running
         | RunState::Paused
         | RunState::Sealed
-        | RunState::Crashed { .. } => {}
+        | RunState::Crashed { .. }
+        | RunState::Stopped => {}
     }
 }
 

@@ -101,6 +101,7 @@ fn fresh_reports<'a>(
             RunState::Paused
             | RunState::Sealed
             | RunState::Crashed { .. }
+            | RunState::Stopped
             | RunState::Halted { .. }
             | RunState::Unreachable { .. } => {}
         }
@@ -155,7 +156,7 @@ fn evaluate(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) ->
             }
         }
         Condition::Down(node) => match view.node(node).map(|node| &node.run_state) {
-            Some(RunState::Crashed { .. }) => Ok(format!("{node} is down")),
+            Some(RunState::Crashed { .. } | RunState::Stopped) => Ok(format!("{node} is down")),
             Some(RunState::Halted { reason }) => Ok(format!("{node} halted: {reason}")),
             Some(
                 RunState::Running | RunState::Starting | RunState::Connecting | RunState::Paused | RunState::Sealed,

@@ -100,7 +100,11 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
                 node.role.map_or("running", |role| if role == Role::PreCandidate { "pre-vote" } else { role.name() });
             Some((format!("last report {} ago, as {role}: its current state is unknown", age(age_us)), Slot::Warn))
         }
-        RunState::Connecting | RunState::Starting | RunState::Running | RunState::Crashed { .. } => None,
+        RunState::Connecting
+        | RunState::Starting
+        | RunState::Running
+        | RunState::Crashed { .. }
+        | RunState::Stopped => None,
     };
     if let Some((cause, slot)) = cause {
         lines.extend(labeled("because", &cause, slot, theme, columns));

@@ -458,6 +458,7 @@ impl Lanes<'_> {
             let text = match &event.event.kind {
                 ClusterEventKind::Faults { message } => message.clone(),
                 ClusterEventKind::RunState { node, run_state: RunState::Crashed { .. } } => format!("{node} crashed"),
+                ClusterEventKind::RunState { node, run_state: RunState::Stopped } => format!("{node} stopped"),
                 ClusterEventKind::RunState { node, run_state: RunState::Halted { .. } } => format!("{node} halted"),
                 _ => return None,
             };

@@ -195,6 +195,7 @@ fn pause(state: &mut State) -> Vec<Effect> {
             | RunState::Starting
             | RunState::Running
             | RunState::Crashed { .. }
+            | RunState::Stopped
             | RunState::Halted { .. },
         )
         | None => request(state, Operation::Pause(Target::Node(node))),

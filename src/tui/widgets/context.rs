@@ -94,6 +94,7 @@ impl<'a> DrawContext<'a> {
             }
             (RunState::Connecting, _) => ("connecting", Slot::Muted),
             (RunState::Halted { .. }, _) => ("HALTED", Slot::Halted),
+            (RunState::Stopped, _) => ("STOPPED", Slot::Down),
             (RunState::Sealed, _) => ("SEALED", Slot::Paused),
             (RunState::Paused, _) => ("PAUSED", Slot::Paused),
             (RunState::Unreachable { since_us, .. }, _) => {

@@ -47,8 +47,9 @@ impl RingOrder {
 
     pub(crate) fn order<'a>(&self, view: &'a ClusterView) -> Vec<&'a NodeView> {
         let mut seated: Vec<_> = self.0.iter().filter_map(|id| view.node(*id)).collect();
-        let is_vacant =
-            |id: &NodeId| view.node(*id).is_none_or(|node| matches!(node.run_state, RunState::Crashed { .. }));
+        let is_vacant = |id: &NodeId| {
+            view.node(*id).is_none_or(|node| matches!(node.run_state, RunState::Crashed { .. } | RunState::Stopped))
+        };
         let index = self.0.iter().position(is_vacant).unwrap_or(seated.len());
         seated.splice(index..index, view.nodes.iter().filter(|node| !self.0.contains(&node.id)));
         seated
