@@ -2,13 +2,13 @@
 # Breaks real clusters, and saves their logs with the list of faults in tests/fixtures/logs.
 #
 # Usage: tests/logs.sh [SERVER[:double]…]    default: every set, one after the other
-#   SERVER     a name that tests/servers.sh knows, such as etcd-3.6, vault or nomad-1.7.7
+#   SERVER     a name that tests/servers.sh knows, such as etcd-3.4, vault or nomad-1.7.7
 #   :double    injects two faults at a time
 # This needs user namespaces and the packages in tests/packages.txt. A set takes two to five minutes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-[ $# -gt 0 ] || set -- etcd-3.{4,5,6} vault nomad consul {etcd-3.5,vault,nomad}:double
+[ $# -gt 0 ] || set -- etcd-3.{4,5.0,5} vault nomad consul {etcd-3.5,vault,nomad}:double
 for name; do
   server=${name%:double}
   version=$(tests/servers.sh "$server" | sed -nE 's/^target[^ ]*: [^0-9]*([0-9]+\.[0-9]+\.[0-9]+).*/\1/p')

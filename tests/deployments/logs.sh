@@ -33,20 +33,20 @@ isolate() {
 inject() {
   case $1 in
     kill) crash "$L" ;;
-    term) stop "$L" ;;
+    term) signal TERM "$L" ;;
     pause) signal STOP "$L" ;;
     isolate) isolate "$L" ;;
     isolate-follower) isolate "$F" ;;
     deaf) deafen "$L" ;;
     disk) delay_syncs "$L" 3s ;;
-    disk-follower) delay_syncs "$F" 1200ms; wait_for prints 'slow fdatasync' tail -n 20 "$F.log" ;;
+    disk-follower) delay_syncs "$F" 1200ms; wait_for prints 'slow fdatasync|sync duration of' tail -n 20 "$F.log" ;;
     transfer) ctl "$L" move-leader "$(member_id "$F")" ;;
   esac
 }
 
 repair() {
   case $1 in
-    kill | term) rejoin "$L" ;;
+    kill | term) wait_for not signal 0 "$L"; rejoin "$L" ;;
     pause) signal CONT "$L" ;;
     isolate* | deaf) heal ;;
     disk) crash "disk$L" ;;
