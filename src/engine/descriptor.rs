@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::addressing::Addressing;
+use super::backup::BackupFormat;
 use super::local::LocalServer;
 use super::login::LoginFiles;
 use super::plan::Planner;
@@ -55,6 +56,8 @@ pub struct EngineDescriptor {
     pub is_read_only: bool,
     /// Set if the engine has operations that run as a plan of several steps.
     pub planner: Option<Planner>,
+    /// Set if `snapshot inspect` can read the engine's backups.
+    pub backup_format: Option<BackupFormat>,
     /// Whether drills can run on an existing cluster, using hooks and `--key-prefix`.
     pub supports_hook_drills: bool,
 }
@@ -85,6 +88,7 @@ impl EngineDescriptor {
             launcher: None,
             is_read_only: true,
             planner: None,
+            backup_format: None,
             supports_hook_drills: false,
         }
     }

@@ -5,6 +5,8 @@
 pub mod addressing;
 pub mod attach;
 #[cfg(feature = "engines")]
+pub mod backup;
+#[cfg(feature = "engines")]
 mod descriptor;
 pub mod dial;
 #[cfg(feature = "engines")]

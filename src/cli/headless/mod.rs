@@ -4,6 +4,7 @@
 //! go to standard output, and everything else to standard error. A timeout or a signal ends every
 //! wait.
 
+mod backup_usage;
 pub mod check;
 pub mod client;
 pub mod context;

@@ -7,13 +7,14 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
 use super::ownership::OwnerChange;
 use super::plan::{self, PlanArguments};
 use super::spool::Spool;
-use super::{Endpoints, Output, OutputArguments, ShutdownSignal};
+use super::{Endpoints, Output, OutputArguments, ShutdownSignal, backup_usage};
 use crate::cli::Exit;
 use crate::cli::errors::{NotAllowed, UnreachableError, UsageError};
 use crate::cli::node::cluster_name;
@@ -48,10 +49,15 @@ pub enum SnapshotCommand {
     /// The backup includes every write acknowledged before the command started. The cluster keeps serving requests.
     Save(SaveArguments),
     /// Verify a backup and summarize its contents
+    ///
+    /// For an etcd snapshot, prints bytes, keys and revisions by key prefix. Values are never printed.
     Inspect {
         /// Backup file
         #[arg(value_name = "FILE")]
         file: PathBuf,
+        /// Group etcd keys by this many path segments [default: 2, or 3 for Kubernetes custom resources]
+        #[arg(long, value_name = "SEGMENTS", value_parser = clap::value_parser!(u8).range(1..))]
+        depth: Option<u8>,
         #[command(flatten)]
         output: OutputArguments,
     },
@@ -252,11 +258,22 @@ pub(crate) async fn save(
 pub(crate) fn run(arguments: &SnapshotArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     match &arguments.what {
         SnapshotCommand::Save(_) => Ok(Exit::Success),
-        SnapshotCommand::Inspect { file, output } => {
-            print_summary(&recovery::read_backup(&Spool::new(file)?.fill()?.file())?, file, output.output, out)
-        }
+        SnapshotCommand::Inspect { file, depth, output } => inspect(file, *depth, output.output, out),
         SnapshotCommand::Restore(arguments) => restore(arguments, out),
     }
+}
+
+fn inspect(file: &Path, depth: Option<u8>, output: Output, out: &mut dyn Write) -> anyhow::Result<Exit> {
+    let spool = Spool::new(file)?.fill()?;
+    if let Some((opened, format)) = backup_usage::open(&spool.file()) {
+        let usage = (format.inspect)(&opened, depth).with_context(|| format!("reading {}", file.display()))?;
+        return backup_usage::print(&usage, file, output, out).map(|()| Exit::Success);
+    }
+    let backup = recovery::read_backup(&spool.file())?;
+    if depth.is_some() {
+        return Err(UsageError("--depth does not apply to a backup of raft-tui nodes".into()).into());
+    }
+    print_summary(&backup, file, output, out)
 }
 
 fn print_summary(backup: &Backup, file: &Path, output: Output, out: &mut dyn Write) -> anyhow::Result<Exit> {
@@ -292,6 +309,10 @@ fn print_summary(backup: &Backup, file: &Path, output: Output, out: &mut dyn Wri
 fn restore(arguments: &RestoreArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let RestoreArguments { file, data_dir, id, members, cluster } = arguments;
     let spool = Spool::new(file)?.fill()?;
+    if backup_usage::open(&spool.file()).is_some() {
+        let message = format!("{} is another engine's backup; restore it with that engine's tools", file.display());
+        return Err(io::Error::new(io::ErrorKind::InvalidData, message).into());
+    }
     let backup = recovery::read_backup(&spool.file())?;
     let members = members.as_ref().map_or_else(|| vec![*id], |MemberIds(nodes)| nodes.clone());
     let options =

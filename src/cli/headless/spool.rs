@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use tempfile::TempDir;
 
+use crate::engine::backup::{BackupFormat, SIGNATURE_BYTES};
 use crate::storage::backup::MAGIC;
 use crate::util::{durable, input, output};
 
@@ -34,14 +35,13 @@ impl Spool {
         self.directory.as_ref().map_or_else(|| durable::link_target(&self.named), |it| it.path().join("backup"))
     }
 
-    /// If the user named a stream, copies it into the temporary file. Fails if it is not a raft-tui
-    /// backup.
+    /// If the user named a stream, copies it into the temporary file. Fails if it is not a backup.
     pub(super) fn fill(self) -> anyhow::Result<Self> {
         let copy = || {
             let stream = input::open(&self.named)?;
             let mut start = Vec::new();
-            (&stream).take(MAGIC.len() as u64).read_to_end(&mut start)?;
-            if start != MAGIC {
+            (&stream).take(SIGNATURE_BYTES).read_to_end(&mut start)?;
+            if !start.starts_with(&MAGIC) && BackupFormat::detect(&start).is_none() {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "it is not a raft-tui backup"));
             }
             io::copy(&mut start.chain(stream), &mut File::create(self.file())?)

@@ -1,6 +1,7 @@
 //! Reads one top-level bucket of a bbolt database, the format of etcd's snapshots. A damaged file
 //! gives an error.
 
+use std::collections::HashSet;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
@@ -14,6 +15,7 @@ const HEADER: u64 = 16;
 const META_MAGIC: u64 = HEADER;
 const META_PAGE_SIZE: u64 = HEADER + 8;
 const META_ROOT: u64 = HEADER + 16;
+const META_PAGE_COUNT: u64 = HEADER + 40;
 const META_TRANSACTION: u64 = HEADER + 48;
 
 /// The flag values that mark a page as a branch or a leaf of the B+tree.
@@ -35,13 +37,21 @@ struct Database<'a> {
 }
 
 fn damaged() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "it is not a valid bbolt database")
+    io::Error::new(io::ErrorKind::InvalidData, "it is not a valid bbolt database; it may be damaged or truncated")
+}
+
+/// Returns whether these are the first bytes of a database.
+pub(super) fn has_magic(start: &[u8]) -> bool {
+    start.get(META_MAGIC as usize..).is_some_and(|rest| rest.starts_with(&(MAGIC as u32).to_le_bytes()))
 }
 
 impl Database<'_> {
     fn bytes(&self, (at, length): Extent) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; length.min(READ_BYTES_MAX) as usize];
-        self.file.read_exact_at(&mut bytes, at).map(|()| bytes)
+        match self.file.read_exact_at(&mut bytes, at) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(damaged()),
+            read => read.map(|()| bytes),
+        }
     }
 
     fn number(&self, at: u64, length: u64) -> io::Result<u64> {
@@ -56,14 +66,16 @@ impl Database<'_> {
 
     /// Visits the keys and values in the tree below a page, in the order of the keys.
     fn walk(&self, root: u64, mut visit: impl FnMut(Extent, Extent) -> io::Result<()>) -> io::Result<()> {
-        // In a damaged file, the pages may form a cycle. Fail after visiting more elements than the
-        // file can hold.
+        // In a damaged file, the pages may form a cycle or overlap. Fail on the second visit to a
+        // page, or after more bytes than the file holds.
+        let mut visited = HashSet::new();
         let mut pages = vec![root];
-        let mut budget = self.file.metadata()?.len() / HEADER;
+        let mut budget = self.file.metadata()?.len();
         while let Some(page) = pages.pop() {
             let flags = self.number(page + 8, 2)?;
             let count = self.number(page + 10, 2)?;
-            budget = budget.checked_sub(count).filter(|_| matches!(flags, BRANCH | LEAF)).ok_or_else(damaged)?;
+            let is_valid = matches!(flags, BRANCH | LEAF) && visited.insert(page);
+            budget = budget.checked_sub(count * HEADER).filter(|_| is_valid).ok_or_else(damaged)?;
             let elements = (1..=count).map(|position| page + position * HEADER);
             if flags == BRANCH {
                 pages.extend(elements.rev().map(|element| self.page(element + 8)).collect::<io::Result<Vec<_>>>()?);
@@ -71,7 +83,9 @@ impl Database<'_> {
             }
             for element in elements {
                 let key = (element + self.number(element + 4, 4)?, self.number(element + 8, 4)?);
-                visit(key, (key.0 + key.1, self.number(element + 12, 4)?))?;
+                let value = (key.0 + key.1, self.number(element + 12, 4)?);
+                budget = budget.checked_sub(key.1 + value.1).ok_or_else(damaged)?;
+                visit(key, value)?;
             }
         }
         Ok(())
@@ -81,19 +95,25 @@ impl Database<'_> {
 /// Returns all values in `bucket`. Fails if there are more than `VALUES_MAX`.
 pub fn values(file: &File, bucket: &str) -> io::Result<Vec<Vec<u8>>> {
     let mut values = Vec::new();
-    for_each(file, bucket, |_, value| (values.len() < VALUES_MAX).then(|| values.push(value.to_vec())))?;
+    for_each(file, bucket, |_, value, _| (values.len() < VALUES_MAX).then(|| values.push(value.to_vec())))?;
     Ok(values)
 }
 
-/// Calls `visit` with each key and value of a bucket, in key order. `visit` can return `None` to
-/// reject a pair as invalid.
-pub(super) fn for_each(file: &File, bucket: &str, mut visit: impl FnMut(&[u8], &[u8]) -> Option<()>) -> io::Result<()> {
+/// Calls `visit` with each key, value and untruncated value size of a bucket, in key order.
+/// `visit` can return `None` to reject a pair as invalid.
+pub(super) fn for_each(
+    file: &File,
+    bucket: &str,
+    mut visit: impl FnMut(&[u8], &[u8], u64) -> Option<()>,
+) -> io::Result<()> {
     let mut database = Database { file, page_size: 0 };
     database.page_size = database.number(META_PAGE_SIZE, 4)?;
     let second = database.page_size;
     let meta =
         if database.number(second + META_TRANSACTION, 8)? > database.number(META_TRANSACTION, 8)? { second } else { 0 };
-    if database.number(meta + META_MAGIC, 4)? != MAGIC {
+    if database.number(meta + META_MAGIC, 4)? != MAGIC
+        || database.page(meta + META_PAGE_COUNT)? > file.metadata()?.len()
+    {
         return Err(damaged());
     }
     let mut root = None;
@@ -107,5 +127,5 @@ pub(super) fn for_each(file: &File, bucket: &str, mut visit: impl FnMut(&[u8], &
     })?;
     let root =
         root.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, format!("it has no bucket `{bucket}`")))?;
-    database.walk(root, |key, value| visit(&database.bytes(key)?, &database.bytes(value)?).ok_or_else(damaged))
+    database.walk(root, |key, value| visit(&database.bytes(key)?, &database.bytes(value)?, value.1).ok_or_else(damaged))
 }

@@ -120,7 +120,7 @@ pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {
         Procedure::new(
             Repair::Reclaim,
             "reclaim space with `raft-tui ctl reclaim`, which deletes old revisions, defragments, and clears the alarm. \
-             This shows the sizes",
+             `raft-tui snapshot inspect` shows which keys fill a snapshot. This shows the sizes",
             Some(&on_voters("endpoint status -w json")),
         ),
         Procedure::new(

@@ -14,6 +14,7 @@ mod planner;
 mod presets;
 pub mod read;
 mod symptoms;
+mod usage;
 
 use std::sync::Arc;
 
@@ -34,6 +35,7 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
     launcher: Some(LocalLauncher { server: &local::EtcdServer, noun: "etcd members" }),
     is_read_only: false,
     planner: Some(planner::operation),
+    backup_format: Some(usage::FORMAT),
     supports_hook_drills: true,
     addressing: Addressing {
         default_url: "127.0.0.1:2379",

@@ -152,3 +152,35 @@ fn reading_corrupt_snapshot_never_panics() {
     }
     assert!(errors > 0);
 }
+
+#[test]
+#[ignore = "needs etcd and etcdctl"]
+fn inspect_counts_by_prefix_hides_values_and_rejects_damage() {
+    let Some(etcd) = start(&[]) else { return };
+    let path = etcd.directory.path().join("backup.db").display().to_string();
+    let large = format!("put /app/big/a {}", "secret".repeat(10_000));
+    let save = format!("snapshot save {path}");
+    let (leader, _) = etcd.leader();
+    for line in [large.as_str(), &large, "put /app/jobs/1 secret", "put /app/jobs/2 secret", "del /app/jobs/1", &save] {
+        assert_eq!(etcdctl(&etcd, leader, line).code, 0);
+    }
+    let inspect = || run(&["snapshot", "inspect", &path, "-o", "json"]);
+    let output = inspect();
+    assert!(!output.text.contains("secret"));
+    for (position, (prefix, expected)) in
+        [("/app/big/", [1, 2, 120, 60]), ("/app/jobs/", [1, 3, 0, 0])].iter().enumerate()
+    {
+        let row = &output.json()["prefixes"][position];
+        let number = |field: &str| row[field].as_u64().expect("the field should be a number");
+        assert_eq!(row["prefix"], *prefix);
+        assert_eq!(
+            [number("keys"), number("revisions"), number("bytes") / 1_000, number("live_bytes") / 1_000],
+            *expected
+        );
+    }
+    let whole = fs::read(&path).expect("the file should have been saved");
+    for (length, code) in [(whole.len() - 32, 0), (whole.len() - 1, 65), (65_536, 65), (512, 65)] {
+        fs::write(&path, &whole[..length]).expect("the backup should be writable");
+        assert_eq!(inspect().code, code, "{length} bytes");
+    }
+}

@@ -116,7 +116,11 @@ async fn clear_alarms(api: &Api, survey: &Survey) -> Result<String, EtcdError> {
             let name = &member.name;
             let bytes = size(bytes);
             let quota = size(quota);
-            let advice = if member.is_learner { FULL_LEARNER } else { "delete keys or raise --quota-backend-bytes" };
+            let advice = if member.is_learner {
+                FULL_LEARNER
+            } else {
+                "delete keys (`raft-tui snapshot inspect` shows the largest prefixes in a snapshot) or raise --quota-backend-bytes"
+            };
             return Err(EtcdError::Failed(format!(
                 "{name} still uses {bytes} of its quota of {quota}: {advice}, then run `reclaim` again"
             )));

@@ -8,7 +8,7 @@ mod compare;
 mod endpoints;
 mod execute;
 mod plan;
-mod snapshot;
+pub(super) mod snapshot;
 mod survey;
 mod upgrade;
 

@@ -1,8 +1,9 @@
-//! Downloads a member's snapshot. Its last 32 bytes are the SHA-256 of the rest.
+//! Downloads and reads a member's snapshot. Its last 32 bytes are the SHA-256 of the rest.
 
 use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, Write};
+use std::os::unix::fs::FileExt as _;
 use std::time::Duration;
 
 use prost::Message as _;
@@ -57,39 +58,71 @@ pub(super) async fn download(api: &Api, file: &mut impl Write) -> Result<u64, Et
         .ok_or_else(|| EtcdError::Failed("the snapshot does not match its checksum, and was discarded".into()))
 }
 
+/// Verifies a file's checksum. Returns `false` if it has none, like a copy of `member/snap/db`.
+pub(crate) fn verify(file: &File) -> io::Result<bool> {
+    const PIECE_BYTES: usize = 1 << 20;
+    let length = file.metadata()?.len();
+    // A database consists of whole pages.
+    if length.is_multiple_of(512) {
+        return Ok(false);
+    }
+    let mut checksum = Checksum::new();
+    for at in (0..length).step_by(PIECE_BYTES) {
+        let mut piece = vec![0; (length - at).min(PIECE_BYTES as u64) as usize];
+        file.read_exact_at(&mut piece, at)?;
+        checksum.update(&piece);
+    }
+    let message = "the snapshot does not match its checksum: it is damaged or truncated; use another copy";
+    checksum.verify().map(|_| true).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, message))
+}
+
 /// Returns a snapshot's latest revision and its number of live keys.
+pub(super) fn contents(file: &File) -> io::Result<BackupContents> {
+    let mut keys = HashSet::new();
+    let revision = for_each_revision(file, |key, _, is_deletion| {
+        if is_deletion {
+            keys.remove(&xxh3_128(key));
+        } else {
+            keys.insert(xxh3_128(key));
+        }
+    })?;
+    Ok(BackupContents { revision, keys: keys.len() })
+}
+
+/// Calls `visit` with each stored revision's key, its size and whether it is a deletion, oldest
+/// first. Returns the snapshot's latest revision.
 ///
 /// etcd stores its data in a bbolt bucket named `key`. Each record maps a revision to a `KeyValue`
 /// protobuf, whose first field is the user's key.
-pub(super) fn contents(file: &File) -> io::Result<BackupContents> {
+pub(crate) fn for_each_revision(file: &File, mut visit: impl FnMut(&[u8], u64, bool)) -> io::Result<u64> {
     /// The length of an encoded revision: two big-endian numbers and a separator. Deletions have
     /// one extra byte.
     const REVISION_BYTES: usize = 17;
+    const CREATE_REVISION_TAG: u8 = 2 << 3;
     let number = |revision: &[u8]| revision.first_chunk().copied().map(u64::from_be_bytes);
     let mut revision = 1;
-    let mut keys = HashSet::new();
-    bolt::for_each(file, "key", |at, pair| {
+    bolt::for_each(file, "key", |at, pair, bytes| {
         revision = revision.max(number(at)?);
         // Skip the empty record that a restore with `--bump-revision` leaves behind.
         let Some(mut field) = pair.get(1..) else { return Some(()) };
         let length = prost::decode_length_delimiter(&mut field).ok()?;
-        let key = xxh3_128(field.get(..length).unwrap_or(field));
-        if at.len() > REVISION_BYTES {
-            keys.remove(&key)
-        } else {
-            keys.insert(key)
-        };
+        // A damaged length must not make the value part of the key. The key is followed by its
+        // creation revision, or by nothing in a deletion or a truncated read.
+        if length as u64 > bytes || field.get(length).is_some_and(|tag| *tag != CREATE_REVISION_TAG) {
+            return None;
+        }
+        visit(field.get(..length).unwrap_or(field), bytes, at.len() > REVISION_BYTES);
         Some(())
     })?;
     // A compaction may have removed the record with the highest revision. The snapshot's revision
     // is at least the compacted revision, which the `meta` bucket stores.
-    bolt::for_each(file, "meta", |name, value| {
+    bolt::for_each(file, "meta", |name, value, _| {
         if name.ends_with(b"CompactRev") {
             revision = revision.max(number(value)?);
         }
         Some(())
     })?;
-    Ok(BackupContents { revision, keys: keys.len() })
+    Ok(revision)
 }
 
 #[cfg(test)]
