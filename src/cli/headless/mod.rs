@@ -381,7 +381,7 @@ impl Headless {
                 Err(error) => match self {
                     Self::Check(arguments) if error.is::<UnreachableError>() || !arguments.sysexits => {
                         let verdict = check::CheckResult::unknown(&super::errors::with_causes(&error), arguments);
-                        return verdict.write(arguments.output.output, out);
+                        return verdict.write(arguments.output, out);
                     }
                     _ => return Err(error),
                 },

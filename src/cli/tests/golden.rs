@@ -8,12 +8,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cli::headless::check::{CheckArguments, CheckResult, evaluate};
+use crate::cli::headless::check::{CheckArguments, CheckOutput, CheckResult, evaluate};
 use crate::cli::headless::ctl::{self, CtlArguments, Script};
 use crate::cli::headless::load::tally::Tally;
 use crate::cli::headless::outcome::OperationOutcome;
 use crate::cli::headless::watch::{self, WatchArguments};
-use crate::cli::headless::{Headless, Output, ShutdownSignal};
+use crate::cli::headless::{Headless, ShutdownSignal};
 use crate::cli::lines::LineFormat;
 use crate::cli::plain::run_plain;
 use crate::cli::{Arguments, Command, Exit};
@@ -110,12 +110,12 @@ fn check_json_matches_golden_files() {
     ];
     for (name, verdict, exit) in verdicts {
         let mut out = Vec::new();
-        assert_eq!(verdict.write(Output::Json, &mut out).expect("writing should succeed"), exit);
+        assert_eq!(verdict.write(CheckOutput::Json, &mut out).expect("writing should succeed"), exit);
         let document: serde_json::Value = serde_json::from_slice(&out).expect("the JSON should be valid");
         assert_eq!((&document["version"], &document["exit"]), (&VERSION.into(), &(exit as u8).into()), "{document}");
         compare(&format!("{name}.json"), &String::from_utf8(out).expect("the output should be UTF-8"));
         let mut line = Vec::new();
-        verdict.write(Output::Jsonl, &mut line).expect("writing should succeed");
+        verdict.write(CheckOutput::Jsonl, &mut line).expect("writing should succeed");
         let line = String::from_utf8(line).expect("the output should be UTF-8");
         assert_eq!(line.lines().count(), 1);
         assert_eq!(serde_json::from_str::<serde_json::Value>(&line).expect("the JSON should be valid"), document);

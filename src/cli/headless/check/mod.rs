@@ -1,18 +1,22 @@
-//! `raft-tui check` reports cluster health in the format of a monitoring plugin, or as JSON.
+//! `raft-tui check` reports cluster health in the format of a monitoring plugin, as JSON, or
+//! as Prometheus metrics.
 //!
 //! The output is always exactly one line or one document. It lists all findings, and the most
 //! severe finding determines the exit code in every format. An election that finishes promptly is
 //! not reported. See "Check" in `docs/reference/formats.md`.
 
+mod prometheus;
+
 use std::io::Write;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use serde::Serialize;
 use tokio::time::Instant;
 
+use self::prometheus::Causes;
 use super::observe::{self, Groups};
-use super::{Endpoints, Output, OutputArguments, time};
+use super::{Endpoints, time};
 use crate::check::live::RuleView;
 use crate::check::revisions::NOT_COMPARED;
 use crate::cli::Exit;
@@ -21,7 +25,7 @@ use crate::insight::group_list::GroupList;
 use crate::insight::report::{Number, VERSION};
 use crate::insight::{self, MaintenanceLimits, MaintenanceMetrics, Presence, Reason, Verdict};
 use crate::model::narrate::{describe_leader, safe};
-use crate::model::{ClusterView, ConnectFailure, NodeView, RunState, SafetyVerdict, values};
+use crate::model::{ClusterView, ConnectFailure, NodeView, RunState, SafetyVerdict, Topic, values};
 use crate::session::Session;
 use crate::session::handle::is_reached;
 use crate::util::units::{age, counted, or_dash};
@@ -93,8 +97,24 @@ pub struct CheckArguments {
 
     #[command(flatten)]
     pub endpoints: Endpoints,
-    #[command(flatten)]
-    pub output: OutputArguments,
+
+    /// Output format
+    #[arg(long, short = 'o', value_enum, value_name = "FORM", default_value_t)]
+    pub output: CheckOutput,
+}
+
+/// The output formats of `check`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum CheckOutput {
+    /// Human-readable text
+    #[default]
+    Table,
+    /// One JSON document
+    Json,
+    /// JSON, one object per line
+    Jsonl,
+    /// Metrics for the node exporter's textfile collector
+    Prometheus,
 }
 
 /// Parses a size into bytes. A number without a unit is in MiB.
@@ -125,6 +145,7 @@ pub struct CheckResult {
     pub document: CheckDocument,
     /// Whether all reported problems may be temporary effects of an ongoing election.
     may_be_transient: bool,
+    causes: Causes,
 }
 
 /// The JSON output of `check`.
@@ -183,7 +204,7 @@ pub async fn run(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     };
-    verdict.write(arguments.output.output, out)
+    verdict.write(arguments.output, out)
 }
 
 /// The state that a monitoring plugin reports.
@@ -225,15 +246,16 @@ impl CheckResult {
         let message = safe(message);
         let line = format!("UNKNOWN - {message}");
         let document = CheckDocument { reason: Some(message), ..CheckDocument::empty(CheckState::Unknown, arguments) };
-        Self { exit, line, document, may_be_transient: false }
+        Self { exit, line, document, may_be_transient: false, causes: Causes::default() }
     }
 
     /// Prints the result in the given format, and returns the exit code.
-    pub(crate) fn write(&self, form: Output, out: &mut dyn Write) -> anyhow::Result<Exit> {
+    pub(crate) fn write(&self, form: CheckOutput, out: &mut dyn Write) -> anyhow::Result<Exit> {
         match form {
-            Output::Table => writeln!(out, "{}", LineFormat::text_for_locale().transliterate(&self.line))?,
-            Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&self.document)?)?,
-            Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&self.document)?)?,
+            CheckOutput::Prometheus => prometheus::write(self, out)?,
+            CheckOutput::Table => writeln!(out, "{}", LineFormat::text_for_locale().transliterate(&self.line))?,
+            CheckOutput::Json => writeln!(out, "{}", serde_json::to_string_pretty(&self.document)?)?,
+            CheckOutput::Jsonl => writeln!(out, "{}", serde_json::to_string(&self.document)?)?,
         }
         Ok(self.exit)
     }
@@ -312,6 +334,10 @@ struct Findings {
     /// The time since the longest-silent node was last heard from.
     seen_us: Option<u64>,
     worst: WorstMetrics,
+    /// The parts of the check that added messages.
+    kinds: Vec<&'static str>,
+    /// The number of messages that `kinds` accounts for.
+    attributed: usize,
 }
 
 /// The worst known value of each metric across all nodes.
@@ -360,11 +386,13 @@ impl Findings {
             Verdict::Slow { .. } => found.warnings.push(insight::describe_writes(view)),
             Verdict::Unknown { .. } | Verdict::Idle | Verdict::Ok { .. } => {}
         }
+        found.attribute("writes");
         if let violated @ SafetyVerdict::Violated { evidence, .. } = &view.safety.verdict()
             && !found.critical.iter().any(|finding| finding.contains(evidence))
         {
             found.critical.push(format!("safety {}", safe(&violated.to_string())));
         }
+        found.attribute("safety");
         found.critical.extend(insight::second_clusters(view));
         found.transient_count += usize::from(awaits_leader(view) && !view.is_polled());
         if view.is_polled() && !view.knows_voters() {
@@ -377,6 +405,7 @@ impl Findings {
                 found.warnings.push(finding);
             }
         }
+        found.attribute("membership");
         let message = insight::explain(view).filter(|_| view.is_polled());
         let is_in_verdict =
             |id: &_| message.iter().flat_map(|message| message.reason.problems()).any(|(node, _)| node == id);
@@ -385,19 +414,32 @@ impl Findings {
             found.add_node(view, node, arguments, concerns.iter().any(|(concerned, _)| *concerned == node.id));
         }
         found.warnings.extend(concerns.into_iter().filter(|(node, _)| !is_in_verdict(node)).map(|(_, text)| text));
+        found.attribute("node");
         found.warnings.extend(insight::cluster_warnings(view));
         for stale in view.self_declared_leaders().iter().skip(1) {
             found.transient_count += usize::from(stale.vitals.polling.is_some());
             found.warnings.push(format!("{} is a stale leader of term {}", stale.id, or_dash(stale.term)));
         }
+        found.attribute("cluster");
         let node_metrics = insight::maintenance_metrics(view);
         let limits = arguments.limits();
         found.warnings.extend(node_metrics.iter().flat_map(|one| one.warnings(&limits)));
+        found.attribute("maintenance");
         found.worst = WorstMetrics::of(&node_metrics);
         found.warnings.extend(Some(insight::broken_links(view)).filter(|broken| !broken.is_empty()));
+        found.attribute("link");
         found.warnings.extend(insight::other_alarms(view));
+        found.attribute("alarm");
         found.warnings.retain(|warning| !found.critical.iter().any(|critical| critical.contains(warning)));
         found
+    }
+
+    /// Attributes the messages that were added since the last call to `kind`.
+    fn attribute(&mut self, kind: &'static str) {
+        let count = self.critical.len() + self.warnings.len();
+        if count > std::mem::replace(&mut self.attributed, count) {
+            self.kinds.push(kind);
+        }
     }
 
     fn add_node(&mut self, view: &ClusterView, node: &NodeView, arguments: &CheckArguments, is_explained: bool) {
@@ -453,6 +495,7 @@ impl Findings {
     /// own group.
     fn with_groups(mut self, groups: Option<&GroupList>, arguments: &CheckArguments) -> Self {
         let Some(groups) = groups else { return self };
+        let before = (self.critical.len(), self.warnings.clone());
         self.critical.extend(groups.stalled());
         if let Some((lag, group)) = groups.groups().iter().filter_map(|group| Some((group.lag?, &group.name))).max()
             && Some(lag) > self.lag
@@ -467,6 +510,9 @@ impl Findings {
         for (cause, affected) in groups.causes() {
             self.warnings.retain(|warning| !warning.starts_with(cause) && !cause.starts_with(warning));
             self.warnings.push(format!("{cause} in {affected}"));
+        }
+        if self.critical.len() != before.0 || self.warnings != before.1 {
+            self.kinds.push("group");
         }
         self
     }
@@ -594,5 +640,8 @@ fn evaluate_with_groups(view: &ClusterView, groups: Option<&GroupList>, argument
         warnings: found.warnings,
         ..CheckDocument::empty(state, arguments)
     };
-    CheckResult { exit, line, document, may_be_transient }
+    let reason = insight::diagnose_topic(view, Topic::Writes).reason;
+    let nodes = reason.problems().iter().map(|(node, problem)| (node.to_string(), problem.name())).collect();
+    let causes = Causes { kinds: found.kinds, reason: Some(reason.name()), nodes };
+    CheckResult { exit, line, document, may_be_transient, causes }
 }

@@ -1,0 +1,79 @@
+//! Formats the result of `check` for the textfile collector of Prometheus's node exporter.
+//!
+//! An unknown value has no sample. Messages contain durations, so they are never used as labels.
+
+use std::io::{self, Write};
+
+use super::{CheckResult, CheckState};
+use crate::insight::report::Number;
+
+/// The causes of a result, as names that stay the same from one check to the next.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Causes {
+    /// The parts of the check that found something.
+    pub kinds: Vec<&'static str>,
+    /// The diagnosis, as in `why -o json`.
+    pub reason: Option<&'static str>,
+    /// The nodes that the diagnosis names, each with its problem.
+    pub nodes: std::collections::BTreeSet<(String, &'static str)>,
+}
+
+fn gauge(
+    out: &mut dyn Write,
+    name: &str,
+    help: &str,
+    samples: impl IntoIterator<Item = (String, f64)>,
+) -> io::Result<()> {
+    for (position, (labels, value)) in samples.into_iter().enumerate() {
+        if position == 0 {
+            writeln!(out, "# HELP raft_tui_check_{name} {help}\n# TYPE raft_tui_check_{name} gauge")?;
+        }
+        writeln!(out, "raft_tui_check_{name}{labels} {value}")?;
+    }
+    Ok(())
+}
+
+fn flag(labels: &[(&str, &str)], is_set: bool) -> (String, f64) {
+    let escape = |value: &str| value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+    let labels: Vec<_> = labels.iter().map(|(name, value)| format!("{name}=\"{}\"", escape(value))).collect();
+    (format!("{{{}}}", labels.join(",")), f64::from(is_set))
+}
+
+pub(super) fn write(result: &CheckResult, out: &mut dyn Write) -> io::Result<()> {
+    let CheckResult { document, causes, line, .. } = result;
+    writeln!(out, "# {}", line.replace('\n', " "))?;
+    let states = [CheckState::Ok, CheckState::Warning, CheckState::Critical, CheckState::Unknown];
+    let states = states.map(|state| flag(&[("state", state.name())], state.name() == document.state));
+    gauge(out, "state", "1 for the result of the check, and 0 for the other states.", states)?;
+    let kinds = causes.kinds.iter().map(|kind| flag(&[("cause", kind)], true));
+    gauge(out, "cause", "A part of the check that found a problem.", kinds)?;
+    let nodes = causes.nodes.iter().map(|(node, problem)| flag(&[("node", node), ("problem", problem)], true));
+    gauge(out, "node_problem", "A node that the diagnosis names.", nodes)?;
+    for (name, help, value) in [
+        ("verdict", "The health of writes.", Some(document.verdict)),
+        ("reason", "The diagnosis of writes.", causes.reason),
+        ("safety", "Whether Raft's safety properties hold.", Some(document.safety)),
+        ("leader", "The current leader.", document.leader.as_deref()),
+    ] {
+        gauge(out, name, help, value.map(|value| flag(&[(name, value)], true)))?;
+    }
+    let number = |value: Option<Number>| value.map(|value| value.0 as f64);
+    let seconds = |us| number(us).map(|us| us / 1e6);
+    let certificate = document.certificate_days.map(|days| days as f64 * 86_400.0);
+    for (name, help, value) in [
+        ("term", "The leader's term.", number(document.term)),
+        ("members_expected", "The value of --expect.", number(Some(document.expected))),
+        ("members", "Known members.", number(document.members)),
+        ("members_up", "Members that are up.", number(document.up)),
+        ("tolerated_failures", "Further failures that the cluster tolerates.", number(document.tolerates)),
+        ("lag_entries", "The highest replication lag.", number(document.lag)),
+        ("silence_seconds", "The longest time since a node was heard from.", seconds(document.seen_us)),
+        ("sync_seconds", "The highest p99 disk sync latency.", seconds(document.sync_us)),
+        ("disk_free_bytes", "The least free disk space.", number(document.disk_free_bytes)),
+        ("clock_offset_seconds", "The largest clock offset.", seconds(document.clock_offset_us)),
+        ("certificate_remaining_seconds", "Time until a certificate expires, in whole days.", certificate),
+    ] {
+        gauge(out, name, help, value.map(|value| (String::new(), value)))?;
+    }
+    Ok(())
+}
