@@ -117,7 +117,7 @@ pub struct FrontendArguments {
     #[arg(long)]
     pub tour: bool,
 
-    /// Save a recording for `raft-tui replay` on exit [Ctrl-R saves at any time]
+    /// Record the session for `raft-tui replay`, saving every 2s
     #[arg(long, value_name = "FILE", conflicts_with_all = ["plain", "json", "output"])]
     pub record: Option<PathBuf>,
 

@@ -78,6 +78,7 @@ const PATHS: &[(&str, &str, PathRole)] = &[
     ("node", "ready_file", Location),
     ("scene notes", "file", Location),
     ("recover", "to", Location),
+    ("watch", "record", Directory),
     ("*", "record", OutputFile(RECORDING)),
     ("*", "trace", OutputFile(TRACE)),
     ("*", "notes", OutputFile(&["Scene ", "\n\nStep "])),

@@ -2,7 +2,8 @@
 //! time.
 
 use std::io::{self, IsTerminal as _, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Args;
@@ -11,16 +12,17 @@ use super::frontend::AppearanceArguments;
 use super::headless::status::write_status;
 use super::headless::{Output, OutputArguments};
 use super::lines::LineFormat;
+use super::moment::Moment;
+use super::recordings::{self, Opened};
 use super::{Exit, trace_check};
 use crate::check::traces::TraceChecker;
 use crate::insight::report::VERSION;
 use crate::model::grammar::Grammar;
-use crate::model::values::{self, ValueError};
 use crate::recording::Recording;
 use crate::recording::traces::Traces;
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
-use crate::util::text::sanitize_str;
+use crate::util::text::{sanitize_str, utc};
 use crate::util::units::clock;
 
 /// The examples at the end of `--help`.
@@ -28,6 +30,7 @@ pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui --record demo.rtd
   raft-tui replay demo.rtd
   raft-tui replay demo.rtd --at 90s -o json | jq .cluster.leader
+  raft-tui replay recordings --at 03:12:45
   raft-tui replay --trace traces
 
 You can also press Ctrl-R in the dashboard to save a recording.
@@ -37,7 +40,7 @@ recorded by an incompatible release.";
 #[derive(Clone, Debug, Args)]
 #[command(max_term_width = 100)]
 pub struct ReplayArguments {
-    /// Recording to replay
+    /// Recording to replay, or a directory from `raft-tui watch --record`
     #[arg(value_name = "FILE", required_unless_present = "trace")]
     pub file: Option<PathBuf>,
 
@@ -49,9 +52,10 @@ pub struct ReplayArguments {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["at", "plain"])]
     pub save: Option<PathBuf>,
 
-    /// Print the cluster state at this offset (90s) or event timestamp (00:01.230), then exit
-    #[arg(long, value_name = "TIME", value_parser = parse_position)]
-    pub at: Option<Seek>,
+    /// Print the cluster state at this offset (90s) or event timestamp (00:01.230), then exit. A clock time
+    /// (03:12:45 in UTC, or 2026-03-01T04:12+01:00) opens the dashboard there if the output is a terminal
+    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
+    pub at: Option<Moment>,
 
     /// Print events, one per line [default without a terminal]
     #[arg(long, conflicts_with = "at")]
@@ -62,16 +66,6 @@ pub struct ReplayArguments {
 
     #[command(flatten)]
     pub look: AppearanceArguments,
-}
-
-/// Reads a recording, and warns if damaged parts were skipped.
-pub(super) fn open(file: &Path) -> anyhow::Result<Recording> {
-    let read = Recording::open(file)?;
-    if read.damaged_bytes > 0 {
-        // A failure to write to standard error cannot be reported.
-        let _ = writeln!(io::stderr(), "{}: skipped {} damaged bytes", file.display(), read.damaged_bytes);
-    }
-    Ok(read.recording)
 }
 
 /// Converts traces into a recording, and marks the first safety violation in it.
@@ -113,14 +107,6 @@ fn recording_from_traces(paths: &[PathBuf]) -> anyhow::Result<Recording> {
     Ok(traces.into_recording())
 }
 
-/// Parses a position in a recording. A plain duration is an offset from the start of the recording,
-/// while a timestamp such as `00:01.230` is in cluster time. The two time scales differ if the
-/// cluster's clock was slowed down or stopped.
-pub(super) fn parse_position(text: &str) -> Result<Seek, ValueError> {
-    let us = values::duration(text)?;
-    Ok(if text.contains(':') && text.contains('.') { Seek::At(us) } else { Seek::By((us / 1_000).cast_signed()) })
-}
-
 /// Seeks from the start of a recording to `at`, and warns if the recording ends earlier.
 pub(super) fn seek_to(replay: &mut Replay, at: Seek) {
     let length_ms = replay.position().last_ms - replay.position().first_ms;
@@ -134,36 +120,51 @@ pub(super) fn seek_to(replay: &mut Replay, at: Seek) {
     replay.seek(at);
 }
 
+/// Prints a recording's events. Those from a directory need clock times, because cluster time
+/// restarts with the recorder.
+fn write_events(recording: Recording, output: Output, is_dated: bool, out: &mut dyn Write) -> anyhow::Result<()> {
+    let form = LineFormat::text_for_locale();
+    for line in &Replay::from_recording(recording, Grammar::default()).events().lines {
+        let at = line.unix_us.filter(|us| is_dated && *us > 0).map(|us| utc(Duration::from_micros(us)));
+        if output == Output::Table {
+            let times = if line.count > 1 { format!(" ({} similar events)", line.count) } else { String::new() };
+            writeln!(out, "{} {}{times}", at.unwrap_or_else(|| clock(line.at_us)), form.transliterate(&line.text))?;
+            continue;
+        }
+        let at_us = (!line.is_from_journal).then_some(line.at_us);
+        let mut event = serde_json::json!({"version": VERSION, "at_us": at_us, "text": line.text, "count": line.count});
+        if is_dated {
+            event["at"] = at.into();
+        }
+        writeln!(out, "{event}")?;
+    }
+    Ok(())
+}
+
 pub(crate) fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let recording = match &arguments.file {
-        Some(file) => open(file)?,
-        None => recording_from_traces(&arguments.trace)?,
+    let output = arguments.output.output;
+    let prints = output != Output::Table || arguments.plain || !io::stdout().is_terminal();
+    let Opened { recording, at, is_clock_time } = match &arguments.file {
+        Some(path) if path.is_dir() && prints && arguments.at.is_none() && arguments.save.is_none() => {
+            recordings::for_each(path, |part| write_events(part, output, true, out))?;
+            return Ok(Exit::Success);
+        }
+        Some(path) => recordings::open(path, arguments.at)?,
+        None => Opened::new(recording_from_traces(&arguments.trace)?, arguments.at)?,
     };
     if let Some(file) = &arguments.save {
         recording.save(file)?;
         return Ok(Exit::Success);
     }
-    if let Some(at) = arguments.at {
+    if let Some(at) = at.filter(|_| prints || !is_clock_time) {
         let mut replay = Replay::from_recording(recording, Grammar::default());
         seek_to(&mut replay, at);
         let view = replay.view();
-        write_status(&view, arguments.output.output, out)?;
+        write_status(&view, output, out)?;
         return Ok(Exit::Success);
     }
-    if arguments.output.output != Output::Table {
-        for line in &Replay::from_recording(recording, Grammar::default()).events().lines {
-            let at_us = (!line.is_from_journal).then_some(line.at_us);
-            let event = serde_json::json!({"version": VERSION, "at_us": at_us, "text": line.text, "count": line.count});
-            writeln!(out, "{event}")?;
-        }
-        return Ok(Exit::Success);
-    }
-    if arguments.plain || !io::stdout().is_terminal() {
-        let form = LineFormat::text_for_locale();
-        for line in &Replay::from_recording(recording, Grammar::default()).events().lines {
-            let times = if line.count > 1 { format!(" ({} similar events)", line.count) } else { String::new() };
-            writeln!(out, "{} {}{times}", clock(line.at_us), form.transliterate(&line.text))?;
-        }
+    if prints {
+        write_events(recording, output, false, out)?;
         return Ok(Exit::Success);
     }
     let options = arguments.look.tui_options();
@@ -174,6 +175,6 @@ pub(crate) fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::R
         previous_hook(panic);
     }));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("starting threads")?;
-    runtime.block_on(crate::tui::replay(recording, options))?;
+    runtime.block_on(crate::tui::replay(recording, at, options))?;
     Ok(Exit::Success)
 }

@@ -17,7 +17,7 @@ use crate::util::{durable, input, output};
 /// `tests/golden/recording.rtd` detects such a change.
 pub(crate) const FORMAT: u16 = 3;
 
-const MAGIC: &[u8] = b"raft-tui recording\n";
+pub(super) const MAGIC: &[u8] = b"raft-tui recording\n";
 
 /// The marker that starts each block. Its first byte cannot start a UTF-8 character.
 const BLOCK_MARKER: [u8; 8] = [0x8b, b'b', b'l', b'o', b'c', b'k', 0x0d, 0x0a];
@@ -44,12 +44,31 @@ pub enum RecordingError {
     Empty { path: PathBuf, is_damaged: bool },
 }
 
+impl RecordingError {
+    pub(crate) fn io(path: &Path) -> impl Fn(io::Error) -> Self + Copy {
+        move |source| Self::Io { path: path.to_owned(), source }
+    }
+}
+
 /// A loaded recording and the amount of corrupt data that was skipped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoadedRecording {
     pub recording: Recording,
     /// How many bytes of the file are damaged.
     pub damaged_bytes: usize,
+}
+
+impl Block {
+    /// Encodes the block as it is stored in a file.
+    pub(super) fn to_bytes(&self) -> Vec<u8> {
+        let mut rest = Vec::with_capacity(BLOCK_HEADER_BYTES + self.compressed.len());
+        rest.extend_from_slice(&self.first_ms.to_le_bytes());
+        rest.extend_from_slice(&self.last_ms.to_le_bytes());
+        rest.extend_from_slice(&self.last_us.to_le_bytes());
+        rest.extend_from_slice(&(self.compressed.len() as u32).to_le_bytes());
+        rest.extend_from_slice(&self.compressed);
+        [BLOCK_MARKER.as_slice(), &xxh3_64(&rest).to_le_bytes(), &rest].concat()
+    }
 }
 
 impl Recording {
@@ -60,18 +79,7 @@ impl Recording {
         let program = env!("CARGO_PKG_VERSION").as_bytes();
         out.write_all(&[program.len() as u8])?;
         out.write_all(program)?;
-        for block in &self.blocks {
-            let mut rest = Vec::with_capacity(BLOCK_HEADER_BYTES + block.compressed.len());
-            rest.extend_from_slice(&block.first_ms.to_le_bytes());
-            rest.extend_from_slice(&block.last_ms.to_le_bytes());
-            rest.extend_from_slice(&block.last_us.to_le_bytes());
-            rest.extend_from_slice(&(block.compressed.len() as u32).to_le_bytes());
-            rest.extend_from_slice(&block.compressed);
-            out.write_all(&BLOCK_MARKER)?;
-            out.write_all(&xxh3_64(&rest).to_le_bytes())?;
-            out.write_all(&rest)?;
-        }
-        Ok(())
+        self.blocks.iter().try_for_each(|block| out.write_all(&block.to_bytes()))
     }
 
     /// Saves the recording to a file that only its owner can read, replacing any existing file.
@@ -84,12 +92,12 @@ impl Recording {
             self.write_to(&mut file)?;
             file.publish(true)
         };
-        write().map_err(|source| RecordingError::Io { path: path.to_owned(), source })
+        write().map_err(RecordingError::io(path))
     }
 
     /// Loads a recording from a file.
     pub fn open(path: &Path) -> Result<LoadedRecording, RecordingError> {
-        let io = |source| RecordingError::Io { path: path.to_owned(), source };
+        let io = RecordingError::io(path);
         let file = input::open(path).map_err(io)?;
         let mut start = Vec::new();
         (&file).take(MAGIC.len() as u64).read_to_end(&mut start).map_err(io)?;

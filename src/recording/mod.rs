@@ -6,8 +6,10 @@
 //! Memory use is bounded by dropping the oldest blocks. Corruption loses only the affected blocks,
 //! and no input causes a panic.
 
+pub(crate) mod directory;
 pub mod file;
 mod format1;
+pub(crate) mod growing;
 #[cfg(test)]
 mod tests;
 pub mod traces;
@@ -268,6 +270,12 @@ impl SessionRecorder {
             self.is_truncated = true;
             kept -= self.blocks.pop_front().map_or(0, |block| block.compressed.len());
         }
+    }
+
+    /// Removes and returns everything recorded so far.
+    pub(crate) fn take_blocks(&mut self) -> Vec<Block> {
+        self.close();
+        std::mem::take(&mut self.blocks).into()
     }
 
     /// A message for the user if the oldest records were dropped.

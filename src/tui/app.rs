@@ -26,8 +26,10 @@ use super::widgets::text::sanitize;
 use super::{ExitReason, TuiError, TuiOptions, capture, changes, glyphs, layout, update, view};
 use crate::model::grammar::Grammar;
 use crate::model::{Answer, Observation, RefusalCode, Request};
+use crate::recording::growing::{GrowingFile, SAVE_INTERVAL};
 use crate::recording::{DEFAULT_LIMIT_BYTES, FILE_LIMIT_BYTES, Record, RecordedLayout, Recording, SessionRecorder};
 use crate::session::{Channels, Session};
+use crate::util::output;
 use crate::util::signals::{self, Signals};
 
 /// The tick interval while the dashboard is idle.
@@ -42,13 +44,21 @@ const INPUT_FRAME_DELAY: Duration = Duration::from_millis(20);
 const SLOW_FRAME: Duration = Duration::from_millis(50);
 
 /// Shows a recording until the user quits, a signal arrives or the terminal closes.
-pub(crate) async fn run_replay(recording: Recording, options: TuiOptions) -> Result<ExitReason, TuiError> {
+pub(crate) async fn run_replay(
+    recording: Recording,
+    at: Option<Seek>,
+    options: TuiOptions,
+) -> Result<ExitReason, TuiError> {
     let session = Session::closed(replay::CAPABILITIES);
     let mut app = App::open(session, options)?;
     app.state.session.close();
     app.state.layout.set_automatic(app.options.diagram.is_none());
     let mut replay = Replay::from_recording(recording, app.state.session.grammar());
-    replay.skip_startup();
+    if let Some(at) = at {
+        replay.seek(at);
+    } else {
+        replay.skip_startup();
+    }
     app.start_replay(replay);
     layout::apply_automatic(app.shown_mut());
     let mut signals = Signals::listen(signals::TUI_TERMINATION_SIGNALS).map_err(TuiError::Signals)?;
@@ -291,6 +301,14 @@ impl App {
         update::toast(self.shown_mut(), tone, text);
     }
 
+    /// Saves what is new to the file of `--record`. A pipe is written only on exit.
+    fn update_record_file(&mut self, file: &mut GrowingFile) {
+        let Some(path) = self.options.record.as_ref().filter(|path| !output::is_stream(path)) else { return };
+        if let Err(error) = file.update(path, &self.recorder.recording()) {
+            update::toast(self.shown_mut(), Tone::Bad, sanitize(&format!("cannot save the recording: {error}")));
+        }
+    }
+
     /// Runs the event loop until the dashboard exits.
     async fn event_loop(&mut self, signals: &mut Signals) -> ExitReason {
         let is_remote = is_over_ssh();
@@ -298,6 +316,8 @@ impl App {
         // Delay the first frame, so that the terminal can report its background color.
         let mut frame_due = start + input::REPLY_TIMEOUT;
         let mut second = 0;
+        let mut record_file = GrowingFile::default();
+        let mut saved = 0;
         loop {
             if let Some(groups) = &mut self.options.groups
                 && (self.state.session.groups().is_none() || groups.has_changed().unwrap_or(false))
@@ -339,6 +359,10 @@ impl App {
             }
             if now_ms / 1000 != std::mem::replace(&mut second, now_ms / 1000) {
                 self.reload_theme();
+            }
+            if second >= saved + SAVE_INTERVAL.as_secs() {
+                saved = second;
+                self.update_record_file(&mut record_file);
             }
             if Instant::now() >= frame_due {
                 self.play();

@@ -83,7 +83,7 @@ pub(crate) struct TuiOptions {
     pub scenes: Vec<Scene>,
     /// Where the speaker's notes are written.
     pub notes: Option<PathBuf>,
-    /// The file to which the session's recording is saved on exit.
+    /// The file to which the session's recording is saved as it grows.
     pub record: Option<PathBuf>,
     /// Directories that are searched for themes before the built-in themes.
     pub theme_dirs: Vec<PathBuf>,

@@ -10,7 +10,10 @@ use serde_json::json;
 use super::story::ReplayData;
 use super::{html, markdown, script};
 use crate::cli::Exit;
-use crate::cli::replay::{parse_position, seek_to};
+use crate::cli::errors::UsageError;
+use crate::cli::moment::Moment;
+use crate::cli::recordings::{self, Opened};
+use crate::cli::replay::seek_to;
 use crate::cli::stdio::{self, Printer};
 use crate::model::grammar::Grammar;
 use crate::tui::TuiOptions;
@@ -37,7 +40,7 @@ const FRAME_INTERVAL_MS: u64 = 100;
 #[derive(Clone, Debug, Args)]
 #[command(max_term_width = 100, group = ArgGroup::new("form").required(true).multiple(true))]
 pub struct ExportArguments {
-    /// Recording to export
+    /// Recording to export, or a directory from `raft-tui watch --record`
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
 
@@ -61,9 +64,9 @@ pub struct ExportArguments {
     #[arg(long, visible_alias = "scenario", value_name = "FILE", group = "form")]
     pub script: Option<PathBuf>,
 
-    /// Time offset for --svg [default: the end]
-    #[arg(long, value_name = "TIME", value_parser = parse_position, requires = "svg")]
-    pub at: Option<Seek>,
+    /// Offset or clock time for --svg. For a directory, the clock time around which to export [default: the end]
+    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
+    pub at: Option<Moment>,
 
     /// Columns and rows of the dashboard in --svg and --cast
     #[arg(long, value_name = "COLUMNSxROWS", default_value = "120x40", value_parser = columns_and_rows)]
@@ -103,7 +106,10 @@ fn asciicast(canvas: &mut Canvas, mut replay: Replay, (width, height): (u16, u16
 
 /// Writes the recording in each requested format.
 pub(crate) fn run(arguments: &ExportArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let recording = crate::cli::replay::open(&arguments.file)?;
+    if arguments.svg.is_none() && arguments.at.is_some_and(|at| at.clock.is_none() || !arguments.file.is_dir()) {
+        return Err(UsageError("--at needs --svg, unless it is a clock time in a directory".into()).into());
+    }
+    let Opened { recording, at, .. } = recordings::open(&arguments.file, arguments.at)?;
     let grammar = Grammar::default();
     let replay = || Replay::from_recording(recording.clone(), grammar);
     let options = TuiOptions { theme: arguments.theme.clone(), depth: Some(Depth::True), ..TuiOptions::default() };
@@ -120,7 +126,7 @@ pub(crate) fn run(arguments: &ExportArguments, out: &mut dyn Write) -> anyhow::R
     }
     if let Some(file) = &arguments.svg {
         let mut replay = replay();
-        seek_to(&mut replay, arguments.at.unwrap_or(Seek::Last));
+        seek_to(&mut replay, at.unwrap_or(Seek::Last));
         write(file, &svg(&canvas.draw(&replay)), out)?;
     }
     if let Some(file) = &arguments.cast {

@@ -19,6 +19,7 @@ pub mod observe;
 pub mod outcome;
 mod ownership;
 pub mod plan;
+mod recorder;
 pub mod recover;
 pub mod snapshot;
 mod spool;
@@ -375,6 +376,11 @@ impl Headless {
             };
             if let Self::Client(arguments) = self {
                 return run_client(arguments, access, out, &end).await;
+            }
+            if let Self::Watch(arguments) = self
+                && let Some(directory) = &arguments.record
+            {
+                return Box::pin(recorder::run(directory, arguments, self.session_options(), out, &end)).await;
             }
             let (session, guard) = match connect(&endpoints, access, self.session_options()).await {
                 // `check` reports a connection error in the monitoring plugin format.

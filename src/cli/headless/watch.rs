@@ -3,6 +3,7 @@
 //! If the output is read too slowly, events are dropped and replaced by their count.
 
 use std::io::Write;
+use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +26,7 @@ use crate::session::handle::is_reached;
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui watch --endpoints 10.0.0.1:7101
+  raft-tui watch --record recordings --record-limit 200MiB
   raft-tui watch -o jsonl --for 10s | jq 'select(.e == \"status\")'";
 
 #[derive(Clone, Debug, Default, Args)]
@@ -36,6 +38,14 @@ pub struct WatchArguments {
     /// Stop after this time [default: run until interrupted]
     #[arg(long = "for", value_name = "TIME", value_parser = time)]
     pub span: Option<Duration>,
+
+    /// Also record into rotating files for `raft-tui replay DIR`, and wait for an unreachable cluster
+    #[arg(long, value_name = "DIR")]
+    pub record: Option<PathBuf>,
+
+    /// Delete the oldest files of --record to stay within this size [default: 1GiB]
+    #[arg(long, value_name = "SIZE", value_parser = super::recorder::limit, requires = "record")]
+    pub record_limit: Option<u64>,
 
     #[command(flatten)]
     pub endpoints: Endpoints,
@@ -74,7 +84,7 @@ pub(crate) async fn run(
         first = session.settled(arguments.endpoints.timeout_or_default()) => first,
         () = end.requested() => return Ok(Exit::Success),
     };
-    if !is_reached(&first) {
+    if !is_reached(&first) && arguments.record.is_none() {
         return Err(UnreachableError::timed_out(&first).into());
     }
     let mut last = standing(form, &first);

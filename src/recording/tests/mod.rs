@@ -1,4 +1,5 @@
 //! Tests for recordings and their conversion from traces.
 
 mod recordings;
+mod saving;
 mod traces;
