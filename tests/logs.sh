@@ -8,7 +8,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-[ $# -gt 0 ] || set -- etcd-3.{4,5.0,5} vault nomad consul {etcd-3.5,vault,nomad}:double
+[ $# -gt 0 ] || set -- etcd-3.{4,5.0,5} vault nomad consul vault-1.19.0 nomad-1.7.7 {etcd-3.5,vault,nomad}:double
 for name; do
   server=${name%:double}
   version=$(tests/servers.sh "$server" | sed -nE 's/^target[^ ]*: [^0-9]*([0-9]+\.[0-9]+\.[0-9]+).*/\1/p')
