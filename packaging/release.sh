@@ -35,7 +35,7 @@ gzip -9n "$prefix"/share/man/man1/*
 "$program" completions zsh >"$prefix/share/zsh/site-functions/_raft-tui"
 "$program" completions fish >"$prefix/share/fish/vendor_completions.d/raft-tui.fish"
 cp -R README.md CHANGELOG.md LICENSE-* docs examples/raft-fault "$prefix/share/doc/raft-tui/"
-cp deploy/{raft-tui.service,kubernetes.yaml} "$prefix/share/doc/raft-tui/deploy/"
+cp deploy/{*.service,kubernetes.yaml} "$prefix/share/doc/raft-tui/deploy/"
 chmod -R u=rwX,go=rX "$prefix"
 files=("$name.tar.gz")
 
@@ -49,7 +49,7 @@ else
   mv "$prefix" "$deb/usr"
   mv "$deb"/usr/share/zsh/{site-functions,vendor-completions}
   cp LICENSE-MIT "$deb/usr/share/doc/raft-tui/copyright"
-  install -m 644 deploy/raft-tui.service "$deb/lib/systemd/system/"
+  install -m 644 deploy/*.service "$deb/lib/systemd/system/"
   install -m 755 packaging/{postinst,prerm} "$deb/DEBIAN/"
   cat >"$deb/DEBIAN/control" <<END
 Package: raft-tui

@@ -29,6 +29,7 @@ packages)
   if [ "$(uname -s)" = Linux ]; then
     if readelf -d "$work/archive/bin/raft-tui" | grep NEEDED; then exit 1; fi
     dpkg-deb -x "$packages/raft-tui_$version"_*.deb "$work/deb"
+    test -s "$work/deb/lib/systemd/system/raft-tui-recorder.service"
     check deb/usr
   fi
   ;;
