@@ -530,7 +530,7 @@ impl fmt::Display for Reason {
             }
             Self::TooFewRunning { problems, .. } => write!(f, "{}{}", self.brief(), problem_suffix(problems)),
             Self::NotMeasured => {
-                f.write_str("no entry is being committed, and the members do not report whether any is waiting")
+                f.write_str("no commit was seen, and the members do not report whether any entry is waiting")
             }
             Self::BlockedByAlarm { node, text, database, .. } => {
                 f.write_str(text)?;
