@@ -148,12 +148,17 @@ fn find(path: &Path, files: &[Segment], clock: ClockTime) -> anyhow::Result<Open
     let last = clock_span(&newest(path, files.chunks(1))?).map_or(first, |(_, last)| last);
     let wanted = clock.resolve(first, last);
     let has_begun = |file: &Segment| file.began_unix_ms <= wanted;
-    let mut runs = files.chunk_by(are_consecutive).rev();
-    let around = runs.find_map(|run| {
-        let position = run.iter().rposition(has_begun)?;
-        run.get(position.saturating_sub(1)..run.len().min(position + 2))
-    });
-    let recording = join(around.unwrap_or_default())?;
+    let mut recording = Recording::default();
+    for run in files.chunk_by(are_consecutive).rev() {
+        // A file's first view can be slightly older than the time in its name.
+        let is_near = run[0].began_unix_ms <= wanted + GAP_MS;
+        let Some(position) = run.iter().rposition(has_begun).or_else(|| is_near.then_some(0)) else { continue };
+        let joined = join(&run[position.saturating_sub(1)..run.len().min(position + 2)])?;
+        if has_begun(&run[position]) || clock_span(&joined).is_some_and(|(first, _)| first <= wanted) {
+            recording = joined;
+            break;
+        }
+    }
     let before = view_times(&recording).rfind(|(unix_ms, _)| *unix_ms <= wanted);
     let after = view_times(&recording).find(|(unix_ms, _)| *unix_ms >= wanted);
     if let Some((from, at_ms)) = before.or(after)

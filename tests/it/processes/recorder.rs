@@ -56,10 +56,13 @@ fn recorder_killed_during_a_failover_leaves_files_that_replay() {
     let after = saved(&directory, |state| state["leader"].is_string() && state["term"] != before["term"]);
     drop(recorder);
 
-    for state in [&before, &during, &after] {
+    let restarted = run(&["replay", &directory, "--at", "0s", "-o", "json"]).json()["cluster"].take();
+    for state in [&before, &during, &restarted, &after] {
         let at = state["at"].as_str().expect("the state should have a clock time");
         let shown = run(&["replay", &directory, "--at", at, "-o", "json"]).json()["cluster"].take();
-        assert_eq!((&shown["at"], &shown["leader"]), (&state["at"], &state["leader"]));
+        assert_eq!(shown["at"], state["at"]);
+        // Several reports can arrive within the first millisecond of a run.
+        assert!(shown["leader"] == state["leader"] || *state == restarted, "{shown}");
         assert_eq!(run(&["export", &directory, "--at", &at[11..], "--html", &page]).code, 0);
     }
     let missing = run(&["replay", &directory, "--at", "2020-01-01 03:12"]);
