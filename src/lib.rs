@@ -78,6 +78,9 @@ pub mod insight;
 #[doc(hidden)]
 pub mod recording;
 
+#[cfg(feature = "console")]
+mod logs;
+
 #[doc(hidden)]
 pub mod session;
 

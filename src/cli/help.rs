@@ -11,7 +11,7 @@ use crate::util::text::shell_word;
 
 /// The subcommands listed in `--help`, grouped by task. The most frequently used come first.
 pub const GROUPS: &[(&str, &[&str])] = &[
-    ("Inspect a cluster", &["attach", "status", "why", "check", "watch", "member", "groups", "context"]),
+    ("Inspect a cluster", &["attach", "status", "why", "check", "watch", "logs", "member", "groups", "context"]),
     ("Change and test", &["ctl", "drill", "forecast", "load", "upgrade-check"]),
     ("Read and write", &["submit", "read", "client"]),
     ("Run nodes", &["node", "certs", "token", "snapshot", "recover", "journal"]),
@@ -108,7 +108,7 @@ const HINTS: &[(&str, &str)] = &[
     ("audit log", "journal --data-dir DIR"),
     ("endpoint leader alarm info describe", "status"),
     ("health ping", "check --expect 3"),
-    ("events logs tail", "watch"),
+    ("events tail", "watch"),
     ("backup", "snapshot save FILE"),
     ("restore", "snapshot restore FILE --data-dir DIR"),
     ("server serve agent", "node --config node.toml"),

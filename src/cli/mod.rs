@@ -21,6 +21,7 @@ pub mod help;
 mod hyphen_values;
 pub mod journal;
 pub mod lines;
+pub mod logs;
 mod moment;
 pub mod node;
 pub mod parse;
@@ -213,6 +214,12 @@ pub enum Command {
     /// Export a recording as HTML, Markdown, SVG, asciicast or a script
     #[command(after_help = export::command::EXAMPLE)]
     Export(export::command::ExportArguments),
+    /// Explain past elections from server logs
+    ///
+    /// Reads the logs of etcd, Vault, Nomad or Consul servers, and prints each leader, why it was replaced, and the lines that
+    /// prove it. It needs no access to the cluster. See docs/guide/incident.md.
+    #[command(after_help = logs::EXAMPLE)]
+    Logs(logs::LogsArguments),
     /// Check node traces for safety violations
     Trace(trace_check::TraceArguments),
     /// Print a node's journal and audit log
@@ -457,6 +464,7 @@ fn dispatch(arguments: &Arguments) -> anyhow::Result<Exit> {
         Some(Command::Config(arguments)) => config::run(arguments, out),
         Some(Command::Replay(arguments)) => replay::run(arguments, out),
         Some(Command::Export(arguments)) => export::command::run(arguments, out),
+        Some(Command::Logs(arguments)) => logs::run(arguments, out),
         Some(Command::Trace(arguments)) => trace_check::run(arguments, out),
         Some(Command::Journal(arguments)) => journal::run(arguments, out),
         Some(Command::Token(arguments)) => token::run(arguments, out),

@@ -56,6 +56,8 @@ const PATHS: &[(&str, &str, PathRole)] = &[
     ("replay", "save", Output(RECORDING)),
     ("replay", "file", Input),
     ("replay", "trace", Input),
+    ("logs", "files", Input),
+    ("logs", "save", OutputFile(RECORDING)),
     ("sim", "trace", Output(TRACE)),
     ("sim", "history", Output(HISTORY)),
     ("load", "history", Output(HISTORY)),

@@ -21,6 +21,7 @@ const MAY_IMPORT: &[(&str, &str)] = &[
     ("sim", "raft machine storage model transport check node"),
     ("insight", "raft model"),
     ("recording", "raft check model"),
+    ("logs", ""),
     ("session", "raft machine storage transport check node model insight"),
     ("engine", "raft machine storage transport check node model server sim session"),
     ("embed", "raft machine storage transport node model server session engine"),
@@ -28,7 +29,7 @@ const MAY_IMPORT: &[(&str, &str)] = &[
     ("tui", "raft model insight recording session drill"),
     (
         "cli",
-        "raft machine storage transport check node cores model server sim insight recording session engine drill tui",
+        "raft machine storage transport check node cores model server sim insight recording logs session engine drill tui",
     ),
 ];
 
@@ -87,6 +88,9 @@ const CRATE_USERS: &[(&str, &[&str])] = &[
     ("ring", &["util/random.rs", "server/control/tokens.rs", "engine/polled/tls/", "engine/etcd/", "engine/nats/"]),
     ("hdrhistogram", &["cli/"]),
     ("lz4_flex", &["recording/"]),
+    ("aho_corasick", &["logs/"]),
+    ("flate2", &["logs/"]),
+    ("memchr", &["logs/"]),
     ("imbl", &["machine/", "check/traces.rs"]),
     ("unicode_width", &["util/text.rs", "tui/"]),
     ("unicode_segmentation", &["util/text.rs", "tui/"]),

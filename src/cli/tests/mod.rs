@@ -3,6 +3,7 @@
 mod agreement;
 mod commands;
 mod golden;
+mod logs;
 mod plain;
 mod preferences;
 mod repeats;

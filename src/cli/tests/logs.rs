@@ -1,0 +1,34 @@
+//! `raft-tui logs`, from the command line to the recording.
+
+use std::fs;
+
+use crate::cli::{Arguments, Command, logs, replay};
+
+fn run(words: &[&str]) -> String {
+    let mut out = Vec::new();
+    match Arguments::read(["raft-tui"].iter().chain(words)).unwrap().command {
+        Some(Command::Logs(arguments)) => logs::run(&arguments, &mut out).unwrap(),
+        Some(Command::Replay(arguments)) => replay::run(&arguments, &mut out).unwrap(),
+        other => panic!("unexpected command {other:?}"),
+    };
+    String::from_utf8(out).unwrap()
+}
+
+#[test]
+fn a_saved_incident_replays_with_its_causes_and_without_keys() {
+    let directory = tempfile::tempdir().unwrap();
+    let [extra, saved] = ["extra.log", "incident.rtd"].map(|name| directory.path().join(name).display().to_string());
+    fs::write(
+        &extra,
+        r#"{"ts":"2026-12-28T01:25:40.3Z","msg":"apply request took too long","request":"key:\"hunter2\""}"#,
+    )
+    .unwrap();
+    let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/logs/etcd-3.5.30");
+    let json = run(&["logs", fixture, &extra, "-o", "json", "--save", &saved]);
+    let report: serde_json::Value = serde_json::from_str(&json).unwrap();
+    assert_eq!(report["version"], 2);
+    assert_eq!(report["leaderships"][0]["end"]["cause"], "crash");
+    let events = run(&["replay", &saved, "--plain"]);
+    assert!(events.contains("for a disk sync"), "{events}");
+    assert!(!json.contains("hunter2") && !events.contains("hunter2"));
+}

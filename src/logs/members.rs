@@ -1,0 +1,289 @@
+//! Determines which member wrote each line, and checks that all members belong to one cluster.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::io;
+
+use super::event::{Event, Id, Kind, Library, SECOND};
+use super::several_clusters;
+use super::store::Strings;
+
+/// The longest time between two lines that one step of a server writes.
+const ADJACENT: i64 = 5_000;
+
+pub(super) struct Cluster {
+    pub library: Library,
+    /// Sorted by time.
+    pub events: Vec<Event>,
+    pub strings: Strings,
+    /// The members whose logs were read.
+    pub logged: BTreeSet<Id>,
+    /// The members that appear in another member's log.
+    pub mentioned: BTreeSet<Id>,
+    /// etcd's election timeout: the longest in the logs, or else the default.
+    pub election_timeout: i64,
+    names: BTreeMap<Id, String>,
+}
+
+impl Cluster {
+    pub(super) fn new(
+        library: Library,
+        mut events: Vec<Event>,
+        mut strings: Strings,
+        warnings: &mut Vec<String>,
+    ) -> io::Result<Self> {
+        events.sort_unstable_by_key(|event| (event.file, event.label, event.line));
+        let mut owners: BTreeMap<String, BTreeSet<Id>> = BTreeMap::new();
+        let same_stream = |a: &Event, b: &Event| (a.file, a.label) == (b.file, b.label);
+        for stream in events.chunk_by_mut(same_stream) {
+            if stream.windows(2).map(|pair| (pair[1].at() - pair[0].at()).signum()).sum::<i64>() < 0 {
+                stream.reverse();
+            }
+        }
+        if library == Library::Hashicorp {
+            drop_bootstrap(&mut events);
+            let moves: BTreeMap<Id, Id> = events.chunk_by(same_stream).flat_map(moved_addresses).collect();
+            for id in events.iter_mut().flat_map(|event| [&mut event.fact.member, &mut event.fact.peer]).flatten() {
+                *id = *moves.get(id).unwrap_or(id);
+            }
+        }
+        for stream in events.chunk_by_mut(same_stream) {
+            attribute(stream);
+            owners
+                .entry(source(&stream[0], &strings))
+                .or_default()
+                .extend(stream.iter().filter_map(|event| event.fact.member));
+        }
+        for stream in
+            events.chunk_by_mut(same_stream).filter(|stream| stream.iter().all(|event| event.fact.member.is_none()))
+        {
+            let source = source(&stream[0], &strings);
+            let members = owners.entry(source.clone()).or_default();
+            if members.is_empty() && stream.iter().any(|event| event.is_role() || event.is(Kind::SlowSync)) {
+                members.insert(strings.intern(&source));
+            }
+            for event in stream {
+                event.fact.member = members.first().copied().filter(|_| members.len() == 1);
+            }
+        }
+        if events.iter().any(|event| event.fact.member.is_none() && !event.is(Kind::Banner)) {
+            warnings.push(
+                "some lines do not say which member wrote them; pass one file per member, or keep the prefixes".into(),
+            );
+        }
+        events.sort_by_key(Event::at);
+        let mut seen = HashSet::new();
+        events.retain(|event| seen.insert((event.at(), event.fact)));
+        if library == Library::Hashicorp {
+            add_terms(&mut events);
+            correct_vote_terms(&mut events);
+            resolve_addresses(&mut events);
+        }
+        let timeouts = events.iter().filter(|event| event.is(Kind::ElectionTimeout));
+        let cluster = Self {
+            library,
+            logged: events.iter().filter_map(|event| event.fact.member).collect(),
+            mentioned: events.iter().filter_map(Event::mentioned).collect(),
+            election_timeout: timeouts.map(|event| event.fact.duration).max().unwrap_or(SECOND),
+            names: names(&events, &owners, &strings),
+            events,
+            strings,
+        };
+        cluster.check_single()?;
+        Ok(cluster)
+    }
+
+    pub(super) fn name(&self, member: Id) -> &str {
+        self.names.get(&member).map_or_else(|| self.strings.get(member), String::as_str)
+    }
+
+    /// Returns all members, sorted by name.
+    pub(super) fn members(&self) -> Vec<Id> {
+        let mut members: Vec<Id> = self.logged.union(&self.mentioned).copied().collect();
+        members.sort_by_key(|member| self.name(*member));
+        members
+    }
+
+    fn check_single(&self) -> io::Result<()> {
+        let mut ids = self
+            .events
+            .iter()
+            .filter(|event| event.is(Kind::Cluster))
+            .filter_map(|event| Some((event.fact.peer?, event.file)));
+        if let Some(first) = ids.next()
+            && let Some(other) = ids.find(|other| other.0 != first.0)
+        {
+            let [first, other] = [first, other]
+                .map(|(id, file)| format!("{} has cluster ID {}", self.strings.get(file), self.strings.get(id)));
+            return Err(several_clusters(&format!("{first}, and {other}")));
+        }
+        let links: BTreeSet<[Id; 2]> =
+            self.events.iter().filter_map(|event| Some([event.fact.member?, event.mentioned()?])).collect();
+        let Some(&[first, _]) = links.first() else { return Ok(()) };
+        let mut reached = BTreeSet::from([first]);
+        while let Some(link) = links.iter().find(|[a, b]| reached.contains(a) != reached.contains(b)) {
+            reached.extend(link);
+        }
+        // A member that nobody mentions may be known to the others by another address.
+        let is_known = |member: &Id| self.library == Library::Etcd || self.mentioned.contains(member);
+        match links.iter().find(|[member, _]| !reached.contains(member) && is_known(member)) {
+            Some(&[other, _]) => {
+                Err(several_clusters(&format!("{} and {} have no peer in common", self.name(first), self.name(other))))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+/// Returns the label of a line, or else the path of its file without the suffixes of rotation.
+fn source(event: &Event, strings: &Strings) -> String {
+    let path = strings.get(event.label.unwrap_or(event.file));
+    let stem = [".log", ".txt", ".json", ".gz"]
+        .iter()
+        .find_map(|suffix| path.rsplit_once(suffix).filter(|(_, rest)| !rest.contains('/')));
+    stem.map_or(path, |(stem, _)| stem).to_owned()
+}
+
+/// Removes the lines from a `Bootstrap` back to the previous `Start`, whose election concerns no cluster.
+fn drop_bootstrap(events: &mut Vec<Event>) {
+    let mut stream = None;
+    events.reverse();
+    events.retain(|event| {
+        match event.fact.kind {
+            Kind::Bootstrap => stream = Some((event.file, event.label)),
+            Kind::Start => stream = None,
+            _ => {}
+        }
+        stream != Some((event.file, event.label))
+    });
+    events.reverse();
+}
+
+/// If a stream is the log of one member whose address changed at restarts, maps its earlier addresses to the last.
+fn moved_addresses(stream: &[Event]) -> Vec<(Id, Id)> {
+    let mut addresses: Vec<Id> = Vec::new();
+    let (mut has_restarted, mut previous) = (true, i64::MIN);
+    for event in stream {
+        has_restarted |= event.is(Kind::Start);
+        let Some(address) = event.fact.member else { continue };
+        if addresses.last() != Some(&address) {
+            if !has_restarted || event.at() < previous {
+                return Vec::new();
+            }
+            addresses.push(address);
+        }
+        (has_restarted, previous) = (false, event.at());
+    }
+    let follows_itself = stream
+        .iter()
+        .filter(|event| !event.is(Kind::Follows))
+        .filter_map(Event::mentioned)
+        .any(|peer| addresses.contains(&peer));
+    let last = addresses.pop().filter(|_| !follows_itself);
+    addresses.into_iter().filter_map(|address| Some((address, last?))).collect()
+}
+
+/// Attributes the lines of a stream that do not name their writer, where the neighbors leave no doubt.
+fn attribute(stream: &mut [Event]) {
+    let known: Vec<(usize, Id, i64)> =
+        stream.iter().enumerate().filter_map(|(index, event)| Some((index, event.fact.member?, event.at()))).collect();
+    let members: BTreeSet<Id> = known.iter().map(|line| line.1).collect();
+    // Where one file was appended to another, the time jumps back.
+    let is_interleaved =
+        known.windows(2).filter(|pair| pair[0].1 != pair[1].1 && pair[0].2 <= pair[1].2).count() >= members.len();
+    let jumps: Vec<usize> =
+        (1..stream.len()).filter(|index| stream[*index].latest() + SECOND < stream[index - 1].at()).collect();
+    let part = |index: usize| jumps.partition_point(|jump| *jump <= index);
+    for (index, event) in stream.iter_mut().enumerate().filter(|(_, event)| event.fact.member.is_none()) {
+        let (earlier, later) = known.split_at(known.partition_point(|line| line.0 < index));
+        let [previous, next] =
+            [earlier.last(), later.first()].map(|line| line.filter(|line| part(line.0) == part(index)));
+        let precedes_role = matches!(event.fact.kind, Kind::Won | Kind::LostQuorum | Kind::LostLeader);
+        event.fact.member = match (previous, next) {
+            _ if members.len() == 1 => members.first().copied(),
+            (_, Some(next)) if precedes_role && next.2 - event.at() <= ADJACENT => Some(next.1),
+            _ if is_interleaved => None,
+            (Some(previous), Some(next)) if previous.1 != next.1 => None,
+            _ => previous.or(next).map(|line| line.1),
+        };
+    }
+}
+
+/// Derives the terms that hashicorp/raft omits from the same member's neighboring lines.
+fn add_terms(events: &mut [Event]) {
+    let mut previous: BTreeMap<Id, usize> = BTreeMap::new();
+    for index in 0..events.len() {
+        let event = &events[index];
+        let is_step = event.is_role() || event.is(Kind::Won) || event.is(Kind::LostLeader);
+        let Some(last) = event.fact.member.filter(|_| is_step).and_then(|member| previous.insert(member, index)) else {
+            continue;
+        };
+        let elapsed = event.at() - events[last].at();
+        match (events[last].fact.kind, event.fact.kind) {
+            (Kind::Won | Kind::Campaign, Kind::Won | Kind::Leader) if elapsed < 60 * SECOND => {
+                events[index].fact.term = event.fact.term.or(events[last].fact.term);
+            }
+            (Kind::LostLeader, Kind::Campaign) if elapsed <= SECOND => {
+                events[last].fact.term = event.fact.term.and_then(|term| term.checked_sub(1));
+            }
+            // A candidate that steps back without knowing a leader has received a request for its vote.
+            (Kind::Campaign, Kind::Follower) if event.fact.peer.is_none() => {
+                events[index].fact.term = events[last].fact.term;
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Without pre-vote, a candidate steps back for a rival that has retried in the next term.
+fn correct_vote_terms(events: &mut [Event]) {
+    let mut campaigns = BTreeMap::new();
+    let mut retried = BTreeSet::new();
+    for event in events.iter().filter(|event| event.is_role()) {
+        let term = event.fact.term.filter(|_| event.is(Kind::Campaign));
+        retried.extend(campaigns.insert(event.fact.member, term).flatten().filter(|previous| term > Some(*previous)));
+    }
+    let had_leader =
+        |event: &&Event| event.is(Kind::Leader) || (event.is(Kind::LostLeader) && event.fact.peer.is_some());
+    for term in events.iter().filter(had_leader).filter_map(|event| event.fact.term) {
+        retried.remove(&term);
+    }
+    for term in events.iter_mut().filter(|event| event.is(Kind::Follower)).filter_map(|event| event.fact.term.as_mut())
+    {
+        *term += u64::from(retried.contains(term));
+    }
+}
+
+/// Links an address to a log that lacks it, if the others use it for the leader of a term won in that log.
+fn resolve_addresses(events: &mut [Event]) {
+    let mentioned: BTreeSet<Id> = events.iter().filter_map(Event::mentioned).collect();
+    let logged: BTreeSet<Id> = events.iter().filter_map(|event| event.fact.member).collect();
+    let of_kind = |kind| events.iter().filter(move |event| event.is(kind));
+    let winners: BTreeMap<u64, Id> =
+        of_kind(Kind::Leader).filter_map(|event| event.fact.term.zip(event.fact.member)).collect();
+    let aliases: BTreeMap<Id, Id> = of_kind(Kind::LostLeader)
+        .filter_map(|event| Some((event.fact.peer?, *winners.get(&event.fact.term?)?)))
+        .filter(|(address, winner)| !logged.contains(address) && !mentioned.contains(winner))
+        .collect();
+    for peer in events.iter_mut().filter_map(|event| event.fact.peer.as_mut()) {
+        *peer = *aliases.get(peer).unwrap_or(peer);
+    }
+}
+
+/// Names each member by the first of these that is unique: its configured name, its label or file
+/// name, or a directory above its file.
+fn names(events: &[Event], owners: &BTreeMap<String, BTreeSet<Id>>, strings: &Strings) -> BTreeMap<Id, String> {
+    let configured = events.iter().filter(|event| event.is(Kind::Name));
+    let mut candidates: Vec<(Id, &str)> =
+        configured.filter_map(|event| Some((event.fact.member?, strings.get(event.fact.peer?)))).collect();
+    for (source, members) in owners.iter().filter(|(source, _)| !source.starts_with("/dev/")) {
+        let parts = source.rsplit('/').filter(|part| part.contains(char::is_alphabetic));
+        candidates.extend(parts.flat_map(|part| members.iter().map(move |member| (*member, part))));
+    }
+    let mut names = BTreeMap::new();
+    for (member, name) in &candidates {
+        if !names.contains_key(member) && candidates.iter().all(|other| other.1 != *name || other.0 == *member) {
+            names.insert(*member, (*name).to_owned());
+        }
+    }
+    names
+}

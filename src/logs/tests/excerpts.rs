@@ -1,0 +1,88 @@
+//! Wordings and situations that the fixtures lack.
+
+use super::*;
+
+#[test]
+fn old_hashicorp_logs_have_leaders_without_terms() {
+    let report = analyze(&[
+        "2015/06/01 10:00:00 [INFO] raft: Node at a:1 [Leader] entering Leader state
+         2015/06/01 10:05:00 [WARN] raft: Failed to contact quorum of nodes, stepping down
+         2015/06/01 10:05:01 [WARN] raft: Heartbeat timeout reached, starting election",
+        "2015/06/01 10:05:02 [INFO] raft: Node at b:1 [Leader] entering Leader state",
+    ]);
+    assert_eq!(outline(&report), [(None, "a:1", Some(Cause::LostQuorum)), (None, "b:1", None)]);
+}
+
+#[test]
+fn json_logs_without_their_own_address_are_named_by_file() {
+    let report = analyze(&[
+        r#"{"@message":"election won","@timestamp":"2026-01-01T10:00:00.1Z","term":2}
+           {"@message":"entering leader state","@timestamp":"2026-01-01T10:00:00.1Z","leader":{}}
+           {"@message":"shutting down server","@timestamp":"2026-01-01T10:01:00.1Z"}"#,
+        r#"{"@message":"heartbeat timeout reached, starting election","@timestamp":"2026-01-01T10:01:02.1Z","last-leader":"a:1"}
+           {"@message":"entering candidate state","@timestamp":"2026-01-01T10:01:02.1Z","node":{},"term":3}
+           {"@message":"entering leader state","@timestamp":"2026-01-01T10:01:02.2Z","leader":{}}"#,
+    ]);
+    assert_eq!(outline(&report), [(Some(2), "m1", Some(Cause::Shutdown)), (Some(3), "m2", None)]);
+    assert_eq!(report.members.len(), 2);
+}
+
+#[test]
+fn a_member_may_restart_with_another_address() {
+    let report = analyze(&["2026/01/01 10:00:00 [INFO] raft: Node at a:1 [Leader] entering Leader state
+         2026/01/01 10:05:00 [INFO] raft: Initial configuration (index=1): []
+         2026/01/01 10:05:00 [INFO] raft: Node at b:1 [Follower] entering Follower state"]);
+    assert_eq!(outline(&report), [(None, "b:1", Some(Cause::Restart))]);
+}
+
+#[test]
+fn logs_without_a_year_may_cross_new_year() {
+    let report = analyze(&[
+        "Dec 31 23:59:58 h1 etcd[1]: a became leader at term 2\n",
+        "I0101 00:00:03.5 1 raft.go:7] b became leader at term 3\n",
+    ]);
+    let times: Vec<_> = report.leaderships.iter().map(|period| period.first_seen_at.to_string()).collect();
+    assert_eq!(times, ["2026-12-31 23:59:58.000", "2027-01-01 00:00:03.500"]);
+}
+
+#[test]
+fn a_term_that_was_cut_off_is_ignored() {
+    let report =
+        analyze(&["2026-01-01 10:00:00 a became leader at term 12\n2026-01-01 10:00:09 a became leader at term 1"]);
+    assert_eq!(outline(&report), [(Some(12), "a", None)]);
+}
+
+#[test]
+fn a_lost_quorum_is_traced_to_the_followers() {
+    let leader = "2026-01-01 10:00:00.0 a became leader at term 2
+                  2026-01-01 10:01:00.0 a stepped down to follower since quorum is not active";
+    for (line, cause) in [
+        ("10:00:58.0 received terminated signal, shutting down", Cause::MajorityDown),
+        ("10:01:01.0 wal: sync duration of 4.1s, expected less than 1s", Cause::SlowDisk),
+    ] {
+        let follower = |id| format!("2026-01-01 10:00:00.0 {id} elected leader a at term 2\n2026-01-01 {line}");
+        assert_eq!(outline(&analyze(&[leader, &follower("b"), &follower("c")])), [(Some(2), "a", Some(cause))]);
+    }
+}
+
+#[test]
+fn a_pause_during_a_sync_is_not_blamed_on_the_disk() {
+    let report = analyze(&[
+        "2026-01-01 10:00:00.0 a became leader at term 2
+         2026-01-01 10:01:04.0 a became follower at term 3
+         2026-01-01 10:01:04.1 wal: sync duration of 4.1s, expected less than 1s",
+        "2026-01-01 10:01:01.0 b became leader at term 3",
+    ]);
+    assert_eq!(outline(&report)[0].2, Some(Cause::Stall));
+}
+
+#[test]
+fn a_victory_without_a_term_takes_it_from_a_follower() {
+    let report = analyze(&[
+        "2026/01/01 10:00:00 raft: Node at a:1 [Leader] entering Leader state\n",
+        "2026/01/01 10:05:00 raft: Heartbeat timeout from \"a:1\" reached, starting election
+         2026/01/01 10:05:00 raft: Node at b:1 [Candidate] entering Candidate state in term 18
+         2026/01/01 10:05:01 raft: Node at b:1 [Leader] entering Leader state\n",
+    ]);
+    assert_eq!(outline(&report), [(Some(17), "a:1", Some(Cause::Unknown)), (Some(18), "b:1", None)]);
+}

@@ -1,0 +1,78 @@
+//! Tests on the logs of real servers in `tests/fixtures/logs`, and on excerpts in other wordings.
+
+mod acceptance;
+mod excerpts;
+mod forms;
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::causes::Cause;
+use super::event::SECOND;
+use super::{Reader, Report, timestamp};
+
+const ETCD: &str = "etcd-3.5.30";
+const NOMAD: &str = "nomad-1.11.3";
+const PRODUCTS: [&str; 3] = [ETCD, NOMAD, "vault-2.0.1"];
+
+/// 2027-01-15
+const NOW: i64 = 1_800_000_000 * SECOND;
+
+fn fixture(set: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/logs").join(set)
+}
+
+fn logs(set: &str) -> [String; 3] {
+    let open = |member| File::open(fixture(set).join(format!("n{member}.log.gz"))).unwrap();
+    [1, 2, 3].map(|member| io::read_to_string(flate2::read::GzDecoder::new(open(member))).unwrap())
+}
+
+fn analyze_files<T: AsRef<[u8]>>(files: impl IntoIterator<Item = (String, T)>) -> io::Result<Report> {
+    let mut reader = Reader::new()?;
+    for (name, content) in files {
+        reader.read(&name, &mut content.as_ref())?;
+    }
+    reader.finish(NOW)
+}
+
+fn try_analyze(logs: &[impl AsRef<[u8]>]) -> io::Result<Report> {
+    analyze_files((1..).map(|member| format!("m{member}.log")).zip(logs))
+}
+
+fn analyze(logs: &[impl AsRef<[u8]>]) -> Report {
+    try_analyze(logs).unwrap()
+}
+
+/// The term, the leader and the cause of the end of each leadership.
+fn outline(report: &Report) -> Vec<(Option<u64>, &str, Option<Cause>)> {
+    report.leaderships.iter().map(|it| (it.term, it.leader_id.as_str(), it.end.as_ref().map(|end| end.cause))).collect()
+}
+
+/// Asserts that `partial` has the leaders of `full`, and no cause that contradicts it.
+fn assert_consistent(partial: &Report, full: &Report) {
+    assert_eq!(partial.leaderships.len(), full.leaderships.len(), "{partial}");
+    for (found, expected) in outline(partial).into_iter().zip(outline(full)) {
+        assert_eq!(found.1, expected.1, "{partial}");
+        let is_vaguer = matches!(
+            (found.2, expected.2),
+            (None | Some(Cause::Unknown), _)
+                | (Some(Cause::Transfer), Some(Cause::Shutdown))
+                | (Some(Cause::Restart), Some(Cause::Crash))
+        );
+        assert!(found.2 == expected.2 || is_vaguer, "{found:?}\n{partial}");
+    }
+}
+
+fn map_lines(log: &str, change: impl Fn(&str) -> String) -> String {
+    log.lines().map(|line| change(line) + "\n").collect()
+}
+
+/// Replaces the first timestamp of each line.
+fn retime(log: &str, format: impl Fn(i64) -> String) -> String {
+    map_lines(log, |line| {
+        let (head, rest) = line.split_at(line.find("20").unwrap_or(0));
+        timestamp::parse(rest)
+            .map_or_else(|| line.to_owned(), |(time, tail)| format!("{head}{}{tail}", format(time.us)))
+    })
+}

@@ -1,0 +1,110 @@
+//! Formats a report for people.
+
+use std::fmt;
+
+use super::causes::Cause;
+use super::report::{End, Report, Time};
+use super::timestamp;
+
+pub(super) struct Wording {
+    pub label: &'static str,
+    /// Goes between "elections followed" and a member's name.
+    pub summary: &'static str,
+    /// `MEMBER` stands for the member's name.
+    pub advice: &'static str,
+}
+
+pub(super) fn wording(cause: Cause) -> Wording {
+    let (label, summary, advice) = match cause {
+        Cause::SlowDisk => {
+            ("slow disk", "slow syncs on", "Check the disk latency of MEMBER, and what else writes to that disk.")
+        }
+        Cause::Crash => {
+            ("crash", "a crash of", "Look for a panic, an OOM kill, a failed liveness probe or a reboot on MEMBER.")
+        }
+        Cause::Down => ("down", "an outage of", "Check the system log of MEMBER for why the server stopped."),
+        Cause::Stall => {
+            ("stall", "a stall of", "Check MEMBER for CPU throttling, swapping, blocked I/O and VM pauses.")
+        }
+        Cause::LostQuorum => (
+            "lost quorum",
+            "a loss of contact between the majority and",
+            "Check the network to and from MEMBER, and the load on all members.",
+        ),
+        Cause::MajorityDown => (
+            "majority down",
+            "an outage of the followers of",
+            "Find out why the followers of MEMBER were down at the same time.",
+        ),
+        Cause::HigherTerm => {
+            ("higher term", "a higher term from", "Check the network and the load of MEMBER, and turn on pre-vote.")
+        }
+        Cause::Restart => {
+            ("restart", "a restart of", "Check the service manager's log on MEMBER for the reason of the restart.")
+        }
+        Cause::Removed => ("removed", "the removal of", "If it was not planned, find out who removed MEMBER."),
+        Cause::Shutdown => ("shutdown", "a shutdown of", "If it was not planned, find out what stopped MEMBER."),
+        Cause::Transfer => {
+            ("transfer", "a transfer by", "If it was not planned, find out who asked MEMBER to step down.")
+        }
+        Cause::Unknown => (
+            "unknown",
+            "an unexplained loss of",
+            "Get the complete log of MEMBER, including the run before a restart, and its system log.",
+        ),
+    };
+    Wording { label, summary, advice }
+}
+
+pub(super) fn duration(us: i64) -> String {
+    crate::util::units::duration(us.max(0) as u64)
+}
+
+impl fmt::Display for Time {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&timestamp::format(self.0).trim_end_matches('Z').replace('T', " "))
+    }
+}
+
+impl fmt::Display for End {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.leaderless_ms {
+            Some(0) => writeln!(f, "{}  leader replaced", self.at)?,
+            Some(ms) => writeln!(f, "{}  no leader for at least {}", self.at, duration(ms * 1_000))?,
+            None => writeln!(f, "{}  no known leader", self.at)?,
+        }
+        writeln!(f, "  {}: {}", wording(self.cause).label, self.text)?;
+        for line in &self.evidence {
+            let time = line.at.to_string();
+            let clock = time.rsplit(' ').next().unwrap_or_default();
+            let file = line.file.rsplit('/').next().filter(|file| *file != "-").unwrap_or("stdin");
+            writeln!(f, "    {clock} {}  {} ({file}:{})", line.member.as_deref().unwrap_or("?"), line.text, line.line)?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "Logs of {}; times are in UTC. Followers notice a fault only after a timeout.", self.library)?;
+        for member in &self.members {
+            let id = if member.id.ends_with(&member.name) { String::new() } else { format!("  {}", member.id) };
+            writeln!(f, "  {}{id}{}", member.name, if member.has_log { "" } else { "  (no log)" })?;
+        }
+        for period in &self.leaderships {
+            let term = period.term.map_or_else(|| "an unknown term".to_owned(), |term| format!("term {term}"));
+            let length = match (period.elected_at, &period.end) {
+                (None, _) => " (its election is not in these logs)".to_owned(),
+                (Some(from), Some(end)) if end.at.0 > from.0 => format!(" for {}", duration(end.at.0 - from.0)),
+                _ => String::new(),
+            };
+            let seen =
+                period.end.as_ref().map_or(period.first_seen_at, |end| Time(end.at.0.min(period.first_seen_at.0)));
+            writeln!(f, "\n{}  {} leads {term}{length}", period.elected_at.unwrap_or(seen), period.leader)?;
+            period.end.iter().try_for_each(|end| end.fmt(f))?;
+        }
+        writeln!(f, "\n{}", self.summary.join("\n"))?;
+        self.warnings.iter().try_for_each(|warning| writeln!(f, "Warning: {warning}."))?;
+        self.next_step.iter().try_for_each(|step| writeln!(f, "Next: {step}"))
+    }
+}

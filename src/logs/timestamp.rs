@@ -1,0 +1,137 @@
+//! Parses the timestamps of servers and log collectors.
+
+use time::{Date, Month, OffsetDateTime};
+
+use super::event::SECOND;
+
+const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+
+/// Stands in for a missing year. It is a leap year, so that every date is valid.
+const PLACEHOLDER_YEAR: i64 = 1972;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timestamp {
+    /// Unix time. A time without a zone is taken as UTC.
+    pub us: i64,
+    pub has_year: bool,
+    pub has_zone: bool,
+    pub has_fraction: bool,
+}
+
+impl Timestamp {
+    /// Supplies the latest year that puts this time before `limit`.
+    pub(super) fn assume_year(&mut self, limit: i64) {
+        let year = civil(limit).year();
+        let dates = (year - 4..=year).rev().filter_map(|year| civil(self.us).replace_year(year).ok());
+        let mut times = dates.map(|date| date.unix_timestamp() * SECOND + self.us % SECOND);
+        self.us = times.find(|us| *us <= limit).unwrap_or(self.us);
+    }
+}
+
+fn civil(us: i64) -> OffsetDateTime {
+    OffsetDateTime::from_unix_timestamp(us.div_euclid(SECOND)).unwrap_or(OffsetDateTime::UNIX_EPOCH)
+}
+
+/// Formats a time as RFC 3339, in UTC.
+pub(super) fn format(us: i64) -> String {
+    let time = civil(us);
+    let (hour, minute, second) = time.to_hms();
+    format!("{}T{hour:02}:{minute:02}:{second:02}.{:03}Z", time.date(), us.rem_euclid(SECOND) / 1_000)
+}
+
+struct Cursor<'a>(&'a str);
+
+impl Cursor<'_> {
+    fn digits(&mut self, count: usize) -> Option<i64> {
+        let (digits, rest) = self.0.split_at_checked(count)?;
+        let value =
+            digits.bytes().try_fold(0, |sum, byte| byte.is_ascii_digit().then(|| sum * 10 + i64::from(byte - b'0')))?;
+        self.0 = rest;
+        Some(value)
+    }
+
+    fn skip(&mut self, any: &[char]) -> Option<()> {
+        self.0 = self.0.strip_prefix(any)?;
+        Some(())
+    }
+
+    /// Reads `2026-12-28`, `2026/12/28`, syslog's `Dec 28` or klog's `I1228`.
+    fn date(&mut self) -> Option<(Option<i64>, i64, i64)> {
+        if let Some(year) = self.digits(4) {
+            self.skip(&['-', '/'])?;
+            let month = self.digits(2)?;
+            self.skip(&['-', '/'])?;
+            return Some((Some(year), month, self.digits(2)?));
+        }
+        if let Some((month, rest)) =
+            (1..).zip(MONTHS).find_map(|(month, name)| Some((month, self.0.strip_prefix(name)?)))
+        {
+            self.0 = rest.trim_start();
+            return Some((None, month, self.digits(2).or_else(|| self.digits(1))?));
+        }
+        self.skip(&['I', 'W', 'E', 'F'])?;
+        Some((None, self.digits(2)?, self.digits(2)?))
+    }
+
+    fn fraction(&mut self) -> Option<i64> {
+        self.skip(&['.', ','])?;
+        let (mut us, mut scale) = (0, SECOND);
+        while let Some(digit) = self.digits(1) {
+            scale /= 10;
+            us += digit * scale;
+        }
+        Some(us)
+    }
+
+    /// Reads an offset from UTC, and returns it in seconds.
+    fn zone(&mut self) -> Option<i64> {
+        if self.skip(&['Z']).is_some() {
+            return Some(0);
+        }
+        self.skip(&[' ']);
+        let sign = if self.0.starts_with('-') { -1 } else { 1 };
+        self.skip(&['+', '-'])?;
+        let hours = self.digits(2)?;
+        self.skip(&[':']);
+        Some(sign * (hours * 60 + self.digits(2).unwrap_or(0)) * 60)
+    }
+}
+
+/// Parses the timestamp at the start of `text`, and returns it with the remaining text.
+pub(super) fn parse(text: &str) -> Option<(Timestamp, &str)> {
+    let mut cursor = Cursor(text);
+    let (year, month, day) = cursor.date()?;
+    let mut clock = [0; 3];
+    for part in &mut clock {
+        cursor.skip(&['T', ' ', ':'])?;
+        *part = cursor.digits(2)? as u8;
+    }
+    let (fraction, zone) = (cursor.fraction(), cursor.zone());
+    let month = Month::try_from(month as u8).ok()?;
+    let date = Date::from_calendar_date(year.unwrap_or(PLACEHOLDER_YEAR) as i32, month, day as u8).ok()?;
+    let seconds = date.with_hms(clock[0], clock[1], clock[2]).ok()?.assume_utc().unix_timestamp();
+    let us = (seconds - zone.unwrap_or(0)) * SECOND + fraction.unwrap_or(0);
+    Some((
+        Timestamp { us, has_year: year.is_some(), has_zone: zone.is_some(), has_fraction: fraction.is_some() },
+        cursor.0,
+    ))
+}
+
+/// Parses the value of a time field, which may also be Unix time in seconds.
+pub(super) fn of_field(text: &str) -> Option<Timestamp> {
+    parse(text).map(|(time, _)| time).or_else(|| {
+        let mut cursor = Cursor(text);
+        let us = cursor.digits(10)? * SECOND + cursor.fraction()?;
+        Some(Timestamp { us, has_year: true, has_zone: true, has_fraction: true })
+    })
+}
+
+/// Returns every timestamp in `text`.
+pub(super) fn all(mut text: &str) -> impl Iterator<Item = Timestamp> {
+    std::iter::from_fn(move || {
+        let mut starts = text.bytes().enumerate().filter(|(_, byte)| matches!(byte, b'1' | b'2' | b'A'..=b'Z'));
+        let (time, rest) = starts.find_map(|(start, _)| parse(text.get(start..)?))?;
+        text = rest;
+        Some(time)
+    })
+}

@@ -1,0 +1,68 @@
+//! Converts an incident into a node trace, from which a recording can be made.
+
+use serde::Serialize;
+
+use super::causes::Cause;
+use super::event::{Id, Kind, Library};
+use super::members::Cluster;
+use super::report::{Period, Time};
+use super::text::wording;
+use super::timeline::Leadership;
+
+#[derive(Debug, Serialize)]
+pub(crate) struct TraceLine {
+    ev: &'static str,
+    node: String,
+    name: String,
+    at_us: i64,
+    unix_us: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    term: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    why: Option<String>,
+}
+
+pub(super) fn lines(cluster: &Cluster, leaderships: &[Leadership], periods: &[Period]) -> Vec<TraceLine> {
+    let members = cluster.members();
+    let start = cluster.events.first().map_or(0, |event| event.time.us);
+    let line = |ev, member: Id, at: i64, term| TraceLine {
+        ev,
+        node: format!("n{}", members.iter().take_while(|other| **other != member).count() + 1),
+        name: cluster.name(member).to_owned(),
+        at_us: at - start,
+        unix_us: at.max(0),
+        term,
+        why: None,
+    };
+    let mut lines = Vec::new();
+    for event in &cluster.events {
+        let ev = match event.fact.kind {
+            Kind::Start => "boot",
+            Kind::Shutdown => "stop",
+            Kind::Follower => "step_down",
+            _ => continue,
+        };
+        // In hashicorp/raft, a follower's term may be that of a pre-vote.
+        let term = event.fact.term.filter(|_| cluster.library == Library::Etcd);
+        lines.extend(event.fact.member.map(|member| line(ev, member, event.at(), term)));
+    }
+    for (leadership, period) in leaderships.iter().zip(periods) {
+        let since = period.end.iter().map(|end| end.at.0).fold(leadership.first.at(), i64::min);
+        lines.push(line("leader", leadership.leader, since, leadership.term));
+        let Some(end) = &period.end else { continue };
+        let Time(at) = end.at;
+        if end.cause == Cause::Crash
+            && !end.evidence.iter().any(|line| line.at == end.at && line.member.as_ref() == Some(&end.member))
+        {
+            lines.push(line("crash", leadership.leader, at, None));
+        }
+        if !cluster.logged.contains(&leadership.leader) {
+            lines.push(line("gap", leadership.leader, at, None));
+        }
+        let why = Some(format!("{}: {} ({} UTC)", wording(end.cause).label, end.text, end.at));
+        lines.push(TraceLine { why, ..line("note", leadership.leader, at, None) });
+    }
+    lines.sort_by_key(|line| line.at_us);
+    lines.dedup_by(|a, b| a.ev == "stop" && b.ev == "stop" && a.node == b.node);
+    lines
+}
