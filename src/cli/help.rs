@@ -11,11 +11,11 @@ use crate::util::text::shell_word;
 
 /// The subcommands listed in `--help`, grouped by task. The most frequently used come first.
 pub const GROUPS: &[(&str, &[&str])] = &[
-    ("Inspect a cluster", &["attach", "status", "why", "check", "watch", "logs", "member", "groups", "context"]),
+    ("Inspect a cluster", &["attach", "status", "why", "check", "watch", "member", "groups", "context"]),
     ("Change and test", &["ctl", "drill", "forecast", "load", "upgrade-check"]),
     ("Read and write", &["submit", "read", "client"]),
     ("Run nodes", &["node", "certs", "token", "snapshot", "recover", "journal"]),
-    ("Teach and replay", &["scene", "replay", "export", "sim", "trace", "core"]),
+    ("Teach and replay", &["scene", "logs", "replay", "export", "sim", "trace", "core"]),
     ("Customize", &["config", "theme", "completions", "man"]),
 ];
 
