@@ -92,6 +92,7 @@ const PATHS: &[(&str, &str, PathRole)] = &[
     ("*", "theme", Input),
     ("*", "token_file", Input),
     ("*", "password_file", Input),
+    ("*", "creds", Input),
     ("*", "tls_ca", Input),
     ("*", "tls_cert", Input),
     ("*", "tls_key", Input),
