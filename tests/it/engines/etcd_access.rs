@@ -75,7 +75,7 @@ fn password_login_happens_once_and_is_never_printed() {
     if guards_status(&etcd) {
         let ran = run_with(&["status", "--endpoints", &all], &[("ETCDCTL_USER", "root:wrong")]);
         assert!(
-            ran.contains_all(&["MemberList is missing", "check --user and its password"])
+            ran.contains_all(&["Status, MemberList are missing", "check --user and its password"])
                 && !ran.contains_all(&["may fail"]),
             "{ran:?}"
         );

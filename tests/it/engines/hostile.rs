@@ -77,7 +77,8 @@ fn status_reports_endpoint_as_missing_if_reply_is_huge_slow_or_malformed() {
     ];
     for (ran, why) in cases {
         assert!(
-            ran.code == 0 && ran.contains_all(&["leads term 2", "/metrics is missing", "Status is missing", why]),
+            ran.code == 0
+                && ran.contains_all(&["leads term 2", "/metrics is missing", "Status, MemberList are missing", why]),
             "{ran:?}"
         );
         assert!(!ran.stdout.contains('\u{1b}') && !ran.contains_all(&["may fail"]), "{ran:?}");
