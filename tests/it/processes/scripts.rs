@@ -82,18 +82,24 @@ fn leader_in_minority_cannot_commit() {
 #[test]
 fn healing_truncates_the_conflicting_suffix() {
     let mut program = Program::start(&["--pace", "real", "--memory"]);
-    let leader = program.leader();
-    program.request_ok("submit SET a before");
-    let (minority, majority) = sides(&leader);
-    partition(&mut program, &minority, &majority);
-    // These entries only reach the minority, so they must never be applied.
-    for number in 0..3 {
-        program.request(&format!("submit via {leader} SET a lost-{number}"));
+    // On a slow machine, the leader may step down before it accepts a command, so try again.
+    for _ in 0..10 {
+        let leader = program.leader();
+        program.request_ok("submit SET a before");
+        let (minority, majority) = sides(&leader);
+        partition(&mut program, &minority, &majority);
+        // These entries only reach the minority, so they must never be applied.
+        for number in 0..3 {
+            program.request(&format!("submit via {leader} SET a lost-{number}"));
+        }
+        program.leader();
+        program.request_ok("submit SET a after");
+        program.request_all_ok(&["heal", "wait converged"]);
+        assert_eq!(program.value("read a"), "after");
+        if program.count_lines("\"what\":\"truncate ") > 0 {
+            break;
+        }
     }
-    program.leader();
-    program.request_ok("submit SET a after");
-    program.request_all_ok(&["heal", "wait converged"]);
-    assert_eq!(program.value("read a"), "after");
     assert!(
         program.count_lines("\"what\":\"truncate ") > 0,
         "a log should be truncated: {:#?}",
