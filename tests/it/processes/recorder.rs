@@ -63,7 +63,7 @@ fn recorder_killed_during_a_failover_leaves_files_that_replay() {
         assert_eq!(shown["at"], state["at"]);
         // Several reports can arrive within the first millisecond of a run.
         assert!(shown["leader"] == state["leader"] || *state == restarted, "{shown}");
-        assert_eq!(run(&["export", &directory, "--at", &at[11..], "--html", &page]).code, 0);
+        assert_eq!(run(&["export", &directory, "--at", at.split_at(11).1, "--html", &page]).code, 0);
     }
     let missing = run(&["replay", &directory, "--at", "2020-01-01 03:12"]);
     assert!(missing.code == 64 && missing.contains_all(&["nothing was recorded"]), "{missing:?}");
