@@ -1,5 +1,7 @@
 //! Decides why a leadership ended. Every rule needs lines that prove its cause.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 
 use super::event::{Event, Id, Kind, Library, SECOND, between};
@@ -73,6 +75,11 @@ impl<'a> Case<'a> {
             text: format!("{} {predicate}", self.name),
             evidence: evidence.into_iter().collect(),
         }
+    }
+
+    fn names(&self, members: impl IntoIterator<Item = Id>) -> String {
+        let names: BTreeSet<_> = members.into_iter().map(|member| self.cluster.name(member)).collect();
+        Vec::from_iter(names).join(" and ")
     }
 
     fn near(&self, at: i64, distance: i64) -> std::slice::Iter<'a, Event> {
@@ -213,13 +220,35 @@ impl<'a> Case<'a> {
         if !end.is(Kind::Start) || end.fact.term > old.term {
             return None;
         }
-        let evidence = gone.into_iter().chain([end]);
+        // The connections of a process that dies fail at once, and so before its successor is elected.
+        let failure =
+            between(&self.cluster.events, old.first.latest().max(at - SAME_FAULT), end.at()).iter().find(|event| {
+                (event.is(Kind::PeerGone) || event.is(Kind::PeerFailed)) && event.fact.peer == Some(self.leader)
+            });
+        if let Some(late) = failure.filter(|failure| failure.at() > self.replaced + SECOND) {
+            let predicate = "went silent with its connections open, and restarted later: it hung and was killed, or its host failed";
+            return Some(self.finding(Cause::Down, predicate, [late, end]));
+        }
+        let restarts: Vec<_> = between(&self.cluster.events, at - SAME_FAULT, self.replaced)
+            .iter()
+            .filter(|event| {
+                event.is(Kind::Start)
+                    && event.at() > old.first.at()
+                    && !event.is_by(self.leader)
+                    && self.ending.losses.is_empty()
+            })
+            .collect();
+        let others = self.names(restarts.iter().filter_map(|event| event.fact.member));
+        let others = if others.is_empty() { others } else { format!("; {others} restarted too") };
+        let evidence = gone.into_iter().chain([end]).chain(restarts);
         Some(if self.near(end.at(), NEARBY).any(|event| event.is(Kind::Banner) && event.is_by(self.leader)) {
-            self.finding(Cause::Crash, "crashed or was killed: it started again without having shut down", evidence)
+            let doubt = if failure.is_none() { ", perhaps after a hang" } else { "" };
+            let predicate = format!("crashed or was killed{doubt}: it started again without having shut down{others}");
+            self.finding(Cause::Crash, &predicate, evidence)
         } else {
             self.finding(
                 Cause::Restart,
-                "restarted; these lines do not show whether it crashed or was shut down",
+                &format!("restarted; these lines do not show whether it crashed or was shut down{others}"),
                 evidence,
             )
         })
@@ -263,9 +292,7 @@ impl<'a> Case<'a> {
             })
             .collect();
         let down: Vec<_> = others.filter_map(|member| self.down_at(member, end)).collect();
-        let names = |lines: &[&Event]| {
-            lines.iter().filter_map(|line| Some(self.cluster.name(line.fact.member?))).collect::<Vec<_>>().join(" and ")
-        };
+        let names = |lines: &[&Event]| self.names(lines.iter().filter_map(|line| line.fact.member));
         Some(if down.len() >= needed {
             self.finding(
                 Cause::MajorityDown,
@@ -286,7 +313,20 @@ impl<'a> Case<'a> {
                 [end],
             )
         } else {
-            self.finding(Cause::LostQuorum, "lost contact with the majority and stepped down", [end])
+            // A firewall can refuse connections too, so only a follower's own log proves that it was down.
+            let is_alive = |peer| self.ending.losses.iter().any(|loss| loss.is_by(peer));
+            let closed: Vec<_> = self
+                .own(Kind::PeerGone, 3 * self.cluster.election_timeout)
+                .filter(|event| !event.fact.peer.is_some_and(is_alive))
+                .collect();
+            let peers = self.names(closed.iter().filter_map(|event| event.fact.peer));
+            let doubt = match (closed.is_empty(), self.ending.losses.is_empty()) {
+                (false, _) => format!("; {peers} closed or refused its connections, and may have been down"),
+                (true, true) => "; these logs do not show whether the others were running".to_owned(),
+                (true, false) => String::new(),
+            };
+            let predicate = format!("lost contact with the majority and stepped down{doubt}");
+            self.finding(Cause::LostQuorum, &predicate, closed.into_iter().chain([end]))
         })
     }
 

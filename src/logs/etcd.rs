@@ -43,7 +43,13 @@ pub(super) const MESSAGES: &[Message] = &[
     ("g local member", Kind::Cluster, |line, fact| {
         Some(Fact { member: line.field("local-member-id"), peer: Some(line.field("cluster-id")?), ..fact })
     }),
+    ("became inactive (message send to peer failed)", Kind::PeerFailed, |line, fact| {
+        Some(failure(line, line.field("peer-id")?, fact))
+    }),
     // The server's text log, up to etcd 3.4.
+    ("rafthttp: failed to ", Kind::PeerFailed, |line, fact| {
+        Some(failure(line, last_id(line.tail.split_once(" on stream ")?.0)?, fact))
+    }),
     ("etcd Version: ", Kind::Banner, PLAIN),
     ("signal, shutting down", Kind::Shutdown, PLAIN),
     ("sync duration of ", Kind::SlowSync, DURATION),
@@ -61,10 +67,6 @@ pub(super) const MESSAGES: &[Message] = &[
         let late = line.field("exceeded-duration").or_else(|| after(line.tail, "timeout for "))?;
         Some(Fact { duration: duration(late).filter(|late| *late >= LATE_HEARTBEAT_MIN)?, ..fact })
     }),
-    ("became inactive (message send to peer failed)", Kind::PeerGone, |line, fact| {
-        after(line.tail, "EOF").or_else(|| after(line.tail, "connection re"))?;
-        Some(Fact { peer: Some(line.field("peer-id")?), ..fact })
-    }),
 ];
 
 /// Shorter delays are common in healthy clusters, and cause no election.
@@ -74,6 +76,11 @@ const ROLE: Parser =
     |line, fact| Some(Fact { member: Some(last_id(line.head)?), term: Some(number(line.tail)?), ..fact });
 
 const DURATION: Parser = |line, fact| Some(Fact { duration: duration(line.tail)?, ..fact });
+
+fn failure<'a>(line: &Line<'a>, peer: &'a str, fact: Fact<&'a str>) -> Fact<&'a str> {
+    let is_closed = ["EOF", "connection re", "broken pipe"].iter().any(|error| line.tail.contains(error));
+    Fact { kind: if is_closed { Kind::PeerGone } else { fact.kind }, peer: Some(peer), ..fact }
+}
 
 fn id(text: &str) -> Option<&str> {
     word(text).filter(|id| id.len() <= 16 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))

@@ -42,6 +42,8 @@ pub(super) enum Kind {
     LateHeartbeat,
     /// `peer` closed or refused a connection.
     PeerGone,
+    /// A request to `peer` failed in another way, such as a timeout.
+    PeerFailed,
     /// `peer` is the member's name.
     Name,
     /// `peer` is the cluster's ID.

@@ -27,8 +27,9 @@ pub(super) const MESSAGES: &[Message] = &[
     ("ourself, ", Kind::Removed, |line, fact| line.head.ends_with("emoved ").then_some(fact)),
     ("initial configuration", Kind::Start, |line, fact| line.field("index").map(|_| fact)),
     ("Initial configuration (index", Kind::Start, PLAIN),
-    ("Vote RPC", Kind::PeerGone, |line, fact| {
-        line.tail.contains("connection refused").then(|| Fact { peer: server(line), ..fact })
+    ("Vote RPC", Kind::PeerFailed, |line, fact| {
+        let kind = if line.tail.contains("connection refused") { Kind::PeerGone } else { fact.kind };
+        Some(Fact { kind, peer: Some(server(line)?), ..fact })
     }),
     // Nomad and Consul
     ("EventMemberJoin", Kind::Banner, PLAIN),

@@ -189,7 +189,7 @@ impl Reader {
             } else if self.untimed > 0 {
                 "the Raft messages have no timestamps; add them, as `kubectl logs --timestamps` does"
             } else {
-                "found no Raft messages; expected etcd, Vault, Nomad or Consul server logs at level info, as text or \
+                "found no Raft messages; expected etcd, Vault, Nomad or Consul server logs at level info, as UTF-8 text or \
                  gzip, with lines such as `became leader at term 5` or `entering follower state`"
             };
             return Err(invalid(message.to_owned()));

@@ -86,6 +86,11 @@ impl<'a> Line<'a> {
         };
         let (message, fields) = message.split_once('"').unwrap_or((message, ""));
         let mut text = printable(message);
+        // The recognized words may be in a field, such as `error`, whose other content is not quoted.
+        let matched = self.text.get(self.head.len()..self.text.len() - self.tail.len()).unwrap_or_default();
+        if self.head.len() > self.text.len() - fields.len() && !matched.contains(['"', '{']) {
+            text.extend([": ", matched]);
+        }
         for key in QUOTED_FIELDS.into_iter().filter(|key| key.len() < fields.len()) {
             if let Some(value) = self.field(key) {
                 text.extend([" ", key, "=", value]);

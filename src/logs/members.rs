@@ -65,7 +65,9 @@ impl Cluster {
                 event.fact.member = members.first().copied().filter(|_| members.len() == 1);
             }
         }
-        if events.iter().any(|event| event.fact.member.is_none() && !event.is(Kind::Banner)) {
+        if events.iter().any(|event| {
+            event.fact.member.is_none() && !matches!(event.fact.kind, Kind::Banner | Kind::PeerGone | Kind::PeerFailed)
+        }) {
             warnings.push(
                 "some lines do not say which member wrote them; pass one file per member, or keep the prefixes".into(),
             );

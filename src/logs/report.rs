@@ -142,7 +142,11 @@ impl End {
         // These leaders kept working until they stepped down, whatever one follower thought.
         let at = ending.own.filter(|_| finding.cause == Cause::HigherTerm).map_or(ending.at, Event::at);
         let mut lines = finding.evidence;
-        let at = lines.iter().filter(|line| line.is(Kind::PeerGone)).map(|line| line.at()).fold(at, i64::min);
+        let at = lines
+            .iter()
+            .filter(|line| line.is(Kind::PeerGone) && line.fact.peer == Some(ending.old.leader))
+            .map(|line| line.at())
+            .fold(at, i64::min);
         lines.extend(ending.losses.first());
         // A term that left no trace may have had a leader.
         let is_next = |new: &Leadership| {

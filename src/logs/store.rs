@@ -73,7 +73,12 @@ impl Store {
     fn shrink(&mut self) {
         let minute = |event: &Event| event.at() / (60 * SECOND);
         let repeats = |event: &Event| match event.fact.kind {
-            Kind::SlowSync | Kind::LateHeartbeat | Kind::PeerGone | Kind::Banner | Kind::Campaign => true,
+            Kind::SlowSync
+            | Kind::LateHeartbeat
+            | Kind::PeerGone
+            | Kind::PeerFailed
+            | Kind::Banner
+            | Kind::Campaign => true,
             Kind::Follows => event.fact.term.is_none(),
             _ => false,
         };

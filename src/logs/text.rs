@@ -29,7 +29,7 @@ pub(super) fn wording(cause: Cause) -> Wording {
         Cause::LostQuorum => (
             "lost quorum",
             "a loss of contact between the majority and",
-            "Check the network to and from MEMBER, and the load on all members.",
+            "Check that the other members were running and not overloaded, then the network to and from MEMBER.",
         ),
         Cause::MajorityDown => (
             "majority down",

@@ -1,5 +1,7 @@
 //! Converts an incident into a node trace, from which a recording can be made.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 
 use super::causes::Cause;
@@ -46,6 +48,24 @@ pub(super) fn lines(cluster: &Cluster, leaderships: &[Leadership], periods: &[Pe
         let term = event.fact.term.filter(|_| cluster.library == Library::Etcd);
         lines.extend(event.fact.member.map(|member| line(ev, member, event.at(), term)));
     }
+    // A member that was killed logs nothing, so its state is unknown from when its peers lose it.
+    let mut still_running = BTreeSet::new();
+    for event in cluster.events.iter().rev() {
+        match (event.fact.kind, event.fact.member, event.fact.peer) {
+            (Kind::PeerGone, _, Some(peer)) if !still_running.contains(&peer) => {
+                lines.push(line("gap", peer, event.at(), None));
+            }
+            (Kind::Start, Some(member), _) => _ = still_running.remove(&member),
+            (
+                Kind::Leader | Kind::Campaign | Kind::Follows | Kind::Voted | Kind::LostQuorum | Kind::Shutdown,
+                Some(member),
+                _,
+            ) => {
+                still_running.insert(member);
+            }
+            _ => {}
+        }
+    }
     for (leadership, period) in leaderships.iter().zip(periods) {
         let since = period.end.iter().map(|end| end.at.0).fold(leadership.first.at(), i64::min);
         lines.push(line("leader", leadership.leader, since, leadership.term));
@@ -56,13 +76,28 @@ pub(super) fn lines(cluster: &Cluster, leaderships: &[Leadership], periods: &[Pe
         {
             lines.push(line("crash", leadership.leader, at, None));
         }
-        if !cluster.logged.contains(&leadership.leader) {
+        if end.cause == Cause::MajorityDown {
+            let is_quoted =
+                |member| end.evidence.iter().any(|line| line.member.as_deref() == Some(cluster.name(member)));
+            let down = members.iter().filter(|member| **member != leadership.leader && is_quoted(**member));
+            lines.extend(down.map(|member| line("gap", *member, at, None)));
+        }
+        if end.cause == Cause::Down || !cluster.logged.contains(&leadership.leader) {
             lines.push(line("gap", leadership.leader, at, None));
         }
         let why = Some(format!("{}: {} ({} UTC)", wording(end.cause).label, end.text, end.at));
         lines.push(TraceLine { why, ..line("note", leadership.leader, at, None) });
     }
     lines.sort_by_key(|line| line.at_us);
-    lines.dedup_by(|a, b| a.ev == "stop" && b.ev == "stop" && a.node == b.node);
+    let mut ended = BTreeSet::new();
+    lines.retain(|line| match line.ev {
+        "stop" | "crash" => ended.insert(line.node.clone()),
+        "gap" => !ended.contains(&line.node),
+        "boot" | "leader" => {
+            ended.remove(&line.node);
+            true
+        }
+        _ => true,
+    });
     lines
 }

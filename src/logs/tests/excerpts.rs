@@ -86,3 +86,29 @@ fn a_victory_without_a_term_takes_it_from_a_follower() {
     ]);
     assert_eq!(outline(&report), [(Some(17), "a:1", Some(Cause::Unknown)), (Some(18), "b:1", None)]);
 }
+
+#[test]
+fn a_hang_that_ends_in_a_kill_is_not_a_crash() {
+    let leader = "2026-01-01 10:00:00.0 a became leader at term 2
+                  2026-01-01 10:01:09.0 etcd Version: 3.4.23
+                  2026-01-01 10:01:09.1 newRaft a [peers: [], term: 2, commit: 9]";
+    for (second, error, cause) in
+        [(0, "unexpected EOF", Cause::Crash), (4, "unexpected EOF", Cause::Down), (5, "i/o timeout", Cause::Down)]
+    {
+        let follower = format!(
+            "2026-01-01 10:01:01.0 b became leader at term 3
+             2026-01-01 10:01:0{second}.0 rafthttp: failed to read a on stream Message ({error})"
+        );
+        assert_eq!(outline(&analyze(&[leader, &follower]))[0].2, Some(cause), "{second}");
+    }
+}
+
+#[test]
+fn followers_that_closed_their_connections_are_not_shown_as_running() {
+    let report = analyze(&["2026-01-01 10:00:00.0 a became leader at term 2
+         2026-01-01 10:01:00.0 rafthttp: failed to read b on stream Message (unexpected EOF)
+         2026-01-01 10:01:00.0 rafthttp: failed to read c on stream Message (unexpected EOF)
+         2026-01-01 10:01:02.0 a stepped down to follower since quorum is not active"]);
+    assert!(report.to_string().contains("b and c closed or refused its connections"), "{report}");
+    assert_eq!(serde_json::to_string(&report.trace).unwrap().matches(r#""ev":"gap""#).count(), 2);
+}
