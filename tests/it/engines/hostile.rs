@@ -76,9 +76,11 @@ fn status_reports_endpoint_as_missing_if_reply_is_huge_slow_or_malformed() {
         (redirected, "307"),
     ];
     for (ran, why) in cases {
+        // The gRPC calls share a note only if they fail alike, which depends on timing.
+        let lacks_grpc = ran.contains_all(&["Status, MemberList are missing"])
+            || ran.contains_all(&["Status is missing", "MemberList is missing"]);
         assert!(
-            ran.code == 0
-                && ran.contains_all(&["leads term 2", "/metrics is missing", "Status, MemberList are missing", why]),
+            ran.code == 0 && lacks_grpc && ran.contains_all(&["leads term 2", "/metrics is missing", why]),
             "{ran:?}"
         );
         assert!(!ran.stdout.contains('\u{1b}') && !ran.contains_all(&["may fail"]), "{ran:?}");
