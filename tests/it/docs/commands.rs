@@ -137,6 +137,10 @@ fn every_subcommand_has_an_example_that_runs() {
     let shell = Shell::new();
     shell.write("node.toml", read("docs/node.toml"));
     shell.write("notes.txt", "a note");
+    for (member, name) in (1..).zip(["cp-1.log", "cp-2.log", "cp-3.log.gz"]) {
+        let log = format!("{}/tests/fixtures/logs/etcd-3.5.30/n{member}.log.gz", env!("CARGO_MANIFEST_DIR"));
+        std::fs::copy(log, shell.path(name)).expect("the log should be copied");
+    }
     let mut script = String::from(
         "raft-tui context set prod --endpoints 10.0.0.1:7101; mkdir traces; raft-tui sim --events 100 --trace traces/run
          raft-tui replay --trace traces --save demo.rtd
