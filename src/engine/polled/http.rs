@@ -8,13 +8,14 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::{http1, http2};
-use hyper::header::{AUTHORIZATION, HOST, HeaderMap, HeaderValue};
+use hyper::header::{ACCEPT_ENCODING, AUTHORIZATION, HOST, HeaderMap, HeaderValue};
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::certificate::{CertificateStatus, ServerCertificate};
+use super::gzip;
 use super::reading::{SourceError, SourceReading};
 use super::tls::{self, ClientTls};
 use crate::engine::EngineOptions;
@@ -22,9 +23,9 @@ use crate::engine::dial::{Dialer, authority};
 use crate::model::ConnectFailure;
 use crate::transport::address;
 use crate::transport::net::{BoxFuture, Wire};
-use crate::util::units::size;
 
-/// The default size limit for a reply. A metrics page has a few hundred kilobytes.
+/// The default size limit for a reply, before and after decompression. A metrics page has a few
+/// hundred kilobytes.
 const REPLY_BYTES_MAX: usize = 8 << 20;
 
 /// The size of the prefix of a gRPC message: a one-byte compression flag and a four-byte length.
@@ -77,6 +78,8 @@ pub struct Reply {
     /// Headers and trailers.
     pub headers: HeaderMap,
     pub body: Bytes,
+    /// The size of the body before decompression.
+    pub received_bytes: u64,
     pub is_new_connection: bool,
     pub certificate: Option<CertificateStatus>,
 }
@@ -102,7 +105,7 @@ impl Reply {
             certificate_days: self.certificate.as_ref().map(|certificate| certificate.days_left),
             certificate_warning: self.certificate.as_ref().and_then(|certificate| certificate.warning("server")),
             is_new_connection: self.is_new_connection,
-            bytes: self.body.len() as u64,
+            bytes: self.received_bytes,
             ..reading
         }
     }
@@ -190,7 +193,7 @@ impl Channel {
         token: Option<&str>,
         time_limit: Duration,
     ) -> Result<Reply, SourceError> {
-        let mut request = Request::get(path).header(HOST, authority(&self.address));
+        let mut request = Request::get(path).header(HOST, authority(&self.address)).header(ACCEPT_ENCODING, "gzip");
         if let Some(token) = token {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
         }
@@ -300,15 +303,16 @@ impl Channel {
             headers.extend(collected.trailers().cloned().unwrap_or_default());
             Ok::<_, Box<dyn Error + Send + Sync>>((head.status, headers, collected.to_bytes()))
         };
-        let (status, headers, body) = match timeout_at(deadline, exchange).await.map_err(|_| silent)? {
+        let (status, mut headers, body) = match timeout_at(deadline, exchange).await.map_err(|_| silent)? {
             Ok(reply) => reply,
             Err(error) => return Err(self.explain(&*error, &open)),
         };
         let is_new_connection = !std::mem::replace(&mut open.has_answered, true);
         let reply = Reply {
             status,
+            received_bytes: body.len() as u64,
+            body: gzip::decode(&mut headers, body, self.limit)?,
             headers,
-            body,
             is_new_connection,
             certificate: open.certificate.map(ServerCertificate::status),
         };
@@ -401,7 +405,7 @@ impl Channel {
 
     fn explain(&self, error: &(dyn Error + 'static), open: &Connection) -> SourceError {
         if error.is::<http_body_util::LengthLimitError>() {
-            return SourceError::malformed(format!("it is larger than {}", size(self.limit as u64))).persistent();
+            return SourceError::too_large(self.limit);
         }
         match open.if_closed {
             _ if open.has_answered => SourceError::new(ConnectFailure::Other, root_cause(error)),

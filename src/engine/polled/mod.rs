@@ -9,6 +9,7 @@ pub mod certificate;
 mod counters;
 pub mod directory;
 mod growth;
+mod gzip;
 pub mod http;
 pub mod json;
 pub(super) mod operable;

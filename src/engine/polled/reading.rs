@@ -6,6 +6,7 @@ use crate::check::revisions::RevisionSample;
 use crate::model::{AlarmKind, Cause, ConnectFailure, Figure, PeerContact};
 use crate::raft::Role;
 use crate::raft::event::ProgressMode;
+use crate::util::units::size;
 
 /// The contents of one reply. Values that the reply does not include are `None` or empty.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -220,6 +221,10 @@ impl SourceError {
     /// Returns the error for an unparsable or unexpected reply.
     pub(crate) fn malformed(message: impl std::fmt::Display) -> Self {
         Self::new(ConnectFailure::Other, format!("unexpected reply: {message}"))
+    }
+
+    pub(super) fn too_large(limit_bytes: usize) -> Self {
+        Self::malformed(format!("it is larger than {}", size(limit_bytes as u64))).persistent()
     }
 
     pub(crate) fn persistent(self) -> Self {

@@ -108,6 +108,7 @@ impl StoredReply {
     fn into_reply(self, path: &str) -> Option<Reply> {
         let headers = self.headers.iter().map(|(name, value)| name.parse::<HeaderName>().ok().zip(value.parse().ok()));
         Some(Reply {
+            received_bytes: 0,
             status: self.status.try_into().ok()?,
             headers: headers.collect::<Option<_>>()?,
             body: if is_grpc(path) { from_base64(&self.body)?.into() } else { self.body.into() },
