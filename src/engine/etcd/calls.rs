@@ -10,6 +10,7 @@ use prost::Message as _;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::follower::{Follower, Latest, TimedReading};
 use super::messages::{AuthenticateRequest, AuthenticateResponse};
 use super::peer_port::PeerPort;
 use super::read;
@@ -76,6 +77,7 @@ pub(super) struct Cluster {
     login_addresses: Vec<String>,
     /// The newest member list.
     pub(super) members: watch::Sender<Vec<ListedMember>>,
+    leader_vars: Latest,
 }
 
 enum Login {
@@ -100,6 +102,7 @@ pub(super) struct Member {
     election_timeout_us: AtomicU64,
     /// When the member's client port last responded.
     responded_at: watch::Sender<Option<Instant>>,
+    status: Latest,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -121,6 +124,7 @@ struct Call {
     /// connect.
     alternative: Option<Channel>,
     symptoms: Symptoms,
+    follower: Follower,
     is_first: bool,
     /// Whether `/health` is known not to write to the member's log.
     is_health_read_only: bool,
@@ -135,6 +139,7 @@ impl Cluster {
             login: Mutex::new(Login::Needed),
             login_addresses: Vec::new(),
             members: watch::Sender::default(),
+            leader_vars: Latest::default(),
         }
     }
 
@@ -207,6 +212,7 @@ pub(super) fn sources(cluster: &Arc<Cluster>, address: &str) -> Vec<Box<dyn Sour
             channel,
             alternative,
             symptoms: Symptoms::default(),
+            follower: Follower::default(),
             is_first: true,
             is_health_read_only: false,
             applied: None,
@@ -231,6 +237,7 @@ impl Member {
             is_shared: AtomicBool::new(false),
             election_timeout_us: AtomicU64::new(super::ELECTION_TIMEOUT_US),
             responded_at: watch::Sender::new(None),
+            status: Latest::default(),
         })
     }
 
@@ -406,11 +413,31 @@ impl Call {
         }
     }
 
+    async fn vars(&mut self) -> Result<SourceReading, SourceError> {
+        let began = Instant::now();
+        let Member { cluster, status, .. } = &*self.member;
+        if let Some(reading) = self.follower.confirm(status, &cluster.leader_vars).await {
+            return Ok(reading);
+        }
+        // The wait for `Status` must not delay the news of a frozen member.
+        let waited = Duration::from_millis(began.elapsed().as_millis() as u64).min(CALL_TIMEOUT / 2);
+        let reply = self.channel.get("/debug/vars", CALL_TIMEOUT.saturating_sub(waited)).await?;
+        let mut reading = reply.annotate(read::vars(reply.content()?)?);
+        // Faults are verified only against complete replies.
+        if cluster.options.access != Some(Access::Chaos) {
+            self.follower.record(&mut reading, began, &cluster.leader_vars);
+        }
+        Ok(reading)
+    }
+
     async fn status_once(&mut self) -> Result<SourceReading, SourceError> {
         let before = self.applied.take().unwrap_or(0);
         let parse =
             |message: &[u8]| Ok(SourceReading { revision: read::revision(message, before), ..read::status(message)? });
-        let mut reading = self.rpc("/etcdserverpb.Maintenance/Status", parse).await?;
+        let began = Instant::now();
+        let result = self.rpc("/etcdserverpb.Maintenance/Status", parse).await;
+        self.member.status.send_replace(result.as_ref().ok().map(|reading| TimedReading::new(reading, began)));
+        let mut reading = result?;
         self.applied = reading.applied;
         reading.revision.take_if(|_| reading.is_new_connection);
         Ok(reading)
@@ -507,10 +534,7 @@ impl Call {
 
     async fn call_once(&mut self) -> Result<SourceReading, SourceError> {
         match self.kind {
-            Kind::Vars => {
-                let reply = self.channel.get("/debug/vars", CALL_TIMEOUT).await?;
-                Ok(reply.annotate(read::vars(reply.content()?)?))
-            }
+            Kind::Vars => self.vars().await,
             Kind::Status => self.status().await,
             Kind::MemberList => {
                 let member = Arc::clone(&self.member);

@@ -6,6 +6,7 @@ mod calls;
 mod clients;
 mod commands;
 mod figures;
+mod follower;
 pub mod local;
 mod messages;
 pub mod operate;

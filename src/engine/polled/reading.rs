@@ -42,6 +42,8 @@ pub struct SourceReading {
     pub version: Option<String>,
     pub position: Option<RaftPosition>,
     pub applied: Option<u64>,
+    /// How long the member had been behind the leader, if earlier readings did not show that.
+    pub behind_us: Option<u64>,
     pub revision: Option<RevisionSample>,
     pub members: Option<Vec<ListedMember>>,
     pub counters: Option<CounterSample>,

@@ -330,7 +330,8 @@ impl MemberTracker {
         let commit = self.history.position.as_ref().and_then(|(_, position)| position.commit);
         let applied = self.applied();
         let behind = applied.filter(|applied| commit > Some(*applied));
-        let since_us = |applied| self.history.stuck.filter(|(at, _)| *at == applied).map_or(now_us, |(_, us)| us);
+        let first_us = now_us.saturating_sub(reading.behind_us.unwrap_or(0));
+        let since_us = |applied| self.history.stuck.filter(|(at, _)| *at == applied).map_or(first_us, |(_, us)| us);
         self.history.stuck = behind.map(|applied| (applied, since_us(applied)));
     }
 
