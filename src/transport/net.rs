@@ -27,6 +27,10 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 /// A connection of any [`Net`], encrypted or not.
 pub type Wire = Box<dyn Stream>;
 
+/// The interval between a console's attempts to connect to a member that is down. It leaves time
+/// to see the member's return within two seconds.
+pub(crate) const RECONNECT_INTERVAL: Duration = Duration::from_millis(1_500);
+
 /// A network that supports outgoing and incoming connections.
 pub trait Net: Send + Sync + 'static {
     /// Connects to `host:port`.
@@ -36,6 +40,11 @@ pub trait Net: Send + Sync + 'static {
     /// the next [`Self::dial`]. A failed lookup is reported by `dial`.
     fn look_up<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, ()> {
         Box::pin(async {})
+    }
+
+    /// Returns how often a console should repeat a [`Self::dial`] that keeps failing.
+    fn redial_interval(&self) -> Duration {
+        RECONNECT_INTERVAL
     }
 
     /// Listens on `host:port`; port 0 takes any free one.

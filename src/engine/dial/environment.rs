@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_util::future::{Either, select};
 use tokio::time::sleep;
 
+use super::attempts::Attempts;
 use super::{DialError, Proxy, bare_host, port};
 use crate::transport::address;
 use crate::transport::net::{Net as _, Tcp, Wire};
@@ -26,6 +27,7 @@ pub struct EnvironmentProxy {
     exceptions: Option<String>,
     direct_has_worked: AtomicBool,
     proxy_has_worked: AtomicBool,
+    pub(super) attempts: Attempts,
 }
 
 impl EnvironmentProxy {
@@ -41,6 +43,7 @@ impl EnvironmentProxy {
             exceptions: name.starts_with("HTTP").then(|| get("NO_PROXY").unwrap_or_default()),
             direct_has_worked: AtomicBool::new(false),
             proxy_has_worked: AtomicBool::new(false),
+            attempts: Attempts::default(),
         })
     }
 

@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{DialError, kubectl};
+use crate::model::ConnectFailure;
 use crate::util::sync::lock;
 
 const SUBCOMMAND: &str = "port-forward";
@@ -24,6 +25,11 @@ const HUNG_TIMEOUT: Duration = Duration::from_secs(15);
 const PROBE_TIME: Duration = Duration::from_millis(600);
 const BACKOFF_MIN: Duration = Duration::from_millis(250);
 const BACKOFF_MAX: Duration = Duration::from_secs(3);
+/// The interval between starts while the route works and the pod is down. Each start makes one
+/// connection attempt.
+const POD_RETRY_INTERVAL: Duration = Duration::from_millis(1_200);
+/// How often to ask for a failed forward. Asking sends nothing.
+pub(super) const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// A failed forward is not restarted if it has not been asked for in this time.
 const IDLE_TIME: Duration = Duration::from_secs(5);
 
@@ -85,9 +91,15 @@ impl Supervisor {
         let mut backoff = BACKOFF_MIN;
         let mut is_restart = false;
         loop {
+            let began = Instant::now();
             let failure = self.forward(is_restart).await.err();
+            let is_pod_down = failure.as_ref().is_some_and(|error| error.failure == ConnectFailure::Refused);
             if let Some(Ok(_)) = self.state.send_replace(failure.map(Err)) {
                 backoff = BACKOFF_MIN;
+            }
+            if is_pod_down {
+                // Rest for at least half of the interval, however slowly `kubectl` starts.
+                backoff = POD_RETRY_INTERVAL.saturating_sub(began.elapsed()).max(POD_RETRY_INTERVAL / 2);
             }
             sleep(backoff).await;
             if lock(&used_at).elapsed() > IDLE_TIME {

@@ -18,7 +18,6 @@ use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 
 const WATCH_INTERVAL: Duration = Duration::from_millis(100);
-const RETEST_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a member has to reconnect over a working route before the loss is blamed on it.
 const RECONNECT_TIME: Duration = Duration::from_millis(2_500);
 
@@ -71,7 +70,7 @@ impl Dialer {
                 sleep(WATCH_INTERVAL).await;
                 continue;
             };
-            let cause = self.diagnose(&address).await;
+            let cause = self.diagnose(&address, lost_at).await;
             if cause.is_some() {
                 failed_at = Some(Instant::now());
             }
@@ -79,7 +78,7 @@ impl Dialer {
             if cause.is_some() || failed_at.max(closed_at).is_none_or(|at| at.elapsed() > RECONNECT_TIME) {
                 *lock(&finding) = Some(Finding { lost_at, cause });
             }
-            sleep(RETEST_INTERVAL).await;
+            sleep(WATCH_INTERVAL).await;
         }
     }
 }

@@ -4,6 +4,7 @@
 //! A failure of the route says nothing about the member behind it, so [`DialError`] keeps the two
 //! apart.
 
+mod attempts;
 mod environment;
 mod forward;
 mod kube;
@@ -17,7 +18,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use tokio::net::UnixStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::model::ConnectFailure;
 use crate::transport::address;
@@ -90,8 +91,8 @@ impl Dialer {
         }
         match self {
             Self::Direct => Ok(Tcp.dial(address).await?),
-            Self::Proxy(proxy) => proxy.connect(address).await,
-            Self::Environment(proxy) => proxy.connect(address).await,
+            Self::Proxy(proxy) => proxy.attempts.record(address, proxy.connect(address)).await,
+            Self::Environment(proxy) => proxy.attempts.record(address, proxy.connect(address)).await,
             Self::Kube(kube) => kube.connect(address).await,
         }
     }
@@ -119,10 +120,18 @@ impl Dialer {
     }
 
     /// Returns what the route knows about a failed connection to `address`, if anything.
-    async fn diagnose(&self, address: &str) -> Option<DialError> {
-        match self {
-            Self::Kube(kube) => kube.check(address).await.err(),
-            _ => timeout(ROUTE_TIMEOUT + Duration::from_millis(100), self.connect(address)).await.ok()?.err(),
+    async fn diagnose(&self, address: &str, lost_at: Instant) -> Option<DialError> {
+        let recent = match self {
+            Self::Direct => return None,
+            Self::Kube(kube) => return kube.check(address).await.err(),
+            Self::Proxy(proxy) => proxy.attempts.recent(address, lost_at),
+            Self::Environment(proxy) => proxy.attempts.recent(address, lost_at),
+        };
+        match recent {
+            Some(result) => result.err(),
+            // A local socket does not take the route.
+            None if socket_path(address).is_some() => None,
+            None => timeout(ROUTE_TIMEOUT + Duration::from_millis(100), self.connect(address)).await.ok()?.err(),
         }
     }
 
@@ -210,6 +219,10 @@ impl Net for Dialer {
             Self::Proxy(proxy) => Tcp.look_up(&proxy.address),
             Self::Kube(_) => Box::pin(async move { self.prepare(&[address]).await }),
         }
+    }
+
+    fn redial_interval(&self) -> Duration {
+        if self.kube().is_some() { forward::REDIAL_INTERVAL } else { Tcp.redial_interval() }
     }
 
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {

@@ -13,6 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::time::timeout;
 
+use super::attempts::Attempts;
 use super::{DialError, ROUTE_TIMEOUT, bare_host, port};
 use crate::model::ConnectFailure;
 use crate::transport::address::{self, Purpose};
@@ -36,6 +37,7 @@ pub struct Proxy {
     /// The user name, percent-encoded as in the URL.
     user: Option<String>,
     password: Option<Vec<u8>>,
+    pub(super) attempts: Attempts,
 }
 
 impl FromStr for Proxy {
@@ -60,6 +62,7 @@ impl FromStr for Proxy {
             address,
             user: (!login.is_empty()).then(|| user.to_owned()),
             password: password.map(percent_decode),
+            attempts: Attempts::default(),
         })
     }
 }

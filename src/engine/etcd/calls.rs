@@ -126,6 +126,8 @@ struct Call {
     symptoms: Symptoms,
     follower: Follower,
     is_first: bool,
+    /// Whether the previous call could not connect.
+    was_unreachable: bool,
     /// Whether `/health` is known not to write to the member's log.
     is_health_read_only: bool,
     /// The applied index in the previous `Status` reply.
@@ -214,6 +216,7 @@ pub(super) fn sources(cluster: &Arc<Cluster>, address: &str) -> Vec<Box<dyn Sour
             symptoms: Symptoms::default(),
             follower: Follower::default(),
             is_first: true,
+            was_unreachable: false,
             is_health_read_only: false,
             applied: None,
         }) as Box<dyn Source>
@@ -290,7 +293,10 @@ impl Member {
         request: &[u8],
         time_limit: Duration,
     ) -> Result<Reply, SourceError> {
-        let mut token = self.token(channel, None).await;
+        let mut token = match self.token(channel, None).await {
+            Err(error) if error.is_unreachable => return Err(error),
+            token => token,
+        };
         let mut is_renewed = false;
         loop {
             // If the login failed, try the call without a token, because many clusters need none.
@@ -375,6 +381,15 @@ impl Member {
 }
 
 impl Call {
+    fn is_other_port(&self) -> bool {
+        let options = &self.member.cluster.options;
+        match self.kind {
+            Kind::Status | Kind::MemberList => false,
+            Kind::Vars => options.http_port.is_some(),
+            Kind::Metrics | Kind::Health => options.http_port.or(options.metrics_port).is_some(),
+        }
+    }
+
     /// Calls a method that takes an empty message.
     async fn rpc(
         &mut self,
@@ -390,7 +405,7 @@ impl Call {
         // applied that index. A member that belongs to another cluster may block forever. If the
         // call is slow, also try it with a token from this member itself.
         let with_separate_login = async {
-            self.separate.credentials()?;
+            self.separate.credentials().filter(|_| !self.was_unreachable)?;
             sleep(SEPARATE_LOGIN_AFTER).await;
             if !matches!(*self.member.cluster.login.lock().await, Login::Done(Some(_))) {
                 return None;
@@ -586,6 +601,7 @@ impl Call {
     async fn call(&mut self) -> Result<SourceReading, SourceError> {
         let member = Arc::clone(&self.member);
         let result = self.call_same_member().await;
+        self.was_unreachable = result.as_ref().is_err_and(|error| error.is_unreachable);
         if self.kind == Kind::Vars && member.cluster.options.http_port.is_some() {
             let is_refused = result.as_ref().is_err_and(|error| error.failure == ConnectFailure::Refused);
             member.refuses_http.store(is_refused, Ordering::Relaxed);
@@ -600,13 +616,7 @@ impl Call {
         if let Some(us) = reading.election_timeout_us {
             member.election_timeout_us.store(us, Ordering::Relaxed);
         }
-        let options = &member.cluster.options;
-        let is_other_port = match self.kind {
-            Kind::Status | Kind::MemberList => false,
-            Kind::Vars => options.http_port.is_some(),
-            Kind::Metrics | Kind::Health => options.http_port.or(options.metrics_port).is_some(),
-        };
-        if reading.member.is_some() && !is_other_port {
+        if reading.member.is_some() && !self.is_other_port() {
             member.id.send_replace(reading.member.clone());
             member.responded_at.send_replace(Some(Instant::now()));
         }
@@ -656,5 +666,14 @@ impl Source for Call {
 
     fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>> {
         Box::pin(self.call())
+    }
+
+    fn has_own_port(&self) -> bool {
+        self.kind != Kind::Health && self.is_other_port()
+    }
+
+    fn reset(&mut self) {
+        self.channel.disconnect();
+        self.is_health_read_only = false;
     }
 }

@@ -202,4 +202,8 @@ impl Source for PeerPort {
     fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>> {
         Box::pin(self.read())
     }
+
+    fn reset(&mut self) {
+        self.last = None;
+    }
 }

@@ -73,4 +73,9 @@ impl Source for Health {
     fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>> {
         Box::pin(self.read())
     }
+
+    fn reset(&mut self) {
+        self.monitor.disconnect();
+        self.passed_at = None;
+    }
 }

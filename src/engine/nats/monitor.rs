@@ -140,6 +140,10 @@ impl Monitor {
         Self { channel: json::channel(options, address).with_limit(LIST_BYTES_MAX), has_worked: false }
     }
 
+    pub(super) fn disconnect(&mut self) {
+        self.channel.disconnect();
+    }
+
     /// Reads `/routez`. This is the first call of every poll, so it is the one that fails if the
     /// port is wrong. Its errors therefore suggest checking the port.
     pub(super) async fn routes(&mut self) -> Result<(Routez, Reply), SourceError> {

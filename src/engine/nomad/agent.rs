@@ -204,7 +204,7 @@ impl Agent {
         let may_lack_leader = match error.failure {
             ConnectFailure::Denied => true,
             ConnectFailure::NoAnswer | ConnectFailure::Other => {
-                !error.is_persistent && self.cluster.token.get().is_some()
+                !error.is_persistent && !error.is_unreachable && self.cluster.token.get().is_some()
             }
             _ => false,
         };

@@ -296,8 +296,10 @@ impl Channel {
         );
         // After any failure the connection is dropped, because it may be in the middle of a reply.
         let mut open = self.take_connection(deadline, time_limit, &silent).await?;
+        let mut has_replied = open.has_answered;
         let exchange = async {
             let (head, body) = open.sender.send(request).await?.into_parts();
+            has_replied = true;
             let collected = Limited::new(body, self.limit).collect().await?;
             let mut headers = head.headers;
             headers.extend(collected.trailers().cloned().unwrap_or_default());
@@ -305,7 +307,9 @@ impl Channel {
         };
         let (status, mut headers, body) = match timeout_at(deadline, exchange).await.map_err(|_| silent)? {
             Ok(reply) => reply,
-            Err(error) => return Err(self.explain(&*error, &open)),
+            Err(error) if has_replied => return Err(self.explain(&*error, &open)),
+            // A tunnel accepts the connection before it finds that the member is down.
+            Err(error) => return Err(self.explain(&*error, &open).unreachable()),
         };
         let is_new_connection = !std::mem::replace(&mut open.has_answered, true);
         let reply = Reply {
@@ -331,7 +335,10 @@ impl Channel {
         match self.open.take().filter(|open| !open.sender.is_closed()) {
             Some(open) => Ok(open),
             None if self.is_pinned => Err(SourceError::new(ConnectFailure::Refused, "the connection was closed")),
-            None => self.connect(deadline, time_limit, silent).await,
+            None => {
+                let result = self.connect(deadline, time_limit, silent).await;
+                result.map_err(|error| if error == *silent { error } else { error.unreachable() })
+            }
         }
     }
 

@@ -13,6 +13,7 @@ mod gzip;
 pub mod http;
 pub mod json;
 pub(super) mod operable;
+mod outage;
 pub(super) mod progress;
 pub(super) mod prometheus;
 mod rates;
@@ -29,7 +30,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::model::exchange::{ConnectionState, NodeEvent};
 use crate::model::{ClusterEvent, ClusterEventKind, ConnectFailure};
@@ -38,6 +39,7 @@ use crate::session::member::{Dial, MemberSnapshot, NodeHandle};
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 use directory::Directory;
+use outage::Outage;
 use reading::{SourceError, SourceReading};
 use track::{Contact, MemberTracker, SourceRole, SourceSpec, TrackerConfig};
 
@@ -64,6 +66,16 @@ pub trait Source: Send {
 
     /// Makes the call once. The implementation must enforce its own timeout.
     fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>>;
+
+    /// Returns whether the call can report the Raft state through another port than the member's
+    /// address. It is then still made while that address is unreachable.
+    fn has_own_port(&self) -> bool {
+        false
+    }
+
+    /// Forgets the connection and what is known about the process behind it. This replaces `poll`
+    /// while another source finds the member unreachable.
+    fn reset(&mut self) {}
 }
 
 /// Tracks signs of problems in the cluster. A problem on any member speeds up the polling of all
@@ -87,6 +99,7 @@ struct Member {
     address: String,
     cluster: Arc<Cluster>,
     inner: Mutex<Inner>,
+    outage: watch::Sender<Option<Outage>>,
 }
 
 struct Inner {
@@ -127,7 +140,13 @@ pub fn dial(
         let track = MemberTracker::new(spec.clone(), sources.iter().map(|source| source.spec()));
         let inner = Mutex::new(Inner { track, condition: (false, None), snapshot, refreshed_at: None });
         let number = cluster.members.fetch_add(1, Ordering::Relaxed);
-        let member = Arc::new(Member { number, address: address.to_owned(), cluster: Arc::clone(&cluster), inner });
+        let member = Arc::new(Member {
+            number,
+            address: address.to_owned(),
+            cluster: Arc::clone(&cluster),
+            inner,
+            outage: watch::Sender::default(),
+        });
         let mut tasks = JoinSet::new();
         for (index, source) in sources.into_iter().enumerate() {
             tasks.spawn(Arc::clone(&member).keep_polling(index, source));
@@ -149,23 +168,54 @@ impl Cluster {
 impl Member {
     async fn keep_polling(self: Arc<Self>, index: usize, mut source: Box<dyn Source>) {
         let mut alerts = self.cluster.alert.subscribe();
+        let mut outages = self.outage.subscribe();
         loop {
             let began = Instant::now();
             lock(&self.inner).track.begin(index, self.cluster.us(began));
-            let result = source.poll().await;
+            let result = self.poll(index, &mut *source).await;
             let is_lasting = result.as_ref().is_err_and(|error| error.is_persistent);
+            let has_failed = result.is_err();
             self.record(index, result);
+            let mut was_down = false;
             loop {
-                let due = if is_lasting {
-                    began + PERSISTENT_ERROR_DELAY
-                } else {
-                    self.due(&*source, began, &alerts.borrow_and_update())
+                let outage = outages.borrow_and_update().clone().filter(|_| has_failed);
+                was_down |= outage.is_some();
+                let due = match outage {
+                    _ if is_lasting => began + PERSISTENT_ERROR_DELAY,
+                    Some(outage) => began + outage.interval(index),
+                    None if was_down => break,
+                    None => self.due(&*source, began, &alerts.borrow_and_update()),
                 };
                 tokio::select! {
                     () = sleep_until(due) => break,
-                    _ = alerts.changed(), if !is_lasting => {}
+                    _ = alerts.changed() => {}
+                    _ = outages.changed() => {}
                 }
             }
+        }
+    }
+
+    /// Polls a source, unless it has to wait for the end of an outage.
+    async fn poll(&self, index: usize, source: &mut dyn Source) -> Result<SourceReading, SourceError> {
+        let outage = self.outage.borrow().clone();
+        let may_return_alone = source.spec().role == SourceRole::Position || source.has_own_port();
+        match outage {
+            Some(outage) if !may_return_alone => {
+                source.reset();
+                Err(outage.error)
+            }
+            Some(outage)
+                if outage.source == index
+                    && let Some(limit) = outage.connected_after() =>
+            {
+                let mut call = source.poll();
+                if let Ok(result) = timeout(limit, &mut call).await {
+                    return result;
+                }
+                self.outage.send_replace(None);
+                call.await
+            }
+            Some(_) | None => source.poll().await,
         }
     }
 
@@ -199,6 +249,8 @@ impl Member {
         lock(&self.cluster.directory).addresses.observe(&self.address, &mut result);
         inner.track.end(index, self.cluster.us(now), result, &mut lock(&self.cluster.directory));
         inner.refreshed_at = None;
+        let outage = inner.track.outage(self.cluster.us(now));
+        self.outage.send_if_modified(|known| std::mem::replace(known, outage) != *known);
         let condition = inner.track.condition(self.cluster.us(now));
         let has_problem = condition.0;
         let has_changed = std::mem::replace(&mut inner.condition, condition) != inner.condition;

@@ -206,12 +206,15 @@ pub struct SourceError {
     /// Whether an immediate retry would fail in the same way.
     #[serde(rename = "is_lasting")]
     pub is_persistent: bool,
+    /// Whether no connection could be opened, or a new one was closed without a reply.
+    #[serde(skip)]
+    pub is_unreachable: bool,
 }
 
 impl SourceError {
     #[must_use]
     pub fn new(failure: ConnectFailure, message: impl Into<String>) -> Self {
-        Self { member: None, failure, message: message.into(), is_persistent: false }
+        Self { member: None, failure, message: message.into(), is_persistent: false, is_unreachable: false }
     }
 
     /// Returns the error for a member that responds without its Raft state. `cause` is the reason
@@ -227,6 +230,10 @@ impl SourceError {
 
     pub(super) fn too_large(limit_bytes: usize) -> Self {
         Self::malformed(format!("it is larger than {}", size(limit_bytes as u64))).persistent()
+    }
+
+    pub(super) fn unreachable(self) -> Self {
+        Self { is_unreachable: true, ..self }
     }
 
     pub(crate) fn persistent(self) -> Self {

@@ -30,15 +30,16 @@ use crate::model::operation::Access;
 use crate::model::refusal::RefusalCode;
 use crate::raft::{Epoch, NodeId};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter, frames};
+use crate::transport::net::RECONNECT_INTERVAL;
 use crate::transport::tls::CertificateRejection;
 
 /// The interval between liveness pings.
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout for a write to the node.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The initial and the maximum delay between connection attempts. Up to half of each delay is
-/// random jitter.
-const BACK_OFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+/// The first delay between connection attempts, which grows to `RECONNECT_INTERVAL`. Random
+/// jitter adds up to an eighth to each delay.
+const FIRST_BACK_OFF: Duration = Duration::from_millis(75);
 /// How old a node's state can be when the node sends it. Nodes sample their state about 30 times
 /// per second, and send changes at most 20 times per second.
 const MAX_REPORT_AGE: Duration = Duration::from_millis(100);
@@ -170,13 +171,15 @@ impl ConnectionTask {
 
     /// Connects to the node and reconnects after failures, until all client handles are dropped.
     pub(super) async fn run(mut self) {
-        let (first, max) = BACK_OFF;
-        let mut back_off = first;
+        let mut back_off = FIRST_BACK_OFF;
         loop {
+            let mut waiting_since = Instant::now();
             let result = match self.connect().await {
                 Ok(connection) => {
-                    back_off = first;
-                    self.run_connection(connection).await
+                    let result = self.run_connection(connection).await;
+                    back_off = FIRST_BACK_OFF;
+                    waiting_since = Instant::now();
+                    result
                 }
                 Err(error) => Err(error),
             };
@@ -192,9 +195,12 @@ impl ConnectionTask {
                 snapshot.connection = ConnectionState::Lost { message: why, failure, since, refused };
             });
             self.changed.notify_waiters();
-            let jitter = f64::from(random_bytes::<1>()[0]) / 510.0;
-            tokio::time::sleep(back_off.mul_f64(0.5 + jitter)).await;
-            back_off = (back_off * 2).min(max);
+            if failure == Some(ConnectFailure::Refused) {
+                back_off = back_off.min(self.spec.net.redial_interval());
+            }
+            let jitter = f64::from(random_bytes::<1>()[0]) / 2_048.0;
+            tokio::time::sleep_until(waiting_since + back_off.mul_f64(1.0 + jitter)).await;
+            back_off = (back_off * 9 / 4).min(RECONNECT_INTERVAL);
         }
     }
 

@@ -4,7 +4,8 @@
 use crate::server::control::protocol::{
     Challenge, ControlReply, ControlRequest, FaultView, FromConsole, FromNode, Member, NodeState, Rejection, VERSIONS,
 };
-use std::sync::Arc;
+use std::io;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::model::{Access, ClusterEvent, ClusterEventKind, RefusalCode, RunState};
@@ -12,9 +13,11 @@ use crate::raft::{Cause, Epoch, Event, EventKind, NodeId, Term};
 use crate::server::control::client::{Connection, ConnectionSpec, ConnectionState, NodeEvent, NodeSnapshot};
 use crate::server::control::state_parts;
 use crate::server::control::tokens::{Claim, Holder, Token, Tokens};
+use crate::transport::net::{BoxFuture, Listener, Net, Wire};
 use crate::util::text::is_safe;
 use bytes::Bytes;
 use tokio::io::AsyncWriteExt as _;
+use tokio::time::Instant;
 
 use crate::support::scripted::{ScriptedNode, sample_state, spec, wait_for_snapshot, welcome};
 use crate::support::wait::{TIMEOUT, with_timeout};
@@ -291,4 +294,30 @@ async fn client_reconnects_when_node_stops_responding() {
     .await;
     let _talk = node.accept(&welcome(1)).await;
     wait_for_snapshot(&connection, is_live).await;
+}
+
+/// Refuses all connections, and records when they were attempted.
+#[derive(Default)]
+struct Refusing(Mutex<Vec<Instant>>);
+
+impl Net for Refusing {
+    fn dial<'a>(&'a self, _: &'a str) -> BoxFuture<'a, io::Result<Wire>> {
+        self.0.lock().unwrap().push(Instant::now());
+        Box::pin(async { Err(io::ErrorKind::ConnectionRefused.into()) })
+    }
+
+    fn listen<'a>(&'a self, _: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
+        Box::pin(async { Err(io::ErrorKind::Unsupported.into()) })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn dead_node_is_dialed_at_most_ten_times_in_ten_seconds_and_within_every_two() {
+    let net = Arc::new(Refusing::default());
+    let _connection = Connection::open(ConnectionSpec { net: net.clone(), ..spec("127.0.0.1:1".to_owned()) });
+    tokio::time::sleep(Duration::from_mins(1)).await;
+    let times = net.0.lock().unwrap();
+    assert!(times.len() > 30);
+    assert!(times.windows(11).all(|times| times[10] - times[0] > Duration::from_secs(10)));
+    assert!(times.windows(2).all(|times| times[1] - times[0] < Duration::from_millis(1_750)));
 }

@@ -60,6 +60,7 @@ async fn minimal(step: &Arc<AtomicU64>) -> Session {
     let step = Arc::clone(step);
     let connect = move || {
         let spec = TrackerConfig {
+            redial_interval: None,
             engine: "minimal".into(),
             interval_us: 500_000,
             election_timeout_us: None,

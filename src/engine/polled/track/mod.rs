@@ -7,10 +7,12 @@ mod report;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::time::Duration;
 
 use super::counters::Counters;
 use super::directory::{Directory, LeaderCommit};
 use super::growth::Growth;
+use super::outage::{self, Outage};
 use super::rates::Rates;
 use super::reading::{ListedMember, Measurement, RaftPosition, SourceError, SourceReading};
 use crate::check::revisions::RevisionSample;
@@ -72,6 +74,7 @@ struct Slot {
     pending_us: Option<u64>,
     /// When the current series of failed calls began.
     failing_us: Option<u64>,
+    has_succeeded: bool,
     rates: Rates,
 }
 
@@ -124,6 +127,8 @@ pub struct TrackerConfig {
     pub engine: String,
     /// The polling interval of the [`SourceRole::Position`] sources.
     pub interval_us: u64,
+    /// The interval between attempts on a closed port, or `None` to keep polling all sources.
+    pub redial_interval: Option<Duration>,
     /// The election timeout that the user gave.
     pub election_timeout_us: Option<u64>,
     /// The engine's default election timeout, which is assumed for members that do not report one.
@@ -142,6 +147,7 @@ impl TrackerConfig {
         Self {
             engine: engine.to_owned(),
             interval_us: options.poll_interval().as_micros() as u64,
+            redial_interval: outage::redial_interval(options),
             election_timeout_us: options.election_timeout.map(|timeout| timeout.as_micros() as u64),
             default_election_timeout_us,
             oldest_version,
@@ -212,6 +218,7 @@ impl MemberTracker {
             ended_us: 0,
             pending_us: None,
             failing_us: None,
+            has_succeeded: false,
             rates: Rates::default(),
         };
         let slots = sources.into_iter().map(slot).collect();
@@ -263,6 +270,7 @@ impl MemberTracker {
         slot.ended_us = now_us;
         let has_failed = result.as_ref().map_or(true, |reading| matches!(reading.probe, Some(Err(_))));
         slot.failing_us = has_failed.then(|| slot.failing_us.unwrap_or(slot.began_us));
+        slot.has_succeeded |= result.is_ok();
         slot.last = Some(result);
         let measurements = slot.measurements(self.history.member.as_ref());
         slot.rates.update(now_us, measurements);
@@ -499,6 +507,22 @@ impl MemberTracker {
             }
             Some(_) | None => Contact::Connecting,
         }
+    }
+
+    /// Returns the outage if the member cannot be connected to. The source that keeps trying is the
+    /// last `Position` source, preferably one that has worked before.
+    pub(super) fn outage(&self, now_us: u64) -> Option<Outage> {
+        let Contact::Lost(_) = self.contact() else { return None };
+        let positions = self.slots.iter().enumerate().filter(|(_, slot)| slot.spec.role == SourceRole::Position);
+        let (source, slot) = positions.max_by_key(|(_, slot)| slot.has_succeeded)?;
+        let outage = Outage {
+            source,
+            error: slot.error().filter(|error| error.is_unreachable && !error.is_persistent)?.clone(),
+            attempt_took: Duration::from_micros(slot.ended_us.saturating_sub(slot.began_us)),
+            redial_interval: self.spec.redial_interval?,
+        };
+        let pending_for = slot.pending_us.map(|since_us| Duration::from_micros(now_us.saturating_sub(since_us)));
+        outage.connected_after().is_none_or(|limit| pending_for < Some(limit)).then_some(outage)
     }
 
     /// Removes and returns the changes observed in this member so far. Each is a timestamp and a

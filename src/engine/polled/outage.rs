@@ -1,0 +1,104 @@
+//! Limits the connection attempts to a member that is down.
+//!
+//! One source keeps trying to reconnect. The others take over its error, and are polled again as
+//! soon as it gets through. A member that accepts connections but does not respond is not down in
+//! this sense, because its other sources may explain the silence.
+
+use std::time::Duration;
+
+use super::reading::SourceError;
+use crate::engine::EngineOptions;
+use crate::model::{Access, ConnectFailure};
+use crate::transport::net::{Net as _, RECONNECT_INTERVAL};
+
+/// The interval for the other sources of the Raft state, in case only one of them comes back.
+const FALLBACK_INTERVAL: Duration = Duration::from_secs(10);
+/// How much the duration of a refused attempt may vary.
+const REFUSAL_JITTER: Duration = Duration::from_millis(250);
+
+/// Returns the interval between attempts on a closed port. Sessions that inject faults get `None`
+/// and keep polling, because they measure how long a recovery takes.
+pub(super) fn redial_interval(options: &EngineOptions) -> Option<Duration> {
+    (options.access != Some(Access::Chaos)).then(|| options.dialer.redial_interval())
+}
+
+/// The last failed attempt to connect to a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Outage {
+    /// The index of the source that keeps trying.
+    pub(super) source: usize,
+    pub(super) error: SourceError,
+    pub(super) attempt_took: Duration,
+    pub(super) redial_interval: Duration,
+}
+
+impl Outage {
+    /// Returns the interval between the polls of a failing source.
+    pub(super) const fn interval(&self, source: usize) -> Duration {
+        match self.error.failure {
+            _ if source != self.source => FALLBACK_INTERVAL,
+            ConnectFailure::Refused | ConnectFailure::Route => self.redial_interval,
+            _ => RECONNECT_INTERVAL,
+        }
+    }
+
+    /// Returns the time after which a pending attempt has probably connected.
+    pub(super) fn connected_after(&self) -> Option<Duration> {
+        (self.error.failure == ConnectFailure::Refused).then(|| self.attempt_took * 2 + REFUSAL_JITTER)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Mutex};
+
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::engine::ENGINES;
+    use crate::engine::polled::http::{Interceptor, PendingCall};
+    use crate::util::sync::lock;
+
+    /// Fails every call with one error, or hangs if there is none.
+    struct Down {
+        error: Mutex<Option<SourceError>>,
+        paths: Mutex<Vec<String>>,
+    }
+
+    impl Interceptor for Down {
+        fn intercept<'a>(&'a self, _: &'a str, path: &'a str, _: PendingCall<'a>) -> PendingCall<'a> {
+            lock(&self.paths).push(path.to_owned());
+            match lock(&self.error).clone() {
+                Some(error) => Box::pin(std::future::ready(Err(error))),
+                None => Box::pin(std::future::pending()),
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn dead_member_of_any_engine_is_tried_rarely_and_all_calls_resume_within_two_seconds() {
+        for engine in ENGINES {
+            for failure in [ConnectFailure::Refused, ConnectFailure::Other, ConnectFailure::Route] {
+                let error = Mutex::new(Some(SourceError::new(failure, "down").unreachable()));
+                let down = Arc::new(Down { error, paths: Mutex::default() });
+                let options = EngineOptions {
+                    interceptor: Some(down.clone()),
+                    token: Some("token".into()),
+                    ..EngineOptions::default()
+                };
+                let _member = (engine.connect)(&options)("127.0.0.1:1");
+                sleep(Duration::from_millis(9_999)).await;
+                let tried = std::mem::take(&mut *lock(&down.paths));
+                assert!((6..=10).contains(&tried.len()), "{}: {tried:?}", engine.name);
+
+                // The port opens just after an attempt. The member hangs, or sends invalid replies.
+                sleep(Duration::from_millis(502)).await;
+                lock(&down.paths).clear();
+                *lock(&down.error) = (failure != ConnectFailure::Refused).then(|| SourceError::malformed("up"));
+                sleep(Duration::from_secs(2)).await;
+                let resumed = lock(&down.paths);
+                assert!(tried.iter().all(|path| resumed.contains(path)), "{}: {resumed:?}", engine.name);
+            }
+        }
+    }
+}
