@@ -21,7 +21,7 @@ use crate::util::text::utc;
 const JOINED_BYTES: u64 = 32 << 20;
 
 /// A recorder whose views are further apart than this was not running in between.
-const GAP_MS: u64 = 5_000;
+pub(super) const GAP_MS: u64 = 5_000;
 
 /// A recording, and where `--at` points in it.
 pub(super) struct Opened {
@@ -71,11 +71,12 @@ pub(super) fn open(path: &Path, at: Option<Moment>) -> anyhow::Result<Opened> {
     Ok(opened)
 }
 
-/// Passes everything in a directory to `visit`, oldest first, in parts that fit in memory.
-pub(super) fn for_each(path: &Path, mut visit: impl FnMut(Recording) -> anyhow::Result<()>) -> anyhow::Result<()> {
+/// Passes everything in a directory to `visit`, oldest first, in parts that fit in memory. Its second
+/// argument is the run of the recorder.
+pub(super) fn for_each(path: &Path, mut visit: impl FnMut(Recording, u32) -> anyhow::Result<()>) -> anyhow::Result<()> {
     let files = list(path)?;
     newest(path, files.chunks(1))?;
-    groups(&files).into_iter().try_for_each(|group| visit(join(group)?))
+    groups(&files).into_iter().try_for_each(|group| visit(join(group)?, group[0].run))
 }
 
 /// Reads a recording, and warns if damaged parts were skipped.

@@ -2,7 +2,7 @@
 //! time.
 
 use std::io::{self, IsTerminal as _, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -13,24 +13,27 @@ use super::headless::status::write_status;
 use super::headless::{Output, OutputArguments};
 use super::lines::LineFormat;
 use super::moment::Moment;
-use super::recordings::{self, Opened};
+use super::recordings::{self, GAP_MS, Opened};
 use super::{Exit, trace_check};
 use crate::check::traces::TraceChecker;
 use crate::insight::report::VERSION;
 use crate::model::grammar::Grammar;
 use crate::recording::Recording;
 use crate::recording::traces::Traces;
+use crate::tui::elements::Tone;
+use crate::tui::event_log::EventLine;
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 use crate::util::text::{sanitize_str, utc};
-use crate::util::units::clock;
+use crate::util::units::{clock, duration};
 
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui --record demo.rtd
   raft-tui replay demo.rtd
+  raft-tui replay demo.rtd --at 90s          print the status after 90 seconds
+  raft-tui replay recordings --at 03:12:45   open the dashboard at that time
   raft-tui replay demo.rtd --at 90s -o json | jq .cluster.leader
-  raft-tui replay recordings --at 03:12:45
   raft-tui replay --trace traces
 
 You can also press Ctrl-R in the dashboard to save a recording.
@@ -52,8 +55,9 @@ pub struct ReplayArguments {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["at", "plain"])]
     pub save: Option<PathBuf>,
 
-    /// Print the cluster state at this offset (90s) or event timestamp (00:01.230), then exit. A clock time
-    /// (03:12:45 in UTC, or 2026-03-01T04:12+01:00) opens the dashboard there if the output is a terminal
+    /// Show one moment. An offset (90s) or event timestamp (00:01.230) always prints the status and exits. A clock
+    /// time (03:12:45 in UTC, or 2026-03-01T04:12+01:00) opens the dashboard there, but prints the status
+    /// with -o json or without a terminal
     #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
     pub at: Option<Moment>,
 
@@ -112,33 +116,58 @@ pub(super) fn seek_to(replay: &mut Replay, at: Seek) {
     let length_ms = replay.position().last_ms - replay.position().first_ms;
     let last_us = replay.position().last_us;
     if matches!(at, Seek::By(ms) if ms.unsigned_abs() > length_ms) || matches!(at, Seek::At(us) if us > last_us) {
-        super::stdio::warn(&format!(
-            "the recording lasts only {}; showing its end",
-            crate::util::units::duration(length_ms * 1_000)
-        ));
+        super::stdio::warn(&format!("the recording lasts only {}; showing its end", duration(length_ms * 1_000)));
     }
     replay.seek(at);
 }
 
-/// Prints a recording's events. Those from a directory need clock times, because cluster time
-/// restarts with the recorder.
-fn write_events(recording: Recording, output: Output, is_dated: bool, out: &mut dyn Write) -> anyhow::Result<()> {
-    let form = LineFormat::text_for_locale();
-    for line in &Replay::from_recording(recording, Grammar::default()).events().lines {
-        let at = line.unix_us.filter(|us| is_dated && *us > 0).map(|us| utc(Duration::from_micros(us)));
-        if output == Output::Table {
-            let times = if line.count > 1 { format!(" ({} similar events)", line.count) } else { String::new() };
-            writeln!(out, "{} {}{times}", at.unwrap_or_else(|| clock(line.at_us)), form.transliterate(&line.text))?;
-            continue;
-        }
-        let at_us = (!line.is_from_journal).then_some(line.at_us);
-        let mut event = serde_json::json!({"version": VERSION, "at_us": at_us, "text": line.text, "count": line.count});
-        if is_dated {
-            event["at"] = at.into();
-        }
-        writeln!(out, "{event}")?;
+/// Prints an event. One from a directory needs a clock time, because cluster time restarts with the
+/// recorder.
+fn write_event(line: &EventLine, output: Output, is_dated: bool, out: &mut dyn Write) -> io::Result<()> {
+    let at = line.unix_us.filter(|us| is_dated && *us > 0).map(|us| utc(Duration::from_micros(us)));
+    if output == Output::Table {
+        let times = if line.count > 1 { format!(" ({} similar events)", line.count) } else { String::new() };
+        let form = LineFormat::text_for_locale();
+        return writeln!(out, "{} {}{times}", at.unwrap_or_else(|| clock(line.at_us)), form.transliterate(&line.text));
     }
-    Ok(())
+    let at_us = (!line.is_from_journal).then_some(line.at_us);
+    let mut event = serde_json::json!({"version": VERSION, "at_us": at_us, "text": line.text, "count": line.count});
+    if is_dated {
+        event["at"] = at.into();
+    }
+    writeln!(out, "{event}")
+}
+
+/// Describes the gap between two Unix times. Like an event from a journal, it has no cluster time.
+fn gap_line(from_us: u64, to_us: u64) -> EventLine {
+    let length = to_us.checked_sub(from_us).map_or_else(|| "the clock was set back".to_owned(), duration);
+    let text = format!("nothing was recorded until {} ({length})", utc(Duration::from_micros(to_us)));
+    EventLine { is_from_journal: true, ..EventLine::answer(0, Some(from_us), text, Tone::Warn, false) }
+}
+
+/// Prints the events in a directory, and each period in which nothing was recorded.
+fn write_directory(path: &Path, output: Output, out: &mut dyn Write) -> anyhow::Result<()> {
+    let mut previous: Option<(u32, u64)> = None;
+    recordings::for_each(path, |part, run| {
+        let replay = Replay::from_recording(part, Grammar::default());
+        let first = replay.view();
+        let dated = |line: &EventLine| EventLine {
+            unix_us: line.unix_us.or_else(|| first.unix_us_at(line.at_us)),
+            ..line.clone()
+        };
+        let mut lines = replay.events().lines.iter().map(dated).peekable();
+        for &(_, unix_us) in replay.view_times().iter().filter(|(_, unix_us)| *unix_us > 0) {
+            if let Some((previous_run, from_us)) = previous.replace((run, unix_us))
+                && (previous_run != run || unix_us.saturating_sub(from_us) > GAP_MS * 1_000)
+            {
+                write_event(&gap_line(from_us, unix_us), output, true, out)?;
+            }
+            while let Some(line) = lines.next_if(|line| line.unix_us <= Some(unix_us)) {
+                write_event(&line, output, true, out)?;
+            }
+        }
+        Ok(lines.try_for_each(|line| write_event(&line, output, true, out))?)
+    })
 }
 
 pub(crate) fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
@@ -146,7 +175,7 @@ pub(crate) fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::R
     let prints = output != Output::Table || arguments.plain || !io::stdout().is_terminal();
     let Opened { recording, at, is_clock_time } = match &arguments.file {
         Some(path) if path.is_dir() && prints && arguments.at.is_none() && arguments.save.is_none() => {
-            recordings::for_each(path, |part| write_events(part, output, true, out))?;
+            write_directory(path, output, out)?;
             return Ok(Exit::Success);
         }
         Some(path) => recordings::open(path, arguments.at)?,
@@ -164,7 +193,9 @@ pub(crate) fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::R
         return Ok(Exit::Success);
     }
     if prints {
-        write_events(recording, output, false, out)?;
+        for line in &Replay::from_recording(recording, Grammar::default()).events().lines {
+            write_event(line, output, false, out)?;
+        }
         return Ok(Exit::Success);
     }
     let options = arguments.look.tui_options();

@@ -40,6 +40,7 @@ pub mod terminal;
 #[cfg(test)]
 mod tests;
 pub mod theme;
+mod unseen_elections;
 pub mod update;
 pub mod view;
 pub mod widgets;

@@ -14,6 +14,7 @@ use super::event_log::{EventLine, EventLog, MAX_EVENTS, event_time_us};
 use super::flights::Flights;
 use super::seek::{Position, SPEEDS, Seek};
 use super::state::State;
+use super::unseen_elections::UnseenElections;
 use super::update::{update, warn};
 use crate::insight::trends::Trends;
 use crate::insight::{self, HistoryTracker};
@@ -67,6 +68,7 @@ pub struct Replay {
     /// The times at which the cluster changed, in ascending order. Set only for recordings from a
     /// file.
     changes_ms: Vec<u64>,
+    view_times: Vec<(u64, u64)>,
     /// The index of the block that is decoded in `records`.
     block: usize,
     records: Vec<TimedRecord>,
@@ -91,9 +93,17 @@ impl Replay {
         let mut history = HistoryTracker::for_replay();
         let mut layouts = Vec::new();
         let mut changes_ms = Vec::new();
+        let mut view_times = Vec::new();
+        let mut elections = UnseenElections::default();
         for recorded in recording.blocks.iter().flat_map(|block| block.records().unwrap_or_default()) {
-            if let Record::Layout(layout) = recorded.record {
-                layouts.push((recorded.at_ms, layout));
+            match &recorded.record {
+                Record::Layout(layout) => layouts.push((recorded.at_ms, *layout)),
+                Record::View(view) => {
+                    view_times.push((recorded.at_ms, view.unix_us));
+                    elections.record_view(view, &mut state.events);
+                }
+                Record::Event(event) => elections.record_event(event, &mut state.events),
+                _ => {}
             }
             if changes_ms.last() < Some(&recorded.at_ms) && is_change(&state.view, &recorded.record) {
                 changes_ms.push(recorded.at_ms);
@@ -105,6 +115,7 @@ impl Replay {
         replay.trends = panels.charts.trends;
         replay.layouts = layouts;
         replay.changes_ms = changes_ms;
+        replay.view_times = view_times;
         replay.seek(Seek::First);
         replay
     }
@@ -128,6 +139,7 @@ impl Replay {
             trends: Arc::default(),
             layouts: Vec::new(),
             changes_ms: Vec::new(),
+            view_times: Vec::new(),
             block: 0,
             records: Vec::new(),
             played: 0,
@@ -177,6 +189,11 @@ impl Replay {
     /// Returns all events of the recording, oldest first.
     pub(crate) const fn events(&self) -> &EventLog {
         &self.events
+    }
+
+    /// Returns the position in milliseconds and the Unix time in microseconds of each view of a file.
+    pub(crate) fn view_times(&self) -> &[(u64, u64)] {
+        &self.view_times
     }
 
     pub(crate) const fn position(&self) -> &Position {

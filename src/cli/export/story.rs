@@ -12,7 +12,7 @@ use crate::insight::{self, logs};
 use crate::model::grammar::Grammar;
 use crate::model::{ClusterView, NodeView};
 use crate::raft::{Index, MessageKind, NodeId};
-use crate::recording::{Record, Recording};
+use crate::recording::Recording;
 use crate::tui::elements::Tone;
 use crate::tui::flights::describe_message;
 use crate::tui::replay::Replay;
@@ -177,15 +177,6 @@ fn push_if_changed<T: PartialEq>(changes: &mut Vec<(u64, T)>, at_ms: u64, now: T
     }
 }
 
-/// Returns the time of each view in the recording, in real milliseconds.
-fn view_times(recording: &Recording) -> Vec<u64> {
-    let records = recording.blocks.iter().flat_map(|block| block.records().unwrap_or_default());
-    let mut times: Vec<u64> =
-        records.filter(|item| matches!(item.record, Record::View(_))).map(|item| item.at_ms).collect();
-    times.dedup();
-    times
-}
-
 /// Maps a message's send time, sender, receiver and kind to its arrival time and description.
 type SentMessages = BTreeMap<(u64, NodeId, NodeId, MessageKind), (Option<u64>, String)>;
 
@@ -221,8 +212,9 @@ const fn tone(tone: Tone) -> &'static str {
 
 impl ReplayData {
     pub(crate) fn from_recording(recording: Recording, grammar: Grammar) -> Self {
-        let times = view_times(&recording);
         let mut replay = Replay::from_recording(recording, grammar);
+        let mut times: Vec<_> = replay.view_times().iter().map(|(at_ms, _)| *at_ms).collect();
+        times.dedup();
         let first_ms = replay.position().first_ms;
         replay.skip_startup();
         let initial_ms = replay.position().at_ms - first_ms;

@@ -1,0 +1,68 @@
+//! Adds a line to a replay for each leader that no event announces. Such a leader was elected before
+//! the recording began, or while the console could not reach it.
+
+use super::elements::Tone;
+use super::event_log::{EventLine, EventLog};
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Hosting};
+use crate::raft::{EventKind, NodeId, Term};
+
+/// How far apart the event of an election and the first view of its winner can be.
+const EVENT_DISTANCE_US: u64 = 2_000_000;
+
+type Leadership = (NodeId, Option<Term>);
+
+#[derive(Default)]
+pub(super) struct UnseenElections {
+    current: Option<Leadership>,
+    /// The last election that an event announced, and its time.
+    announced: Option<(Leadership, u64)>,
+    /// The leader and the serial number of the last line that was added.
+    added: Option<(Leadership, u64)>,
+}
+
+impl UnseenElections {
+    pub(super) fn record_view(&mut self, view: &ClusterView, events: &mut EventLog) {
+        if view.session.hosting != Hosting::Attached && !view.is_polled() {
+            return;
+        }
+        if view.running_count() == 0 {
+            *self = Self::default();
+        }
+        let Some(led @ (node, term)) = view.known_leader() else { return };
+        if self.current.is_some_and(|(old, old_term)| term.zip(old_term).map_or(old == node, |(new, old)| new <= old)) {
+            return;
+        }
+        self.current = Some(led);
+        if self.announced.is_some_and(|(won, us)| won == led && us.abs_diff(view.now_us) <= EVENT_DISTANCE_US) {
+            return;
+        }
+        let term = term.map_or_else(String::new, |term| format!(" in term {term}"));
+        let text = format!("{node} is the leader{term} (election not seen)");
+        let line = EventLine::answer(view.now_us, view.unix_us_at(view.now_us), text.clone(), Tone::Info, false);
+        self.added = Some((led, events.next_serial));
+        events.push(EventLine { node: Some(node), milestone: Some(text), ..line });
+    }
+
+    /// Removes the added line if the event of that election arrives after all.
+    pub(super) fn record_event(&mut self, event: &ClusterEvent, events: &mut EventLog) {
+        let Some(won) = winner(event) else { return };
+        self.announced = Some((won, event.at_us));
+        if let Some((_, serial)) = self.added.take_if(|(led, _)| *led == won) {
+            events.lines.retain(|line| line.serial != serial || line.at_us.abs_diff(event.at_us) > EVENT_DISTANCE_US);
+        }
+    }
+}
+
+fn winner(event: &ClusterEvent) -> Option<Leadership> {
+    match &event.kind {
+        ClusterEventKind::Node { node, event } if event.kind == EventKind::BecameLeader => {
+            Some((*node, Some(event.term)))
+        }
+        // Recordings hold only the text of a polled change.
+        ClusterEventKind::Polled { node, change } => {
+            let term = change.strip_prefix("is the leader")?.strip_prefix(" in term ");
+            Some((*node, term.and_then(|term| term.parse().ok()).map(Term)))
+        }
+        _ => None,
+    }
+}
