@@ -141,5 +141,6 @@ pub(super) fn convert(block: &Block) -> Result<Block, BlockError> {
         bytes.extend_from_slice(&(encoded.len() as u32).to_le_bytes());
         bytes.extend_from_slice(&encoded);
     }
-    Ok(Block::compress(block.first_ms, block.last_ms, block.last_us, &bytes))
+    // This runs whenever the file is opened, so use the faster compression.
+    Ok(Block { compressed: lz4_flex::compress_prepend_size(&bytes).into(), ..*block })
 }

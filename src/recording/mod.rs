@@ -6,6 +6,7 @@
 //! Memory use is bounded by dropping the oldest blocks. Corruption loses only the affected blocks,
 //! and no input causes a panic.
 
+mod compression;
 pub(crate) mod directory;
 pub mod file;
 mod format1;
@@ -20,8 +21,8 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{ClusterEvent, ClusterView, Figures, IndirectEvidence, LogEntry};
-use crate::raft::NodeId;
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Figures, IndirectEvidence, LogEntry};
+use crate::raft::{EventKind, NodeId};
 use crate::util::text::sanitize_str;
 use crate::util::{codec, units};
 
@@ -33,6 +34,9 @@ const BLOCK_MS: u64 = 10_000;
 
 /// The maximum uncompressed size of a block.
 const BLOCK_BYTES_MAX: usize = 16 << 20;
+
+/// How long after an event all views are kept, because the nodes' reports lag behind it.
+const SETTLE_MS: u64 = 300;
 
 /// The default size limit of the recording that a dashboard or a drill keeps.
 pub const DEFAULT_LIMIT_BYTES: usize = 64 << 20;
@@ -73,6 +77,17 @@ pub enum Record {
     },
 }
 
+impl Record {
+    /// Whether this is one of the events that every write causes.
+    fn is_routine(&self) -> bool {
+        let Self::Event(event) = self else { return false };
+        match &event.kind {
+            ClusterEventKind::Node { event, .. } => matches!(event.kind, EventKind::Committed { .. }),
+            kind => matches!(kind, ClusterEventKind::Applied { .. }),
+        }
+    }
+}
+
 /// The dashboard's layout, recorded so that an export can reproduce it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedLayout {
@@ -111,7 +126,7 @@ pub struct BlockError;
 
 impl Block {
     fn compress(first_ms: u64, last_ms: u64, last_us: u64, records: &[u8]) -> Self {
-        Self { first_ms, last_ms, last_us, compressed: lz4_flex::compress_prepend_size(records).into() }
+        Self { first_ms, last_ms, last_us, compressed: compression::compress(records).into() }
     }
 
     /// Decompresses and decodes the block's records.
@@ -143,19 +158,8 @@ impl Block {
     }
 
     fn decode<T: DeserializeOwned>(&self) -> Result<Vec<T>, BlockError> {
-        let size = self.compressed.first_chunk().map_or(0, |size| u32::from_le_bytes(*size) as usize);
-        if size > BLOCK_BYTES_MAX {
-            return Err(BlockError);
-        }
-        let bytes = lz4_flex::decompress_size_prepended(&self.compressed).map_err(|_| BlockError)?;
-        let mut rest = bytes.as_slice();
-        let mut records = Vec::new();
-        while let Some((length, after)) = rest.split_first_chunk() {
-            let (record, after) = after.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or(BlockError)?;
-            records.push(codec::decode(record).map_err(|_| BlockError)?);
-            rest = after;
-        }
-        if rest.is_empty() { Ok(records) } else { Err(BlockError) }
+        let records = compression::decompress(&self.compressed).ok_or(BlockError)?;
+        records.iter().map(|record| codec::decode(record).map_err(|_| BlockError)).collect()
     }
 }
 
@@ -165,8 +169,12 @@ pub struct SessionRecorder {
     max_bytes: usize,
     is_truncated: bool,
     ends_with_view: bool,
-    /// The newest view, if [`Self::record_idle`] did not record it.
+    /// The newest view, if it was not recorded.
     skipped: Option<TimedRecord>,
+    /// Whether the newest view was one of a cluster under steady load.
+    is_steady: bool,
+    /// The time until which no view of a cluster under steady load is skipped.
+    settled_ms: u64,
     blocks: VecDeque<Block>,
     /// The uncompressed current block, as length-prefixed records.
     open: Vec<u8>,
@@ -184,6 +192,8 @@ impl SessionRecorder {
             is_truncated: false,
             ends_with_view: false,
             skipped: None,
+            is_steady: false,
+            settled_ms: 0,
             blocks: VecDeque::new(),
             open: Vec::new(),
             first_ms: 0,
@@ -194,21 +204,36 @@ impl SessionRecorder {
 
     /// Appends a record. Timestamps must not decrease.
     pub fn record(&mut self, at_ms: u64, record: Record) {
-        let now_us = if let Record::View(view) = &record { Some(view.now_us) } else { None };
-        if let Some(skipped) = self.skipped.take().filter(|_| now_us.is_none()) {
-            self.record(skipped.at_ms, skipped.record);
-        }
         if let Record::View(view) = &record {
-            let all = view.nodes.iter().map(|node| (node.id, node.indirect()));
-            let evidence: Vec<_> = all.filter(|(_, evidence)| *evidence != IndirectEvidence::default()).collect();
-            if !evidence.is_empty() {
-                self.record(at_ms, Record::Indirect(evidence));
+            self.skipped = None;
+            self.append_omitted(at_ms, view);
+        } else {
+            let is_routine = record.is_routine();
+            if !is_routine {
+                self.settled_ms = at_ms.saturating_add(SETTLE_MS);
             }
-            if view.nodes.iter().any(|node| !node.vitals.figures.is_empty()) {
-                let figures = view.nodes.iter().map(|node| (node.id, node.vitals.figures.clone()));
-                self.record(at_ms, Record::Figures(figures.collect()));
+            if let Some(skipped) = self.skipped.take_if(|_| !(is_routine && self.is_steady)) {
+                self.record(skipped.at_ms, skipped.record);
             }
         }
+        self.append(at_ms, record);
+    }
+
+    /// Appends the data that serializing a view omits.
+    fn append_omitted(&mut self, at_ms: u64, view: &ClusterView) {
+        let all = view.nodes.iter().map(|node| (node.id, node.indirect()));
+        let evidence: Vec<_> = all.filter(|(_, evidence)| *evidence != IndirectEvidence::default()).collect();
+        if !evidence.is_empty() {
+            self.append(at_ms, Record::Indirect(evidence));
+        }
+        if view.nodes.iter().any(|node| !node.vitals.figures.is_empty()) {
+            let figures = view.nodes.iter().map(|node| (node.id, node.vitals.figures.clone()));
+            self.append(at_ms, Record::Figures(figures.collect()));
+        }
+    }
+
+    fn append(&mut self, at_ms: u64, record: Record) {
+        let now_us = if let Record::View(view) = &record { Some(view.now_us) } else { None };
         let at_ms = at_ms.max(self.last_ms);
         // Drop a record that is too large to encode, rather than failing the console.
         let Ok(bytes) = codec::encode(&TimedRecord { at_ms, record }) else { return };
@@ -233,7 +258,20 @@ impl SessionRecorder {
     /// after each event.
     pub(crate) fn record_idle(&mut self, at_ms: u64, view: &ClusterView) {
         let record = Record::View(Box::new(view.clone()));
+        self.is_steady = false;
         if self.ends_with_view {
+            self.skipped = Some(TimedRecord { at_ms, record });
+        } else {
+            self.record(at_ms, record);
+        }
+    }
+
+    /// Records a view in which only writes have progressed. Such a view is kept if it is the first
+    /// in `interval_us` of cluster time, or close to a record other than a commit or an apply.
+    pub(crate) fn record_steady(&mut self, at_ms: u64, view: &ClusterView, interval_us: u64) {
+        let record = Record::View(Box::new(view.clone()));
+        self.is_steady = true;
+        if at_ms >= self.settled_ms && view.now_us / interval_us == self.last_us / interval_us {
             self.skipped = Some(TimedRecord { at_ms, record });
         } else {
             self.record(at_ms, record);

@@ -222,15 +222,14 @@ impl App {
 
     /// Adds cluster views and cluster events to the recording.
     fn record(&mut self, event: &UiEvent) {
-        let record = match event {
-            UiEvent::View(view) if !changes::is_worth_recording(&self.state.view, view) => {
-                return self.recorder.record_idle(self.state.clock.now_ms(), view);
+        let at_ms = self.state.clock.now_ms();
+        match event {
+            UiEvent::View(view) => changes::record_view(&mut self.recorder, at_ms, &self.state.view, view),
+            UiEvent::Observed(Observation::Event(event)) => {
+                self.recorder.record(at_ms, Record::Event((**event).clone()))
             }
-            UiEvent::View(view) => Record::View(Box::new((**view).clone())),
-            UiEvent::Observed(Observation::Event(event)) => Record::Event((**event).clone()),
-            _ => return,
-        };
-        self.recorder.record(self.state.clock.now_ms(), record);
+            _ => {}
+        }
     }
 
     /// Records the layout if it has changed.

@@ -2,22 +2,33 @@
 //!
 //! Redrawing, recording and exporting use this to skip work while the cluster is idle.
 
-use crate::insight;
+use crate::insight::{self, Verdict};
 use crate::model::{ClusterView, NodeView};
+use crate::recording::{Record, SessionRecorder};
+
+/// The write rate above which nobody follows single writes.
+const BUSY_PER_SECOND: f32 = 10.0;
+
+/// The cluster time between the recorded views of a cluster under steady load.
+const STEADY_INTERVAL_US: u64 = 250_000;
 
 /// Returns whether two views differ only in timers, ages and message counts.
 pub(crate) fn is_unchanged(old: &ClusterView, new: &ClusterView) -> bool {
+    let log = |node: &NodeView| (node.first_index, node.last, node.commit, node.applied);
+    old.nodes.iter().map(log).eq(new.nodes.iter().map(log))
+        && (&old.clients, &old.load) == (&new.clients, &new.load)
+        && differs_only_in_writes(old, new)
+}
+
+fn differs_only_in_writes(old: &ClusterView, new: &ClusterView) -> bool {
     let state = |node: &NodeView| {
-        let log = (node.first_index, node.last, node.commit, node.applied);
         let is_known = (node.is_stale(), node.is_quarantined(), node.native.is_some());
-        (node.id, node.role, node.is_learner, node.term, node.voted_for, node.leader, log, is_known)
+        (node.id, node.role, node.is_learner, node.term, node.voted_for, node.leader, is_known)
     };
     old.nodes.len() == new.nodes.len()
         && old.nodes.iter().zip(&new.nodes).all(|(old, new)| state(old) == state(new) && old.run_state == new.run_state)
         && old.faults == new.faults
         && old.links == new.links
-        && old.clients == new.clients
-        && old.load == new.load
         && (old.stopped, old.pace, &old.name) == (new.stopped, new.pace, &new.name)
         && (old.session.hosting, old.session.chaos, &old.alarms)
             == (new.session.hosting, new.session.chaos, &new.alarms)
@@ -30,4 +41,22 @@ pub(crate) fn is_unchanged(old: &ClusterView, new: &ClusterView) -> bool {
 pub(crate) fn is_worth_recording(old: &ClusterView, new: &ClusterView) -> bool {
     let is_same_second = old.now_us / 1_000_000 == new.now_us / 1_000_000;
     new.stopped || !(is_same_second && is_unchanged(old, new) && insight::is_idle(old) && insight::is_idle(new))
+}
+
+/// Returns whether writes succeed, and faster than a person can follow.
+pub(crate) fn is_busy(view: &ClusterView) -> bool {
+    !view.stopped
+        && !view.pace.is_slow()
+        && matches!(insight::verdict(view), Verdict::Ok { per_second: Some(rate), .. } if rate > BUSY_PER_SECOND)
+}
+
+/// Records `new`, which directly follows `old`, unless a replay can do without it.
+pub(crate) fn record_view(recorder: &mut SessionRecorder, at_ms: u64, old: &ClusterView, new: &ClusterView) {
+    if !is_worth_recording(old, new) {
+        recorder.record_idle(at_ms, new);
+    } else if differs_only_in_writes(old, new) && is_busy(old) && is_busy(new) {
+        recorder.record_steady(at_ms, new, STEADY_INTERVAL_US);
+    } else {
+        recorder.record(at_ms, Record::View(Box::new(new.clone())));
+    }
 }

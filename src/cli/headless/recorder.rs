@@ -21,9 +21,11 @@ use crate::recording::directory::DirectoryWriter;
 use crate::recording::growing::SAVE_INTERVAL;
 use crate::recording::{DEFAULT_LIMIT_BYTES, Record, SessionRecorder};
 use crate::session::Session;
+use crate::tui::changes::is_busy;
 use crate::util::units::size;
 
 const DIRECTORY_LIMIT_BYTES: u64 = 1 << 30;
+const VIEW_INTERVAL_US: u64 = 1_000_000;
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// Parses `--record-limit`.
@@ -107,8 +109,10 @@ async fn record(mut session: Session, writer: &mut DirectoryWriter, end: Shutdow
             Ok(()) = session.view.changed() => {
                 // Keep one view per second, each change of health, and the views around each event.
                 let view = session.latest();
-                let state = Some((view.real_us / 1_000_000, insight::stable_summary(&view)));
-                if state == last {
+                let state = Some((view.real_us / VIEW_INTERVAL_US, insight::stable_summary(&view)));
+                if state == last && is_busy(&view) && !view.is_polled() {
+                    recorder.record_steady(now_ms(), &view, VIEW_INTERVAL_US);
+                } else if state == last {
                     recorder.record_idle(now_ms(), &view);
                 } else {
                     recorder.record(now_ms(), Record::View(Box::new((*view).clone())));
