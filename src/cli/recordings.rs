@@ -12,8 +12,8 @@ use super::errors::UsageError;
 use super::moment::{ClockTime, Moment};
 use super::stdio;
 use crate::recording::directory::{self, Segment};
-use crate::recording::file::RecordingError;
-use crate::recording::{Record, Recording};
+use crate::recording::file::{Loading, RecordingError};
+use crate::recording::{Block, Record, Recording};
 use crate::tui::seek::Seek;
 use crate::util::text::utc;
 
@@ -40,7 +40,7 @@ impl Opened {
             bail!(UsageError("this recording has no clock times; give --at an offset, such as 90s".into()));
         };
         let wanted = clock.resolve(first, last);
-        let found = view_times(&recording).rfind(|(unix_ms, _)| *unix_ms <= wanted).filter(|_| wanted <= last);
+        let found = views_around(&recording, wanted)[0].filter(|_| wanted <= last);
         let Some((_, at_ms)) = found else {
             bail!(not_recorded(wanted, &format!("the recording covers {} to {}", time(first), time(last))));
         };
@@ -54,9 +54,9 @@ impl Opened {
 }
 
 /// Opens a file, or the part of a directory around `at`. The default is its newest part.
-pub(super) fn open(path: &Path, at: Option<Moment>) -> anyhow::Result<Opened> {
+pub(super) fn open(path: &Path, at: Option<Moment>, loading: Loading) -> anyhow::Result<Opened> {
     if !path.is_dir() {
-        return Opened::new(read(path)?, at);
+        return Opened::new(read(path, loading)?, at);
     }
     let files = list(path)?;
     let opened = if let Some(clock) = at.and_then(|at| at.clock) {
@@ -80,8 +80,8 @@ pub(super) fn for_each(path: &Path, mut visit: impl FnMut(Recording, u32) -> any
 }
 
 /// Reads a recording, and warns if damaged parts were skipped.
-fn read(file: &Path) -> Result<Recording, RecordingError> {
-    let read = Recording::open(file)?;
+fn read(file: &Path, loading: Loading) -> Result<Recording, RecordingError> {
+    let read = Recording::open_with(file, loading)?;
     if read.damaged_bytes > 0 {
         // A failure to write to standard error cannot be reported.
         let _ = writeln!(io::stderr(), "{}: skipped {} damaged bytes", file.display(), read.damaged_bytes);
@@ -160,8 +160,7 @@ fn find(path: &Path, files: &[Segment], clock: ClockTime) -> anyhow::Result<Open
             break;
         }
     }
-    let before = view_times(&recording).rfind(|(unix_ms, _)| *unix_ms <= wanted);
-    let after = view_times(&recording).find(|(unix_ms, _)| *unix_ms >= wanted);
+    let [before, after] = views_around(&recording, wanted);
     if let Some((from, at_ms)) = before.or(after)
         && after.is_some_and(|(to, _)| to - from.min(wanted) <= GAP_MS)
     {
@@ -175,16 +174,27 @@ fn find(path: &Path, files: &[Segment], clock: ClockTime) -> anyhow::Result<Open
 }
 
 /// Returns each view's Unix time and its time in the recording, in milliseconds.
-fn view_times(recording: &Recording) -> impl DoubleEndedIterator<Item = (u64, u64)> {
-    let records = recording.blocks.iter().flat_map(|block| block.records().unwrap_or_default());
+fn view_times(blocks: &[Block]) -> impl DoubleEndedIterator<Item = (u64, u64)> {
+    let records = blocks.iter().flat_map(|block| block.records().unwrap_or_default());
     records.filter_map(|timed| match timed.record {
         Record::View(view) if view.unix_us > 0 => Some((view.unix_us / 1_000, timed.at_ms)),
         _ => None,
     })
 }
 
+/// Returns the times of the last view up to a Unix time, and of the first view from then on.
+fn views_around(recording: &Recording, wanted_ms: u64) -> [Option<(u64, u64)>; 2] {
+    let blocks = &recording.blocks;
+    let has_begun = |from: &usize| view_times(&blocks[*from..]).next().is_some_and(|(unix_ms, _)| unix_ms <= wanted_ms);
+    let begun = Vec::from_iter(0..blocks.len()).partition_point(has_begun);
+    [
+        view_times(&blocks[..begun]).rfind(|(unix_ms, _)| *unix_ms <= wanted_ms),
+        view_times(&blocks[begun.saturating_sub(1)..]).find(|(unix_ms, _)| *unix_ms >= wanted_ms),
+    ]
+}
+
 fn clock_span(recording: &Recording) -> Option<(u64, u64)> {
-    Some((view_times(recording).next()?.0, view_times(recording).next_back()?.0))
+    Some((view_times(&recording.blocks).next()?.0, view_times(&recording.blocks).next_back()?.0))
 }
 
 fn time(unix_ms: u64) -> String {

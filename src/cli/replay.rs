@@ -19,6 +19,7 @@ use crate::check::traces::TraceChecker;
 use crate::insight::report::VERSION;
 use crate::model::grammar::Grammar;
 use crate::recording::Recording;
+use crate::recording::file::Loading;
 use crate::recording::traces::Traces;
 use crate::tui::elements::Tone;
 use crate::tui::event_log::EventLine;
@@ -111,14 +112,14 @@ fn recording_from_traces(paths: &[PathBuf]) -> anyhow::Result<Recording> {
     Ok(traces.into_recording())
 }
 
-/// Seeks from the start of a recording to `at`, and warns if the recording ends earlier.
-pub(super) fn seek_to(replay: &mut Replay, at: Seek) {
-    let length_ms = replay.position().last_ms - replay.position().first_ms;
-    let last_us = replay.position().last_us;
+/// Warns if a recording ends before `at`.
+pub(super) fn warn_if_past_end(recording: &Recording, at: Seek) {
+    let (first_ms, last_ms) = recording.span_ms();
+    let length_ms = last_ms - first_ms;
+    let last_us = recording.blocks.last().map_or(0, |block| block.last_us);
     if matches!(at, Seek::By(ms) if ms.unsigned_abs() > length_ms) || matches!(at, Seek::At(us) if us > last_us) {
         super::stdio::warn(&format!("the recording lasts only {}; showing its end", duration(length_ms * 1_000)));
     }
-    replay.seek(at);
 }
 
 /// Prints an event. One from a directory needs a clock time, because cluster time restarts with the
@@ -173,12 +174,14 @@ fn write_directory(path: &Path, output: Output, out: &mut dyn Write) -> anyhow::
 pub(crate) fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let output = arguments.output.output;
     let prints = output != Output::Table || arguments.plain || !io::stdout().is_terminal();
+    let prints_status = arguments.at.is_some_and(|at| prints || at.position.is_some());
+    let loading = if prints_status { Loading::OnDemand } else { Loading::Whole };
     let Opened { recording, at, is_clock_time } = match &arguments.file {
         Some(path) if path.is_dir() && prints && arguments.at.is_none() && arguments.save.is_none() => {
             write_directory(path, output, out)?;
             return Ok(Exit::Success);
         }
-        Some(path) => recordings::open(path, arguments.at)?,
+        Some(path) => recordings::open(path, arguments.at, loading)?,
         None => Opened::new(recording_from_traces(&arguments.trace)?, arguments.at)?,
     };
     if let Some(file) = &arguments.save {
@@ -186,10 +189,8 @@ pub(crate) fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::R
         return Ok(Exit::Success);
     }
     if let Some(at) = at.filter(|_| prints || !is_clock_time) {
-        let mut replay = Replay::from_recording(recording, Grammar::default());
-        seek_to(&mut replay, at);
-        let view = replay.view();
-        write_status(&view, output, out)?;
+        warn_if_past_end(&recording, at);
+        write_status(&Replay::status_at(&recording, at), output, out)?;
         return Ok(Exit::Success);
     }
     if prints {

@@ -249,7 +249,7 @@ pub(crate) fn state_during(view: &ClusterView, sample: TimelineSample, from_us: 
 impl Evidence<'_> {
     /// Estimates the cluster time that a lagging node needs to catch up.
     pub(super) fn catches_up_in_us(&self, node: NodeId, entries: u64) -> Option<u64> {
-        let most = self.view.history.lags.iter().find(|lag| lag.node == node)?;
+        let most = self.view.history.peak_lag(node)?;
         let elapsed_us = self.view.now_us.saturating_sub(most.at_us);
         let done = most.entries.checked_sub(entries).filter(|done| *done > 0)?;
         Some(u64::try_from(u128::from(elapsed_us) * u128::from(entries) / u128::from(done)).unwrap_or(u64::MAX))

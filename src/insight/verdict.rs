@@ -118,8 +118,8 @@ impl fmt::Display for Verdict {
 pub fn verdict(view: &ClusterView) -> Verdict {
     // The nodes' timers restart with each leader, so take the duration from the outage. Only the
     // nodes know the length of an outage that began before the session.
-    let outage = view.history.ongoing_outage().filter(|outage| outage.began_us > 0);
-    match (verdict_from_reports(view), outage.map(|outage| view.now_us.saturating_sub(outage.began_us))) {
+    let began_us = view.history.outage_began_us().filter(|us| *us > 0);
+    match (verdict_from_reports(view), began_us.map(|us| view.now_us.saturating_sub(us))) {
         (Verdict::Slow { .. }, Some(for_us)) => Verdict::Slow { for_us },
         (Verdict::Stalled { for_us: Some(_) }, for_us @ Some(_)) => Verdict::Stalled { for_us },
         (verdict, _) => verdict,
@@ -294,8 +294,8 @@ impl Evidence<'_> {
 /// Returns how long writes have been unhealthy, from node reports or else from the session history.
 pub(crate) fn waiting_us(view: &ClusterView) -> Option<u64> {
     let status = verdict(view);
-    let open = view.history.ongoing_outage().filter(|_| !status.is_healthy());
-    status.for_us().or_else(|| open.map(|open| view.now_us.saturating_sub(open.began_us)))
+    let began_us = view.history.outage_began_us().filter(|_| !status.is_healthy());
+    status.for_us().or_else(|| began_us.map(|us| view.now_us.saturating_sub(us)))
 }
 
 /// Whether the cluster is healthy, has no client activity and runs in real time.

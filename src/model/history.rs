@@ -4,6 +4,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use super::cluster_view::ClusterView;
 use super::event::{ClusterEvent, OutagePhases};
 use super::metrics::Latency;
@@ -117,12 +119,26 @@ pub struct PastLeader {
 }
 
 /// A node's peak replication lag.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeakLag {
     pub node: NodeId,
     pub at_us: u64,
     /// The number of entries that the node lacked.
     pub entries: u64,
+}
+
+/// How many of the newest terms a diagnosis considers.
+pub(crate) const RECENT_TERMS: u64 = 8;
+
+/// The part of the history on which a cluster's status depends. Recordings store it with each view,
+/// so that one moment can be shown without replaying what came before.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StatusHistory {
+    /// The start of the ongoing outage.
+    pub outage_began_us: Option<u64>,
+    /// The times of the most recent elections.
+    pub elections: Vec<(Term, u64)>,
+    pub lags: Vec<PeakLag>,
 }
 
 /// The cluster history that a session has recorded.
@@ -142,9 +158,35 @@ pub struct ClusterHistory {
     pub current_sample: Option<TimelineSample>,
     /// The injected faults and node outages, ordered by start time.
     pub faults: Vec<PastFault>,
+    /// In a replay, what the recorded session knew at this moment. The status prefers it.
+    pub recorded: Option<StatusHistory>,
 }
 
 impl ClusterHistory {
+    /// Returns what a recording stores with a view, or `None` if no session has tracked the history.
+    pub(crate) fn for_recording(&self) -> Option<StatusHistory> {
+        let recent = self.leaders.iter().rev().take(RECENT_TERMS as usize);
+        self.recorded.clone().or_else(|| {
+            self.current_sample.map(|_| StatusHistory {
+                outage_began_us: self.outage_began_us(),
+                elections: recent.map(|led| (led.term, led.since_us)).collect(),
+                lags: self.lags.clone(),
+            })
+        })
+    }
+
+    /// Returns the start of the ongoing outage.
+    pub(crate) fn outage_began_us(&self) -> Option<u64> {
+        match &self.recorded {
+            Some(recorded) => recorded.outage_began_us,
+            None => self.ongoing_outage().map(|outage| outage.began_us),
+        }
+    }
+
+    pub(crate) fn peak_lag(&self, node: NodeId) -> Option<&PeakLag> {
+        self.recorded.as_ref().map_or(&self.lags, |recorded| &recorded.lags).iter().find(|lag| lag.node == node)
+    }
+
     pub(crate) fn ongoing_outage(&self) -> Option<&Interruption> {
         self.interruptions.last().filter(|last| last.ended_us.is_none())
     }
@@ -173,6 +215,7 @@ impl ClusterHistory {
             journals: Arc::clone(&self.journals),
             samples: Arc::new(samples.collect()),
             current_sample: None,
+            recorded: None,
             faults: self.faults.iter().filter(|item| known(item.began_us)).map(fault).collect(),
         }
     }

@@ -4,12 +4,16 @@
 //! checksum, so reading can resume at the next marker after corruption. Format 1 is converted on
 //! reading, and formats newer than `FORMAT` are rejected.
 
-use std::io::{self, Read as _, Write};
+use std::borrow::Cow;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Cursor, Read, Seek, Write};
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Block, Recording, format1};
+use super::{BLOCK_BYTES_MAX, Block, Recording, format1};
 use crate::util::text::sanitize_str;
 use crate::util::{durable, input, output};
 
@@ -24,6 +28,9 @@ const BLOCK_MARKER: [u8; 8] = [0x8b, b'b', b'l', b'o', b'c', b'k', 0x0d, 0x0a];
 
 /// The size of a block header: the first and last timestamp, the cluster time and the length.
 const BLOCK_HEADER_BYTES: usize = 8 + 8 + 8 + 4;
+
+/// The size of the marker, the checksum and the header before a block's data.
+const BLOCK_PREFIX_BYTES: usize = BLOCK_MARKER.len() + 8 + BLOCK_HEADER_BYTES;
 
 /// An error in reading or writing a recording file.
 #[derive(Debug, thiserror::Error)]
@@ -58,15 +65,59 @@ pub struct LoadedRecording {
     pub damaged_bytes: usize,
 }
 
+/// The compressed records of a block.
+#[derive(Clone, Debug)]
+pub(super) enum BlockData {
+    Memory(Arc<[u8]>),
+    File { file: Arc<File>, offset: u64, length: usize },
+}
+
+impl BlockData {
+    /// Returns the data. If its file has since been cut short, it is empty and cannot be decoded.
+    pub(super) fn bytes(&self) -> Cow<'_, [u8]> {
+        match self {
+            Self::Memory(bytes) => Cow::Borrowed(bytes),
+            Self::File { file, offset, length } => {
+                let mut bytes = vec![0; *length];
+                Cow::Owned(if file.read_exact_at(&mut bytes, *offset).is_ok() { bytes } else { Vec::new() })
+            }
+        }
+    }
+}
+
+impl From<Vec<u8>> for BlockData {
+    fn from(bytes: Vec<u8>) -> Self {
+        Self::Memory(bytes.into())
+    }
+}
+
+impl PartialEq for BlockData {
+    fn eq(&self, other: &Self) -> bool {
+        self.bytes() == other.bytes()
+    }
+}
+
+impl Eq for BlockData {}
+
+/// Where the blocks of an opened recording are kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Loading {
+    Whole,
+    /// Blocks are verified, but stay in the file if possible. This suits only a brief use, because
+    /// the file may change.
+    OnDemand,
+}
+
 impl Block {
     /// Encodes the block as it is stored in a file.
     pub(super) fn to_bytes(&self) -> Vec<u8> {
-        let mut rest = Vec::with_capacity(BLOCK_HEADER_BYTES + self.compressed.len());
+        let compressed = self.compressed.bytes();
+        let mut rest = Vec::with_capacity(BLOCK_HEADER_BYTES + compressed.len());
         rest.extend_from_slice(&self.first_ms.to_le_bytes());
         rest.extend_from_slice(&self.last_ms.to_le_bytes());
         rest.extend_from_slice(&self.last_us.to_le_bytes());
-        rest.extend_from_slice(&(self.compressed.len() as u32).to_le_bytes());
-        rest.extend_from_slice(&self.compressed);
+        rest.extend_from_slice(&(compressed.len() as u32).to_le_bytes());
+        rest.extend_from_slice(&compressed);
         [BLOCK_MARKER.as_slice(), &xxh3_64(&rest).to_le_bytes(), &rest].concat()
     }
 }
@@ -97,66 +148,122 @@ impl Recording {
 
     /// Loads a recording from a file.
     pub fn open(path: &Path) -> Result<LoadedRecording, RecordingError> {
+        Self::open_with(path, Loading::Whole)
+    }
+
+    pub(crate) fn open_with(path: &Path, loading: Loading) -> Result<LoadedRecording, RecordingError> {
         let io = RecordingError::io(path);
-        let file = input::open(path).map_err(io)?;
-        let mut start = Vec::new();
-        (&file).take(MAGIC.len() as u64).read_to_end(&mut start).map_err(io)?;
-        if start != MAGIC {
-            return Err(RecordingError::NotARecording { path: path.to_owned() });
-        }
-        Self::read(path, &input::read_rest(&file, input::RECORDING, start).map_err(io)?)
+        let file = Arc::new(input::open(path).map_err(io)?);
+        let format = read_header(path, &mut &*file)?;
+        let metadata = file.metadata().map_err(io)?;
+        let loaded = if metadata.is_file() {
+            input::RECORDING.check(metadata.len()).map_err(io)?;
+            let kept_in = (loading == Loading::OnDemand && format > 1).then_some(&file);
+            read_blocks(BufReader::new(&*file), metadata.len(), format, kept_in)
+        } else {
+            let bytes = input::read_rest(&file, input::RECORDING, Vec::new()).map_err(io)?;
+            read_blocks(Cursor::new(&bytes), bytes.len() as u64, format, None)
+        };
+        loaded.map_err(io)?.unless_empty(path)
     }
 
     /// Parses a recording from `bytes`. `path` is used only in error messages.
-    pub fn read(path: &Path, bytes: &[u8]) -> Result<LoadedRecording, RecordingError> {
-        let not_recording = || RecordingError::NotARecording { path: path.to_owned() };
-        let rest = bytes.strip_prefix(MAGIC).ok_or_else(not_recording)?;
-        let (found, rest) = rest.split_first_chunk().ok_or_else(not_recording)?;
-        let (length, rest) = rest.split_first().ok_or_else(not_recording)?;
-        let (program, mut rest) = rest.split_at_checked(usize::from(*length)).ok_or_else(not_recording)?;
-        let found = u16::from_le_bytes(*found);
-        if !(1..=FORMAT).contains(&found) {
-            let program = sanitize_str(&String::from_utf8_lossy(program));
-            return Err(RecordingError::UnsupportedFormat { path: path.to_owned(), program, found });
-        }
-        let mut recording = Recording::default();
-        let mut damaged_bytes = 0;
-        while !rest.is_empty() {
-            let converted =
-                |(block, after)| Some((if found == 1 { format1::convert(&block).ok()? } else { block }, after));
-            let Some((block, after)) = next_block(rest).and_then(converted) else {
-                let next = rest.windows(BLOCK_MARKER.len()).skip(1).position(|bytes| bytes == BLOCK_MARKER);
-                let skipped = next.map_or(rest.len(), |at| at + 1);
-                damaged_bytes += skipped;
-                rest = rest.split_at(skipped).1;
-                continue;
-            };
-            // Skip a block that starts before the previous one ends. This happens if two recordings
-            // were concatenated.
-            if recording.blocks.last().is_none_or(|last| last.last_ms <= block.first_ms) {
-                recording.blocks.push(block);
-            } else {
-                damaged_bytes += rest.len() - after.len();
-            }
-            rest = after;
-        }
-        if recording.blocks.is_empty() {
-            return Err(RecordingError::Empty { path: path.to_owned(), is_damaged: damaged_bytes > 0 });
-        }
-        Ok(LoadedRecording { recording, damaged_bytes })
+    pub fn read(path: &Path, mut bytes: &[u8]) -> Result<LoadedRecording, RecordingError> {
+        let format = read_header(path, &mut bytes)?;
+        read_blocks(Cursor::new(bytes), bytes.len() as u64, format, None)
+            .map_err(RecordingError::io(path))?
+            .unless_empty(path)
     }
 }
 
-/// Parses the block at the start of `bytes`, and returns it with the remaining bytes.
-fn next_block(bytes: &[u8]) -> Option<(Block, &[u8])> {
-    let (checksum, rest) = bytes.strip_prefix(&BLOCK_MARKER)?.split_first_chunk()?;
-    let (first_ms, after) = rest.split_first_chunk()?;
-    let (last_ms, after) = after.split_first_chunk()?;
-    let (last_us, after) = after.split_first_chunk()?;
-    let (length, after) = after.split_first_chunk()?;
-    let (compressed, after) = after.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-    let checked = rest.split_at(rest.len() - after.len()).0;
+impl LoadedRecording {
+    fn unless_empty(self, path: &Path) -> Result<Self, RecordingError> {
+        if self.recording.blocks.is_empty() {
+            return Err(RecordingError::Empty { path: path.to_owned(), is_damaged: self.damaged_bytes > 0 });
+        }
+        Ok(self)
+    }
+}
+
+/// Reads the header of a file, and returns its format.
+fn read_header(path: &Path, input: &mut impl Read) -> Result<u16, RecordingError> {
+    let not_recording = || RecordingError::NotARecording { path: path.to_owned() };
+    let mut take = |length: usize| {
+        let mut bytes = Vec::new();
+        input.by_ref().take(length as u64).read_to_end(&mut bytes).map_err(RecordingError::io(path))?;
+        if bytes.len() == length { Ok(bytes) } else { Err(not_recording()) }
+    };
+    if take(MAGIC.len())? != MAGIC {
+        return Err(not_recording());
+    }
+    let fields = take(3)?;
+    let found = u16::from_le_bytes([fields[0], fields[1]]);
+    let program = sanitize_str(&String::from_utf8_lossy(&take(fields[2].into())?));
+    if !(1..=FORMAT).contains(&found) {
+        return Err(RecordingError::UnsupportedFormat { path: path.to_owned(), program, found });
+    }
+    Ok(found)
+}
+
+/// Reads the blocks that start before the offset `end`. With `kept_in`, their data stays in that file.
+fn read_blocks(
+    mut input: impl BufRead + Seek,
+    end: u64,
+    format: u16,
+    kept_in: Option<&Arc<File>>,
+) -> io::Result<LoadedRecording> {
+    let mut blocks: Vec<Block> = Vec::new();
+    let mut damaged_bytes = 0;
+    let mut offset = input.stream_position()?;
+    let mut bytes = Vec::new();
+    while offset < end && !input.fill_buf()?.is_empty() {
+        read_block_bytes(&mut input, &mut bytes)?;
+        let converted = |block| if format == 1 { format1::convert(&block).ok() } else { Some(block) };
+        let Some(mut block) = parse_block(&bytes).and_then(converted) else {
+            input.seek_relative(1 - (bytes.len() as u64).cast_signed())?;
+            let buffered = input.fill_buf()?;
+            let skipped = buffered.iter().position(|byte| *byte == BLOCK_MARKER[0]).unwrap_or(buffered.len());
+            input.consume(skipped);
+            damaged_bytes += 1 + skipped;
+            offset += 1 + skipped as u64;
+            continue;
+        };
+        offset += bytes.len() as u64;
+        // The last block stays in memory, because a running dashboard overwrites it.
+        if let Some(file) = kept_in.filter(|_| offset < end) {
+            let length = bytes.len() - BLOCK_PREFIX_BYTES;
+            block.compressed = BlockData::File { file: Arc::clone(file), offset: offset - length as u64, length };
+        }
+        // Skip a block that starts before the previous one ends. This happens if two recordings
+        // were concatenated.
+        if blocks.last().is_none_or(|last| last.last_ms <= block.first_ms) {
+            blocks.push(block);
+        } else {
+            damaged_bytes += bytes.len();
+        }
+    }
+    Ok(LoadedRecording { recording: Recording { blocks }, damaged_bytes })
+}
+
+/// Replaces `bytes` with the next block, or with as much as was read before it proved invalid.
+fn read_block_bytes(input: &mut impl Read, bytes: &mut Vec<u8>) -> io::Result<()> {
+    bytes.clear();
+    input.by_ref().take(BLOCK_PREFIX_BYTES as u64).read_to_end(bytes)?;
+    let length = bytes.last_chunk().map_or(0, |length| u32::from_le_bytes(*length) as usize);
+    // Data that does not compress grows slightly.
+    if bytes.starts_with(&BLOCK_MARKER) && length <= BLOCK_BYTES_MAX / 8 * 9 {
+        input.take(length as u64).read_to_end(bytes)?;
+    }
+    Ok(())
+}
+
+fn parse_block(bytes: &[u8]) -> Option<Block> {
+    let (checksum, checked) = bytes.strip_prefix(&BLOCK_MARKER)?.split_first_chunk()?;
+    let (first_ms, rest) = checked.split_first_chunk()?;
+    let (last_ms, rest) = rest.split_first_chunk()?;
+    let (last_us, rest) = rest.split_first_chunk()?;
+    let (_length, compressed) = rest.split_first_chunk::<4>()?;
     let [first_ms, last_ms, last_us] = [first_ms, last_ms, last_us].map(|bytes| u64::from_le_bytes(*bytes));
     let is_valid = xxh3_64(checked) == u64::from_le_bytes(*checksum) && first_ms <= last_ms;
-    is_valid.then(|| (Block { first_ms, last_ms, last_us, compressed: compressed.into() }, after))
+    is_valid.then(|| Block { first_ms, last_ms, last_us, compressed: BlockData::Memory(compressed.into()) })
 }

@@ -21,10 +21,12 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use self::file::BlockData;
+use crate::model::history::StatusHistory;
 use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Figures, IndirectEvidence, LogEntry};
 use crate::raft::{EventKind, NodeId};
 use crate::util::text::sanitize_str;
-use crate::util::{codec, units};
+use crate::util::{codec, labels, units};
 
 /// Once a block reaches this uncompressed size, it ends with the next recorded view.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -75,6 +77,9 @@ pub enum Record {
         /// The operation as a sanitized command line.
         line: String,
     },
+    /// The history behind the next `View` record, and the names of the former members that it still
+    /// mentions. It is stored like `Indirect`.
+    History(StatusHistory, Vec<(NodeId, String)>),
 }
 
 impl Record {
@@ -116,7 +121,7 @@ pub struct Block {
     pub last_ms: u64,
     /// The cluster time of the latest view, or 0 if there is none.
     pub last_us: u64,
-    compressed: Arc<[u8]>,
+    compressed: BlockData,
 }
 
 /// The error for a block that cannot be decoded.
@@ -134,7 +139,14 @@ impl Block {
         let mut records: Vec<TimedRecord> = self.decode()?;
         let mut indirect = BTreeMap::new();
         let mut figures = BTreeMap::new();
+        let mut history = None;
         for recorded in &mut records {
+            if let Record::History(known, names) = &recorded.record {
+                history = Some(known.clone());
+                for (id, name) in names {
+                    labels::set(id.0, &sanitize_str(name));
+                }
+            }
             if let Record::Figures(all) = &mut recorded.record {
                 figures = all.drain(..).collect();
             }
@@ -142,6 +154,7 @@ impl Block {
                 indirect = evidence.iter().copied().collect();
             }
             let Record::View(view) = &mut recorded.record else { continue };
+            Arc::make_mut(&mut view.history).recorded = history.take();
             for node in &mut view.nodes {
                 LogEntry::sanitize_all(&mut node.tail);
                 node.vitals.figures = figures.remove(&node.id).unwrap_or_default();
@@ -150,15 +163,17 @@ impl Block {
                 }
             }
             for (id, label) in view.nodes.iter().filter_map(|node| Some((node.id, node.label.as_ref()?))) {
-                crate::util::labels::set(id.0, &sanitize_str(&label.name));
+                labels::set(id.0, &sanitize_str(&label.name));
             }
         }
-        records.retain(|recorded| !matches!(recorded.record, Record::Indirect(_) | Record::Figures(_)));
+        records.retain(|recorded| {
+            !matches!(recorded.record, Record::Indirect(_) | Record::Figures(_) | Record::History(..))
+        });
         Ok(records)
     }
 
     fn decode<T: DeserializeOwned>(&self) -> Result<Vec<T>, BlockError> {
-        let records = compression::decompress(&self.compressed).ok_or(BlockError)?;
+        let records = compression::decompress(&self.compressed.bytes()).ok_or(BlockError)?;
         records.iter().map(|record| codec::decode(record).map_err(|_| BlockError)).collect()
     }
 }
@@ -221,6 +236,9 @@ impl SessionRecorder {
 
     /// Appends the data that serializing a view omits.
     fn append_omitted(&mut self, at_ms: u64, view: &ClusterView) {
+        if let Some(history) = view.history.for_recording() {
+            self.append(at_ms, Record::History(history, former_members(view)));
+        }
         let all = view.nodes.iter().map(|node| (node.id, node.indirect()));
         let evidence: Vec<_> = all.filter(|(_, evidence)| *evidence != IndirectEvidence::default()).collect();
         if !evidence.is_empty() {
@@ -303,10 +321,10 @@ impl SessionRecorder {
         }
         self.blocks.push_back(Block::compress(self.first_ms, self.last_ms, self.last_us, &self.open));
         self.open.clear();
-        let mut kept: usize = self.blocks.iter().map(|block| block.compressed.len()).sum();
+        let mut kept: usize = self.blocks.iter().map(|block| block.compressed.bytes().len()).sum();
         while kept > self.max_bytes && self.blocks.len() > 1 {
             self.is_truncated = true;
-            kept -= self.blocks.pop_front().map_or(0, |block| block.compressed.len());
+            kept -= self.blocks.pop_front().map_or(0, |block| block.compressed.bytes().len());
         }
     }
 
@@ -331,6 +349,18 @@ impl SessionRecorder {
             (!self.open.is_empty()).then(|| Block::compress(self.first_ms, self.last_ms, self.last_us, &self.open));
         Recording { blocks: self.blocks.iter().cloned().chain(open).collect() }
     }
+}
+
+/// Returns the names of the nodes that reports mention, but that the view no longer lists.
+fn former_members(view: &ClusterView) -> Vec<(NodeId, String)> {
+    let mentioned = view.nodes.iter().flat_map(|node| {
+        let followers = node.followers.iter().flatten().map(|follower| follower.id);
+        followers.chain(node.vitals.traffic.iter().map(|link| link.peer)).chain(node.leader).chain(node.voted_for)
+    });
+    mentioned
+        .filter(|id| view.node(*id).is_none())
+        .filter_map(|id| Some((id, labels::get(id.0)?.to_string())))
+        .collect()
 }
 
 /// The blocks of a recording, oldest first.

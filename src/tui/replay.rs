@@ -2,6 +2,7 @@
 //!
 //! Each moment shows only what was known at that time. Nothing done in a replay reaches a cluster.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::action::ReplayAction;
@@ -17,10 +18,10 @@ use super::state::State;
 use super::unseen_elections::UnseenElections;
 use super::update::{update, warn};
 use crate::insight::trends::Trends;
-use crate::insight::{self, HistoryTracker};
+use crate::insight::{self, HistoryTracker, Reason};
 use crate::model::grammar::Grammar;
 use crate::model::{
-    Capabilities, ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, NodeView, Observation, Supported,
+    Capabilities, ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, NodeView, Observation, Supported, Topic,
 };
 use crate::raft::{Event, EventKind};
 use crate::recording::{Record, RecordedLayout, Recording, TimedRecord};
@@ -33,6 +34,9 @@ const STARTUP_MS: u64 = 8_000;
 
 /// How long after an event its node's report may arrive, in cluster time.
 const REPORT_DELAY_US: u64 = 100_000;
+
+/// How many blocks on each side of a moment hold the events that decide which view it shows.
+const NEARBY_BLOCKS: usize = 2;
 
 const READ_ONLY: Supported = Supported::No("history is read-only");
 
@@ -87,6 +91,28 @@ impl Replay {
 
     /// Creates a replay of a recording from a file, positioned at its start.
     pub(crate) fn from_recording(recording: Recording, grammar: Grammar) -> Self {
+        let all = 0..recording.blocks.len();
+        Self::from_blocks(recording, all, grammar)
+    }
+
+    /// Returns a view with the status that a full replay shows at `at`. It decodes only the blocks
+    /// nearby, unless the status depends on history that the recording does not store with the view.
+    pub(crate) fn status_at(recording: &Recording, at: Seek) -> Arc<ClusterView> {
+        let replay = |blocks| {
+            let mut replay = Self::from_blocks(recording.clone(), blocks, Grammar::default());
+            replay.seek(at);
+            replay
+        };
+        let count = recording.blocks.len();
+        let block = replay(0..0).block;
+        let view = replay(block.saturating_sub(NEARBY_BLOCKS)..count.min(block + NEARBY_BLOCKS + 1)).view();
+        let reason = insight::diagnose_topic(&insight::as_running(&view), Topic::Writes).reason;
+        let is_healthy = matches!(reason, Reason::Healthy { problems, .. } if problems.is_empty());
+        if view.history.recorded.is_some() || is_healthy { view } else { replay(0..count).view() }
+    }
+
+    /// Creates a replay that knows only the events and the history of `blocks`.
+    fn from_blocks(recording: Recording, blocks: Range<usize>, grammar: Grammar) -> Self {
         let mut state = State::new(Arc::default(), CAPABILITIES);
         state.session.set_grammar(grammar);
         state.events.keeps_all = true;
@@ -95,7 +121,7 @@ impl Replay {
         let mut changes_ms = Vec::new();
         let mut view_times = Vec::new();
         let mut elections = UnseenElections::default();
-        for recorded in recording.blocks.iter().flat_map(|block| block.records().unwrap_or_default()) {
+        for recorded in recording.blocks[blocks].iter().flat_map(|block| block.records().unwrap_or_default()) {
             match &recorded.record {
                 Record::Layout(layout) => layouts.push((recorded.at_ms, *layout)),
                 Record::View(view) => {
@@ -262,7 +288,14 @@ impl Replay {
             let is_relevant = !line.is_from_journal && (line.milestone.is_some() || line.at_us >= at_us);
             is_relevant && shown_us < line.at_us && line.at_us <= until_us
         };
-        if self.events.lines.iter().any(is_missing) {
+        // A node's return has a line only if its departure was replayed, so look at the records too.
+        let changes_run_state = |timed: &TimedRecord| match &timed.record {
+            Record::Event(ClusterEvent { at_us, kind: ClusterEventKind::RunState { .. }, .. }) => {
+                shown_us < *at_us && *at_us <= until_us
+            }
+            _ => false,
+        };
+        if self.events.lines.iter().any(is_missing) || self.records.iter().any(changes_run_state) {
             self.play_next_view();
         }
         // A node's report can arrive later still.
@@ -326,6 +359,7 @@ impl Replay {
                 | Record::Layout(_)
                 | Record::Indirect(_)
                 | Record::Figures(_)
+                | Record::History(..)
                 | Record::Sent { .. } => {}
             }
         }
@@ -380,7 +414,8 @@ impl Replay {
         };
         let after = || self.records.iter().find_map(|recorded| view_in(&recorded.record));
         let mut view = here.or_else(before).or_else(after).unwrap_or_default();
-        view.history = Arc::new(self.past.until(view.now_us));
+        view.history =
+            Arc::new(ClusterHistory { recorded: view.history.recorded.clone(), ..self.past.until(view.now_us) });
         Arc::new(view)
     }
 
@@ -452,7 +487,7 @@ fn apply_record(state: &mut State, history: &mut HistoryTracker, record: Record)
             history.record_event(&event);
             update(state, UiEvent::Observed(Observation::Event(Arc::new(event))));
         }
-        Record::Layout(_) | Record::Indirect(_) | Record::Figures(_) | Record::Sent { .. } => {}
+        Record::Layout(_) | Record::Indirect(_) | Record::Figures(_) | Record::History(..) | Record::Sent { .. } => {}
         Record::Answer { at_us, line, is_ok, is_milestone } => {
             let tone = if is_ok { Tone::Info } else { Tone::Bad };
             state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), line, tone, is_milestone));

@@ -13,9 +13,10 @@ use crate::cli::Exit;
 use crate::cli::errors::UsageError;
 use crate::cli::moment::Moment;
 use crate::cli::recordings::{self, Opened};
-use crate::cli::replay::seek_to;
+use crate::cli::replay::warn_if_past_end;
 use crate::cli::stdio::{self, Printer};
 use crate::model::grammar::Grammar;
+use crate::recording::file::Loading;
 use crate::tui::TuiOptions;
 use crate::tui::capture::{Canvas, svg};
 use crate::tui::replay::Replay;
@@ -109,7 +110,7 @@ pub(crate) fn run(arguments: &ExportArguments, out: &mut dyn Write) -> anyhow::R
     if arguments.svg.is_none() && arguments.at.is_some_and(|at| at.clock.is_none() || !arguments.file.is_dir()) {
         return Err(UsageError("--at needs --svg, unless it is a clock time in a directory".into()).into());
     }
-    let Opened { recording, at, .. } = recordings::open(&arguments.file, arguments.at)?;
+    let Opened { recording, at, .. } = recordings::open(&arguments.file, arguments.at, Loading::Whole)?;
     let grammar = Grammar::default();
     let replay = || Replay::from_recording(recording.clone(), grammar);
     let options = TuiOptions { theme: arguments.theme.clone(), depth: Some(Depth::True), ..TuiOptions::default() };
@@ -126,7 +127,9 @@ pub(crate) fn run(arguments: &ExportArguments, out: &mut dyn Write) -> anyhow::R
     }
     if let Some(file) = &arguments.svg {
         let mut replay = replay();
-        seek_to(&mut replay, at.unwrap_or(Seek::Last));
+        let at = at.unwrap_or(Seek::Last);
+        warn_if_past_end(&recording, at);
+        replay.seek(at);
         write(file, &svg(&canvas.draw(&replay)), out)?;
     }
     if let Some(file) = &arguments.cast {

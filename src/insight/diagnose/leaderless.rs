@@ -6,15 +6,13 @@
 
 use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::Evidence;
+use crate::model::history::RECENT_TERMS;
 use crate::model::{LedTerm, NodeView, RecentActivity};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{LogPosition, NodeId, Role, Term};
 
 /// The number of failed elections that indicates a persistent problem.
 const MANY_ELECTIONS: u32 = 3;
-
-/// How many terms to look back for leaders that stepped down.
-const RECENT_TERMS: u64 = 8;
 
 /// A leader counts toward `Reason::LeadersStepDown` only if it was elected less than this many
 /// election timeouts ago.
@@ -247,12 +245,18 @@ impl Evidence<'_> {
     fn explain_leaders_step_down(&self) -> Option<Reason> {
         let mut lost = self.lost_terms();
         let elections = self.elections();
+        let elected_ago_us = |term: Term| match &self.view.history.recorded {
+            Some(recorded) => recorded
+                .elections
+                .iter()
+                .find(|(won, _)| *won == term)
+                .map(|(_, us)| self.view.now_us.saturating_sub(*us)),
+            None => elections.get(&term).map(|won| won.ago_us),
+        };
         // Count only leaders that stepped down soon after their election. One that was elected long
         // ago had a stable term.
         lost.retain(|(term, ..)| {
-            elections
-                .get(term)
-                .is_none_or(|won| won.ago_us < CONSECUTIVE_WINDOW_TIMEOUTS * self.max_election_timeout_us)
+            elected_ago_us(*term).is_none_or(|us| us < CONSECUTIVE_WINDOW_TIMEOUTS * self.max_election_timeout_us)
         });
         let (term, leader, cause) = *lost.first()?;
         let problems = self.step_down_causes(cause);
