@@ -30,6 +30,7 @@ use crate::support::screen::Screen;
 use crate::support::views;
 use crate::tui::TuiOptions;
 use crate::tui::capture::{Canvas, ansi, svg};
+use crate::tui::changes::record_view;
 use crate::tui::effect::Effect;
 use crate::tui::event::UiEvent;
 use crate::tui::replay::Replay;
@@ -50,17 +51,17 @@ fn start(seed: u64) -> (Session, Guard) {
 }
 
 /// A dashboard that records a simulated cluster.
-struct Console {
+pub(super) struct Console {
     session: Session,
     channels: Channels,
     screen: Screen,
-    recorder: SessionRecorder,
+    pub(super) recorder: SessionRecorder,
     started: Instant,
     _guard: Guard,
 }
 
 impl Console {
-    async fn start(seed: u64) -> Self {
+    pub(super) async fn start(seed: u64) -> Self {
         let (session, guard) = start(seed);
         let mut console = Self {
             channels: session.open_channels(),
@@ -74,7 +75,7 @@ impl Console {
         console
     }
 
-    fn view(&self) -> Arc<ClusterView> {
+    pub(super) fn view(&self) -> Arc<ClusterView> {
         Arc::clone(&self.screen.state.view)
     }
 
@@ -93,7 +94,7 @@ impl Console {
     }
 
     /// Sends a command, and lets `ms` of virtual time pass.
-    async fn run(&mut self, line: &str, ms: u64) {
+    pub(super) async fn run(&mut self, line: &str, ms: u64) {
         eprintln!("{} {line}", clock(self.view().now_us));
         let effects = send(&mut self.screen.state, grammar::parse(line).unwrap());
         self.perform(effects);
@@ -110,7 +111,10 @@ impl Console {
                 () = sleep_until(deadline) => return,
             };
             match &event {
-                UiEvent::View(view) => self.record(Record::View(Box::new((**view).clone()))),
+                UiEvent::View(view) => {
+                    let at_ms = self.started.elapsed().as_millis() as u64;
+                    record_view(&mut self.recorder, at_ms, &self.screen.state.view, view);
+                }
                 UiEvent::Observed(Observation::Event(event)) => self.record(Record::Event((**event).clone())),
                 _ => {}
             }

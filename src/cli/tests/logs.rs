@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::cli::{Arguments, Command, logs, replay};
 
-fn run(words: &[&str]) -> String {
+pub(super) fn run(words: &[&str]) -> String {
     let mut out = Vec::new();
     match Arguments::read(["raft-tui"].iter().chain(words)).unwrap().command {
         Some(Command::Logs(arguments)) => logs::run(&arguments, &mut out).unwrap(),

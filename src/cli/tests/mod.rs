@@ -7,6 +7,7 @@ mod logs;
 mod plain;
 mod preferences;
 mod repeats;
+mod replay;
 mod status;
 mod streams;
 mod telemetry;

@@ -1,0 +1,167 @@
+//! What `raft-tui replay` prints for one moment, and for a directory.
+
+use std::fs;
+use std::path::Path;
+
+use super::agreement::Console;
+use super::logs::run;
+use crate::cli::headless::Output;
+use crate::cli::headless::status::write_status;
+use crate::cli::moment::parse_position;
+use crate::model::grammar::Grammar;
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Hosting, Pace, RunState};
+use crate::raft::{NodeId, Term};
+use crate::recording::directory::DirectoryWriter;
+use crate::recording::file::Loading;
+use crate::recording::{Record, Recording, SessionRecorder, TimedRecord};
+use crate::support::views;
+use crate::tui::replay::Replay;
+use crate::tui::seek::Seek;
+use crate::util::sweep::sweep;
+use crate::util::units::clock;
+
+fn records(recording: &Recording) -> impl Iterator<Item = TimedRecord> {
+    recording.blocks.iter().flat_map(|block| block.records().unwrap())
+}
+
+fn status(view: &ClusterView) -> String {
+    let mut out = Vec::new();
+    for output in [Output::Table, Output::Json] {
+        write_status(view, output, &mut out).unwrap();
+    }
+    String::from_utf8(out).unwrap()
+}
+
+/// Gives each view a block of its own, so that `--at` sees as little as possible.
+fn with_small_blocks(recording: &Recording) -> Recording {
+    let mut recorder = SessionRecorder::new(usize::MAX);
+    let mut blocks = Vec::new();
+    for TimedRecord { at_ms, record } in records(recording) {
+        let is_view = matches!(record, Record::View(_));
+        recorder.record(at_ms, record);
+        if is_view {
+            blocks.extend(recorder.take_blocks());
+        }
+    }
+    Recording { blocks }
+}
+
+/// Compares the status at `count` offsets, and at as many timestamps of events.
+fn assert_agrees_with_full_replay(path: &Path, count: u64) {
+    let whole = Recording::open(path).unwrap();
+    let on_demand = Recording::open_with(path, Loading::OnDemand).unwrap();
+    assert_eq!(on_demand, whole);
+    let mut full = Replay::from_recording(whole.recording, Grammar::default());
+    let lines = &full.events().lines;
+    let events = lines.iter().step_by(lines.len().div_ceil(count as usize)).map(|line| clock(line.at_us));
+    let offsets = (1..=count).map(|part| format!("{}ms", full.position().last_ms * part / count));
+    let times: Vec<_> = events.chain(offsets).collect();
+    for time in times {
+        let at = parse_position(&time).unwrap();
+        full.seek(Seek::First);
+        full.seek(at);
+        assert_eq!(status(&Replay::status_at(&on_demand.recording, at)), status(&full.view()), "at {time}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn status_of_one_moment_equals_that_of_a_full_replay() {
+    let mut console = Console::start(3).await;
+    for (line, ms) in [("load 30/s", 1_000), ("crash leader", 1_000), ("partition n1,n2/n3,n4/n5", 3_000)] {
+        console.run(line, ms).await;
+    }
+    // The last block suffices to tell the length of the outage.
+    let mut end = with_small_blocks(&console.recorder.recording());
+    end.blocks.drain(..end.blocks.len() - 1);
+    let live = status(&console.view());
+    assert!(live.contains("stalled for"), "{live}");
+    assert_eq!(status(&Replay::status_at(&end, Seek::Last)), live);
+
+    console.run("heal", 500).await;
+    console.run("restart all", 1_000).await;
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("a.rtd");
+    with_small_blocks(&console.recorder.recording()).save(&path).unwrap();
+    assert_agrees_with_full_replay(&path, sweep(20, 100));
+
+    let mut bytes = fs::read(&path).unwrap();
+    bytes.truncate(bytes.len() - 100);
+    bytes.iter_mut().skip(100).step_by(20_000).for_each(|byte| *byte ^= 1);
+    fs::write(&path, bytes).unwrap();
+    assert_agrees_with_full_replay(&path, sweep(10, 50));
+}
+
+#[test]
+fn status_of_one_moment_equals_that_of_a_full_replay_without_stored_history() {
+    for name in ["8ee281b/recording.rtd", "ea9f5ac8/recording.rtd"] {
+        assert_agrees_with_full_replay(
+            &Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name),
+            sweep(3, 10),
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn steady_load_is_sampled_but_keeps_every_event() {
+    let mut console = Console::start(3).await;
+    console.run("load 100/s", 2_000).await;
+    console.recorder.take_blocks();
+    console.run("status", 3_000).await;
+    let (views, others): (Vec<_>, Vec<_>) =
+        records(&console.recorder.recording()).partition(|timed| matches!(timed.record, Record::View(_)));
+    let after_command = views.iter().filter(|view| view.at_ms <= views[0].at_ms + 300).count();
+    assert!(
+        after_command >= 5 && (10..=13).contains(&(views.len() - after_command)),
+        "{after_command} of {}",
+        views.len()
+    );
+    let number = |timed: &TimedRecord| if let Record::Event(event) = &timed.record { Some(event.number) } else { None };
+    let numbers: Vec<_> = others.iter().filter_map(number).collect();
+    assert!(numbers.len() >= 300 && numbers.is_sorted_by(|one, next| one + 1 == *next), "{numbers:?}");
+}
+
+#[test]
+fn directory_listing_marks_gaps_and_states_each_leader_once() {
+    let view = |second: u64, term: Option<u64>| {
+        let now_us = second * 1_000_000;
+        let mut view = ClusterView { now_us, unix_us: now_us, pace: Pace::REAL, ..views::healthy(5) };
+        view.session.hosting = Hosting::Attached;
+        for node in &mut view.nodes {
+            node.term = term.map(Term);
+            node.run_state = if term.is_some() { RunState::Running } else { RunState::Connecting };
+        }
+        (second, Record::View(Box::new(view)))
+    };
+    let won = |second: u64, term: u64| {
+        let kind = ClusterEventKind::Polled { node: NodeId(3), change: format!("is the leader in term {term}") };
+        (second, Record::Event(ClusterEvent { number: 0, at_us: second * 1_000_000, kind }))
+    };
+    let runs = [
+        vec![view(1, Some(2)), won(2, 3), view(2, Some(3)), view(3, Some(4)), won(3, 4), view(4, Some(4))],
+        vec![view(6, Some(5)), view(7, None), view(8, Some(5)), view(20, Some(6))],
+    ];
+    let directory = tempfile::tempdir().unwrap();
+    let mut writer = DirectoryWriter::open(directory.path(), 1 << 20).unwrap();
+    for records in runs {
+        writer.begin_run();
+        let mut recorder = SessionRecorder::new(usize::MAX);
+        for (second, record) in records {
+            recorder.record(second * 1_000, record);
+        }
+        for block in recorder.take_blocks() {
+            writer.append(&block, block.first_ms).unwrap();
+        }
+    }
+    let listing = run(&["replay", directory.path().to_str().unwrap(), "--plain"]).replace("1970-01-01T00:00:", "");
+    let expected = [
+        "01.000Z n3 is the leader in term 2 (election not seen)",
+        "02.000Z n3 is the leader in term 3 (seen between two polls)",
+        "03.000Z n3 is the leader in term 4 (seen between two polls)",
+        "04.000Z nothing was recorded until 06.000Z (2.0s)",
+        "06.000Z n3 is the leader in term 5 (election not seen)",
+        "08.000Z n3 is the leader in term 5 (election not seen)",
+        "08.000Z nothing was recorded until 20.000Z (12s)",
+        "20.000Z n3 is the leader in term 6 (election not seen)",
+    ];
+    assert_eq!(listing.lines().collect::<Vec<_>>(), expected);
+}
