@@ -96,6 +96,15 @@ fn value() -> Answer {
 }
 
 #[test]
+fn check_json_reports_lease_reads_on_any_node() {
+    let mut view = healthy(3);
+    view.nodes[1].environment.lease_reads = true;
+    let mut out = Vec::new();
+    evaluate(&view, &CheckArguments::default()).write(CheckOutput::Json, &mut out).unwrap();
+    assert_eq!(serde_json::from_slice::<serde_json::Value>(&out).unwrap()["lease_reads"], true);
+}
+
+#[test]
 fn check_json_matches_golden_files() {
     let plain = CheckArguments { expect: 5, ..CheckArguments::default() };
     let bounds =

@@ -636,6 +636,7 @@ fn evaluate_with_groups(view: &ClusterView, groups: Option<&GroupList>, argument
         sync_us: found.worst.sync_us.map(Number),
         disk_free_bytes: found.worst.free_bytes.map(Number),
         clock_offset_us: found.worst.clock_us.map(Number),
+        lease_reads,
         critical: found.critical,
         warnings: found.warnings,
         ..CheckDocument::empty(state, arguments)
