@@ -29,9 +29,9 @@
 //! | Embed a server in your own service | [`ServerHandle`], `examples/lock_service.rs` |
 //! | Submit commands and queries | [`Client`] |
 //! | Change membership, transfer leadership or take a backup | [`ClusterAdmin`] |
-//! | Use a custom storage backend | [`storage::Storage`], [`ServerBuilder::storage`] |
+//! | Use a custom storage backend | [`storage::Storage`], [`ServerBuilder::storage`], `examples/file_store.rs` |
 //! | Test a storage backend | [`storage::contract`] |
-//! | Use the protocol without I/O | [`raft`], [`cores`], `examples/core_by_hand.rs` |
+//! | Use the protocol without I/O | [`raft`], [`harness`], `examples/core_by_hand.rs` |
 //! | Learn about the architecture | `docs/internals/architecture.md` |
 #![cfg_attr(
     not(feature = "console"),
@@ -63,6 +63,7 @@ pub mod check;
 pub mod node;
 
 pub mod cores;
+pub use cores as harness;
 
 #[doc(hidden)]
 pub mod server;

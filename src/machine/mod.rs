@@ -12,6 +12,7 @@
 //! entries are visible to the state machine.
 
 mod command_set;
+mod digest;
 pub mod kv;
 mod replicated;
 pub mod sessions;
@@ -25,6 +26,7 @@ use std::time::Duration;
 pub use bytes::Bytes;
 
 pub use command_set::{CommandSet, PlainText, ReplyValue};
+pub use digest::StateDigest;
 pub use replicated::{InSession, ReplicatedState};
 pub(crate) use translation::RemoteCommandSet;
 #[doc(hidden)]
@@ -71,6 +73,8 @@ pub trait StateMachine: Send + 'static {
     fn apply(&mut self, command: &[u8], context: ApplyContext) -> Bytes;
 
     /// Evaluates a read-only query against the current state.
+    ///
+    /// `query` may contain arbitrary bytes. Backups and readiness probes send an empty one.
     fn query(&self, query: &[u8]) -> Bytes;
 
     /// Captures the current state for a snapshot. This blocks the node, so it must be cheap.
@@ -80,6 +84,7 @@ pub trait StateMachine: Send + 'static {
     fn restore(&mut self, body: &mut dyn io::Read) -> io::Result<()>;
 
     /// Returns a hash of the state. This is called after every command, so it must be cheap.
+    /// [`StateDigest`] maintains one incrementally.
     fn digest(&self) -> u128;
 
     /// Returns `true` if every command and query takes well under a millisecond in any state.

@@ -156,7 +156,7 @@ pub use event::{Cause, Event, EventKind};
 pub(crate) use interface::FixedLimits;
 pub use interface::{
     Base, COMMAND_BYTES_MAX, ChangeMembers, ChunkRequest, Effects, Input, Options, Outcome, Persist, PersistSnapshot,
-    Proposal, Recovered, Send, SnapshotPiece, SnapshotRequest,
+    Proposal, Recovered, Send, Send as OutgoingMessage, SnapshotPiece, SnapshotRequest,
 };
 pub use message::{Envelope, Message, MessageKind, SnapshotMeta};
 pub use read::READS_WAITING_MAX;

@@ -2,7 +2,7 @@
 //!
 //! [`FjallStorage`](self::fjall::FjallStorage) stores data on disk, and [`memory`] simulates a
 //! disk. To add a backend, implement [`Storage`] and [`Snapshots`], test it with [`contract`], and
-//! pass it to `ServerBuilder::storage`.
+//! pass it to `ServerBuilder::storage`. `examples/file_store.rs` does all three.
 //!
 //! # Crash safety
 //!
@@ -15,6 +15,7 @@
 
 #[doc(hidden)]
 pub mod backup;
+mod checksum;
 mod commit_bound;
 pub mod contract;
 pub mod damage;
@@ -46,7 +47,8 @@ pub mod snapshots;
 mod tests;
 mod verify;
 
-pub use node_dir::holds_nothing;
+pub use checksum::{Checksum, checksum};
+pub use node_dir::{holds_nothing, holds_nothing as is_empty_data_dir};
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -148,7 +150,7 @@ pub trait Storage: Send {
 pub trait Snapshots: Send + Sync {
     /// Calls `body` and durably stores its output as the snapshot that ends at `last`.
     ///
-    /// Returns the size in bytes and the checksum, which must be the unseeded XXH3-128 of the body.
+    /// Returns the size in bytes and the [`checksum()`] of the body.
     fn write(&self, last: LogPosition, body: Frozen) -> Result<(u64, Digest), StorageError>;
 
     /// Reads `length` bytes of a body, starting at `offset`.
@@ -252,7 +254,7 @@ pub enum StorageError {
         needed_bytes: u64,
     },
     /// The directory is already open in this or another process.
-    #[error("{path} is in use by another process; stop it, or choose another directory with --data-dir")]
+    #[error("{path} is in use by another process; stop it, or choose another data directory")]
     Locked {
         /// The node's directory.
         path: PathBuf,
@@ -278,7 +280,7 @@ pub enum StorageError {
     /// The stored membership differs from the configured one, which could allow two leaders.
     #[error(
         "{path} belongs to a cluster of {found}, but the node was started with {wanted}: pass the \
-         cluster's initial or current members with --peers"
+         cluster's initial or current members as its peers"
     )]
     OtherMembers {
         /// The file that records the membership.

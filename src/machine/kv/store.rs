@@ -1,9 +1,7 @@
 //! The key-value store's command execution, digest and snapshot format.
 //!
 //! Entries live in a persistent ordered map, so taking a snapshot only copies a pointer and `LIST`
-//! needs no sorting. The digest is the wrapping sum of one xxh3-128 per entry, so it is independent
-//! of write order and a write costs at most two hashes. It detects diverged replicas, but is not
-//! secure against forgery. Equal entries always produce equal digests and snapshots.
+//! needs no sorting. Equal entries always produce equal digests and snapshots.
 //!
 //! A snapshot body contains, in little endian: the format version (1 byte); the entry count (u64);
 //! for each entry in key order, the key length (u32), key, value length (u32) and value; and the
@@ -16,14 +14,14 @@ use bytes::Bytes;
 use super::command::{FORMAT_VERSION, KvCommand, KvQuery, KvReply, LIST_BYTES_MAX};
 use super::pages::{Pages, PagesBuilder};
 use super::{KEY_MAX, KvCommands, VALUE_MAX};
-use crate::machine::{ApplyContext, CommandSet, Frozen, StateMachine};
-use crate::util::{codec, mutants};
+use crate::machine::{ApplyContext, CommandSet, Frozen, StateDigest, StateMachine};
+use crate::util::mutants;
 
 /// The key-value store as a state machine.
 #[derive(Clone, Debug, Default)]
 pub struct KvStore {
     entries: Pages,
-    digest: u128,
+    digest: StateDigest,
 }
 
 impl KvStore {
@@ -56,7 +54,7 @@ impl KvStore {
         match command {
             KvCommand::Set { key, value } => self.set(&key, &value),
             KvCommand::Delete { key } => {
-                let removed = |value: &[u8]| self.digest = self.digest.wrapping_sub(entry_hash(&key, value));
+                let removed = |value: &[u8]| self.digest.remove(&key, value);
                 KvReply::Deleted(self.entries.remove(&key, removed))
             }
             KvCommand::Cas { key, expected, new } => {
@@ -114,8 +112,8 @@ impl KvStore {
     }
 
     fn put(&mut self, key: &[u8], value: &[u8]) {
-        self.digest = self.digest.wrapping_add(entry_hash(key, value));
-        self.entries.insert(key, value, |previous| self.digest = self.digest.wrapping_sub(entry_hash(key, previous)));
+        self.digest.insert(key, value);
+        self.entries.insert(key, value, |previous| self.digest.remove(key, previous));
     }
 }
 
@@ -141,7 +139,7 @@ impl StateMachine for KvStore {
 
     fn snapshot(&self) -> Frozen {
         let Self { entries, digest } = self.clone();
-        Box::new(move |body| write_snapshot(entries, digest, body))
+        Box::new(move |body| write_snapshot(entries, digest.value(), body))
     }
 
     fn restore(&mut self, body: &mut dyn Read) -> io::Result<()> {
@@ -150,7 +148,7 @@ impl StateMachine for KvStore {
     }
 
     fn digest(&self) -> u128 {
-        self.digest
+        self.digest.value()
     }
 
     fn is_quick(&self) -> bool {
@@ -164,12 +162,6 @@ impl StateMachine for KvStore {
     fn commands(&self) -> &'static dyn CommandSet {
         &KvCommands
     }
-}
-
-/// Hashes one entry for the digest. The key length is included so that (`ab`, `c`) and (`a`, `bc`)
-/// hash differently.
-fn entry_hash(key: &[u8], value: &[u8]) -> u128 {
-    codec::hash_of_parts(&[&(key.len() as u64).to_le_bytes(), key, value])
 }
 
 fn write_snapshot(entries: Pages, digest: u128, body: &mut dyn Write) -> io::Result<()> {
@@ -191,7 +183,7 @@ fn read_snapshot(body: &mut dyn Read) -> io::Result<KvStore> {
     // The count may be corrupt, so don't preallocate memory based on it.
     let count = u64::from_le_bytes(read_array(&mut body)?);
     let mut entries = PagesBuilder::default();
-    let mut digest = 0_u128;
+    let mut digest = StateDigest::default();
     let mut previous = Vec::new();
     let mut key = Vec::new();
     let mut value = Vec::new();
@@ -202,10 +194,10 @@ fn read_snapshot(body: &mut dyn Read) -> io::Result<KvStore> {
             return Err(invalid_data(format!("key {number} of the snapshot is duplicated or out of order")));
         }
         entries.push(&key, &value);
-        digest = digest.wrapping_add(entry_hash(&key, &value));
+        digest.insert(&key, &value);
         std::mem::swap(&mut previous, &mut key);
     }
-    if u128::from_le_bytes(read_array(&mut body)?) != digest {
+    if u128::from_le_bytes(read_array(&mut body)?) != digest.value() {
         return Err(invalid_data("the snapshot's entries do not match its fingerprint".to_owned()));
     }
     if body.read(&mut [0])? != 0 {
