@@ -57,7 +57,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("the others still know the sum: {:?}", client.read("").await?);
 
     cluster.restart(leader).await?;
-    cluster.wait_for_equal_nodes(Duration::from_secs(10)).await?;
+    cluster.wait_for_convergence(Duration::from_secs(10)).await?;
     println!("node {leader} is back and has caught up");
     Ok(cluster.shut_down().await?)
 }

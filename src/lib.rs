@@ -28,6 +28,7 @@
 //! | Run one server per process | [`Server`], `examples/three_processes.rs` |
 //! | Embed a server in your own service | [`ServerHandle`], `examples/lock_service.rs` |
 //! | Submit commands and queries | [`Client`] |
+//! | Tell errors apart | [`ErrorKind`] |
 //! | Change membership, transfer leadership or take a backup | [`ClusterAdmin`] |
 //! | Use a custom storage backend | [`storage::Storage`], [`ServerBuilder::storage`], `examples/file_store.rs` |
 //! | Test a storage backend | [`storage::contract`] |
@@ -112,7 +113,7 @@ pub mod tui;
 pub mod cli;
 
 pub use embed::{
-    Applied, Client, ClientBuilder, Cluster, ClusterAdmin, ClusterBuilder, ConnectError, NodeError, Notification,
+    Applied, Client, ClientBuilder, Cluster, ClusterAdmin, ClusterBuilder, ConnectError, ErrorKind, NodeError, Notification,
     NotificationKind, Notifications, OperationError, ReadError, Server, ServerBuilder, ServerHandle, ServerStatus,
     SubmitError,
 };

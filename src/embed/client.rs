@@ -9,14 +9,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::error::flags_to_methods;
+use super::failure::Failure;
+use super::local::LocalNode;
+use super::{ConnectError, ErrorKind, ReadError, SubmitError};
+use crate::machine::sessions::STAMP_BYTES;
 use crate::engine::{AttachSpec, attach};
 use crate::machine::PlainText;
-use crate::model::{Access, Answer, Operation, ReadLevel, RefusalCode, narrate};
+use crate::model::{Access, Answer, NodeView, Operation, ReadLevel, RefusalCode};
 use crate::node::ClientOutcome;
-use crate::raft::{TICK_US, Ticks};
+use crate::raft::{COMMAND_BYTES_MAX, TICK_US, Ticks};
 use crate::server::control::tokens::Tokens;
 use crate::session::{NoReply, Session};
+use crate::transport::address::{self, Purpose};
 use crate::transport::net::{Net, Tcp};
 use crate::transport::tls::Tls;
 
@@ -50,6 +54,8 @@ const ARM_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug)]
 pub struct Client {
     pub(super) session: Session,
+    /// The embedded node, if the client came from its handle.
+    pub(super) local: Option<LocalNode>,
 }
 
 /// The result of a command that was committed and applied.
@@ -62,28 +68,6 @@ pub struct Applied {
     /// The term of the command's log entry.
     pub term: u64,
 }
-
-/// An error returned by [`Client::submit`].
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SubmitError {
-    /// The command was not applied and never will be. It is safe to submit it again.
-    #[error("not applied: {0}; it is safe to submit it again")]
-    NotApplied(String),
-    /// The outcome is unknown: the command may have been applied, or may still be applied later.
-    /// Check the state before retrying, or use idempotent commands.
-    #[error("it is unknown whether the command was applied: {0}; check with a read before you submit it again")]
-    Unknown(String),
-}
-
-/// An error returned when a read fails. It is always safe to retry.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("read failed: {0}; it is safe to read again")]
-pub struct ReadError(String);
-
-/// An error returned when a client cannot connect.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct ConnectError(String);
 
 impl Client {
     /// Connects to a cluster through one or more control addresses (`host:port`).
@@ -105,24 +89,27 @@ impl Client {
     /// The client retries if the leader crashes or becomes unreachable, but the command is applied
     /// at most once.
     pub async fn submit(&self, command: impl Into<Bytes>) -> Result<Applied, SubmitError> {
-        let operation = Operation::Submit { command: command.into(), via: None };
+        let not_applied = |failure: Failure| SubmitError::NotApplied(failure.labeled());
+        let command: Bytes = command.into();
+        let limit = COMMAND_BYTES_MAX - STAMP_BYTES;
+        if command.len() > limit {
+            let message = format!("a command of {} bytes is too long; the limit is {limit}", command.len());
+            return Err(not_applied(Failure::new(ErrorKind::InvalidInput, message)));
+        }
+        let operation = Operation::Submit { command, via: None };
         let mut result = self.session.request(operation.clone(), None).await;
         if matches!(result, Ok(Answer::Refused { code: RefusalCode::NotArmed, .. })) {
-            Box::pin(self.arm()).await.map_err(SubmitError::NotApplied)?;
+            Box::pin(self.arm()).await.map_err(not_applied)?;
             result = self.session.request(operation, None).await;
         }
         match result {
             Ok(Answer::Client { outcome: ClientOutcome::Applied { position, reply }, .. }) => {
                 Ok(Applied { reply, index: position.index.0, term: position.term.0 })
             }
-            Ok(Answer::Client { outcome: ClientOutcome::Unknown { reason }, .. }) => {
-                Err(SubmitError::Unknown(reason.to_string()))
-            }
-            Err(NoReply::OutcomeUnknown) => {
-                Err(SubmitError::Unknown("the cluster stopped before it responded".to_owned()))
-            }
-            Err(NoReply::NotSent) => Err(SubmitError::NotApplied("the cluster has stopped".to_owned())),
-            Ok(answer) => Err(SubmitError::NotApplied(failure_reason(&answer))),
+            Ok(answer) if answer.is_uncertain() => Err(SubmitError::Unknown(self.failure(&answer).labeled())),
+            Ok(answer) => Err(not_applied(self.failure(&answer))),
+            Err(NoReply::OutcomeUnknown) => Err(SubmitError::Unknown(Failure::cluster_stopped().labeled())),
+            Err(NoReply::NotSent) => Err(not_applied(Failure::cluster_stopped())),
         }
     }
 
@@ -143,7 +130,9 @@ impl Client {
         self.read_at(query.into(), ReadLevel::Lease).await
     }
 
-    /// Reads from a single node, without requiring a leader or a majority. The reply may be stale.
+    /// Reads from the leader if one is known, and otherwise from any node. This needs no majority,
+    /// so the reply may be stale. To read an embedded server's own state machine, use
+    /// [`ServerHandle::read_local`](crate::ServerHandle::read_local).
     pub async fn read_stale(&self, query: impl Into<Bytes>) -> Result<Bytes, ReadError> {
         self.read_at(query.into(), ReadLevel::Local).await
     }
@@ -157,19 +146,42 @@ impl Client {
     async fn read_at(&self, query: Bytes, level: ReadLevel) -> Result<Bytes, ReadError> {
         match self.session.request(Operation::Read { query, via: None, level }, None).await {
             Ok(Answer::Client { outcome: ClientOutcome::Value { reply, .. }, .. }) => Ok(reply),
-            Ok(answer) => Err(ReadError(failure_reason(&answer))),
-            Err(_) => Err(ReadError("the cluster has stopped".to_owned())),
+            Ok(answer) => Err(ReadError(self.failure(&answer))),
+            Err(_) => Err(ReadError(Failure::cluster_stopped())),
+        }
+    }
+
+    pub(super) fn failure(&self, answer: &Answer) -> Failure {
+        self.explain(Failure::from_answer(answer))
+    }
+
+    /// Finds the most specific cause that this client knows for a failed request.
+    fn explain(&self, failure: Failure) -> Failure {
+        if !failure.is_unavailable() {
+            return failure;
+        }
+        if self.session.view.has_changed().is_err() {
+            return Failure::cluster_stopped();
+        }
+        let view = self.session.latest();
+        let has_other_nodes = view.nodes.len() > 1 && view.nodes.iter().any(NodeView::is_running);
+        match self.local.as_ref().map(LocalNode::status) {
+            Some(Err(stopped)) if !has_other_nodes => stopped,
+            Some(Ok(status)) if status.voters.is_empty() => Failure::not_added(),
+            None if view.nodes.is_empty() => Failure::not_added(),
+            _ => failure.explained_by(&view),
         }
     }
 
     /// Unlocks the session for writes. Servers reject commands from a session until this is done.
-    pub(super) async fn arm(&self) -> Result<(), String> {
+    pub(super) async fn arm(&self) -> Result<(), Failure> {
         let duration_us = ARM_DURATION.as_micros() as u64;
         let operation = Operation::Arm { access: Access::Operator, duration_us, reason: "library client".to_owned() };
         match self.session.request(operation, Some(ARM_TIMEOUT)).await {
             Ok(Answer::Done(_)) => Ok(()),
-            Ok(answer) => Err(failure_reason(&answer)),
-            Err(_) => Err("the cluster did not respond in time".to_owned()),
+            Ok(answer) => Err(self.failure(&answer)),
+            Err(NoReply::NotSent) => Err(Failure::cluster_stopped()),
+Err(NoReply::OutcomeUnknown) => Err(self.explain(Failure::new(ErrorKind::TimedOut, "the cluster did not respond in time"))),
         }
     }
 }
@@ -177,17 +189,6 @@ impl Client {
 /// Converts a timeout to Raft ticks, rounding up.
 pub(super) const fn ticks(timeout: Duration) -> Ticks {
     (timeout.as_micros() as u64).div_ceil(TICK_US)
-}
-
-/// Returns the reason why a request failed, given its reply.
-pub(super) fn failure_reason(answer: &Answer) -> String {
-    match answer {
-        Answer::Client {
-            outcome: ClientOutcome::NotApplied { reason } | ClientOutcome::ReadFailed { reason }, ..
-        } => reason.to_string(),
-        Answer::Refused { message: reason, .. } | Answer::TimedOut { message: reason } => reason.clone(),
-        answer => narrate::describe_answer(answer),
-    }
 }
 
 /// A builder for a [`Client`].
@@ -228,7 +229,12 @@ impl ClientBuilder {
     }
 
     pub(super) async fn connect_on(self, net: Arc<dyn Net>) -> Result<Client, ConnectError> {
-        let connect_error = |error: &dyn std::error::Error| ConnectError(flags_to_methods(&error.to_string()));
+        let errors: Vec<_> = self.addresses.iter().filter_map(|one| address::check(one, Purpose::Listen).err()).collect();
+        // One usable address is enough.
+        if errors.len() == self.addresses.len() {
+            let message = errors.first().map_or_else(|| "no control address was given".to_owned(), ToString::to_string);
+            return Err(ConnectError::new(Failure::new(ErrorKind::InvalidInput, message)));
+        }
         let mut spec = AttachSpec {
             requires_one_cluster: true,
             follow_events: false,
@@ -240,18 +246,19 @@ impl ClientBuilder {
         };
         "client".clone_into(&mut spec.name);
         if let Some(file) = &self.token_file {
-            let tokens = Tokens::read(file).map_err(|error| connect_error(&error))?;
+            let tokens = Tokens::read(file).map_err(ConnectError::from_file)?;
             let holder = tokens.for_access(Access::Operator).ok_or_else(|| {
-                ConnectError(format!("no token in {} allows operator access; use another token file", file.display()))
+                let message = format!("no token in {} allows operator access; use another token file", file.display());
+ConnectError::new(Failure::new(ErrorKind::AccessDenied, message))
             })?;
             spec.name.clone_from(&holder.name);
             spec.token = Some(Arc::new(holder.token.clone()));
             spec.token_file = Some(file.clone());
         }
         if let Some(ca) = &self.tls_ca {
-            spec.tls = Some(Arc::new(Tls::load_ca_only(ca).map_err(|error| connect_error(&error))?));
+            spec.tls = Some(Arc::new(Tls::load_ca_only(ca).map_err(ConnectError::from_file)?));
         }
-        let (session, _) = attach(spec).await.map_err(|error| connect_error(&error))?;
-        Ok(Client { session })
+        let (session, _) = attach(spec).await.map_err(|error| ConnectError::from_attach(&error))?;
+        Ok(Client { session, local: None })
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::broadcast;
 
 use super::client::{CLIENT_TIMEOUT, ticks};
-use super::{Client, ClusterAdmin, NodeError, Notification, Notifications};
+use super::{Client, ClusterAdmin, NodeError, Notification, Notifications, OperationError};
 use crate::engine::native;
 use crate::engine::native::{Disks, Spec};
 use crate::machine::StateMachine;
@@ -59,24 +59,6 @@ pub struct Cluster {
     guard: Guard,
 }
 
-/// An error returned by an operation on a [`Cluster`].
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum OperationError {
-    /// The operation was rejected, for example because the node does not exist.
-    #[error("{0}")]
-    Refused(String),
-    /// The operation timed out.
-    #[error("timed out: {0}")]
-    TimedOut(String),
-    /// A node halted because of a disk failure or a safety violation.
-    #[error("a node halted: {0}; see the log (`tracing`) for the cause")]
-    Halted(String),
-    /// The cluster has shut down.
-    #[error("the cluster has stopped; start another one")]
-    Ended,
-}
-
 impl Cluster {
     /// Returns a builder. The default is a three-node key-value store in a temporary directory.
     pub fn builder() -> ClusterBuilder {
@@ -93,7 +75,7 @@ impl Cluster {
     /// Subscribes to future events, such as elections, crashes and applied commands.
     #[must_use]
     pub fn events(&self) -> Notifications {
-        Notifications { received: self.events.resubscribe(), _listening: Arc::clone(&self.listeners) }
+        Notifications::new(self.events.resubscribe(), Arc::clone(&self.listeners))
     }
 
     /// Returns the ID of the leader, if one is known. The result may be stale during an election.
@@ -109,8 +91,13 @@ impl Cluster {
     }
 
     /// Waits up to `timeout` until all running nodes have applied the same commands.
-    pub async fn wait_for_equal_nodes(&self, timeout: Duration) -> Result<(), OperationError> {
+    pub async fn wait_for_convergence(&self, timeout: Duration) -> Result<(), OperationError> {
         self.wait(Condition::Converged, timeout).await
+    }
+
+    /// An alias of [`wait_for_convergence`](Self::wait_for_convergence).
+    pub async fn wait_for_equal_nodes(&self, timeout: Duration) -> Result<(), OperationError> {
+        self.wait_for_convergence(timeout).await
     }
 
     async fn wait(&self, condition: Condition, timeout: Duration) -> Result<(), OperationError> {
@@ -155,14 +142,14 @@ impl Cluster {
     }
 
     async fn operate(&self, operation: Operation) -> Result<(), OperationError> {
-        super::admin::into_result(self.client.session.request(operation, None).await)
+        self.admin().result_of(self.client.session.request(operation, None).await)
     }
 
     /// Stops all nodes and closes their logs. Later requests from remaining clients fail.
     pub async fn shut_down(self) -> Result<(), OperationError> {
         let result = self.operate(Operation::Quit).await;
         match self.guard.join().await {
-            Some(reason) => Err(OperationError::Halted(format!("{reason:?}"))),
+            Some(reason) => Err(OperationError::Halted(reason.describe().to_owned())),
             None => result,
         }
     }
@@ -241,7 +228,7 @@ impl ClusterBuilder {
                 let _ = Notification::from_event(&event).map(|notification| publish.send(notification));
             }
         });
-        let cluster = Cluster { client: Client { session }, events, listeners, guard };
+        let cluster = Cluster { client: Client { session, local: None }, events, listeners, guard };
         match cluster.wait_for_leader(FIRST_ELECTION_TIMEOUT).await {
             Ok(_) => Ok(cluster),
             Err(error) => Err(NodeError::NoLeader(error.to_string())),

@@ -1,35 +1,225 @@
-//! Errors from starting or running a node.
-//!
-//! Messages from lower layers suggest command-line flags. This module replaces each flag with the
-//! corresponding builder method.
+//! The errors of clients, clusters and servers.
 
+use std::error::Error;
+use std::fmt;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+
+use super::ErrorKind;
+use super::failure::{Failure, label, without_label};
+use super::wording::for_library;
 use crate::server::host::{HaltReason, HostError};
 use crate::session::ClusterError;
 
+/// An error returned by [`Client::submit`](crate::Client::submit).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SubmitError {
+    /// The command was not applied and never will be. It is safe to submit it again.
+    NotApplied(String),
+    /// The outcome is unknown: the command may have been applied, or may still be applied later.
+    /// Check the state before retrying, or use idempotent commands.
+    Unknown(String),
+}
+
+impl SubmitError {
+    /// Returns the cause of the error.
+    pub fn kind(&self) -> ErrorKind {
+        let (Self::NotApplied(text) | Self::Unknown(text)) = self;
+label(text).unwrap_or(ErrorKind::Other)
+    }
+}
+
+impl fmt::Display for SubmitError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+Self::NotApplied(text) => write!(f, "not applied: {}", without_label(text)),
+Self::Unknown(text) => write!(f, "it is unknown whether the command was applied: {}; check with a read before you submit it again", without_label(text)),
+}
+    }
+}
+
+impl Error for SubmitError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        self.kind().as_source()
+    }
+}
+
+/// An error returned when a read or a barrier fails. It is always safe to retry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReadError(pub(super) Failure);
+
+impl ReadError {
+    /// Returns the cause of the error.
+    pub fn kind(&self) -> ErrorKind {
+        self.0.kind
+    }
+}
+
+impl fmt::Display for ReadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "read failed: {}", self.0.message)
+    }
+}
+
+impl Error for ReadError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        self.kind().as_source()
+    }
+}
+
+/// An error returned when a client cannot connect.
+///
+/// If a token or CA file cannot be read, the source is the [`std::io::Error`].
+#[derive(Clone, Debug)]
+pub struct ConnectError {
+    failure: Failure,
+    /// The error from loading a file. It is never mutated, so it is unwind safe.
+    file_error: Option<Arc<AssertUnwindSafe<Box<dyn Error + Send + Sync>>>>,
+}
+
+impl PartialEq for ConnectError {
+    fn eq(&self, other: &Self) -> bool {
+        self.failure == other.failure
+    }
+}
+
+impl Eq for ConnectError {}
+
+impl ConnectError {
+    /// Returns the cause of the error.
+    pub fn kind(&self) -> ErrorKind {
+        self.failure.kind
+    }
+
+    pub(super) const fn new(failure: Failure) -> Self {
+        Self { failure, file_error: None }
+    }
+
+    pub(super) fn from_file(error: impl Error + Send + Sync + 'static) -> Self {
+        let failure = Failure::new(ErrorKind::InvalidInput, for_library(&error.to_string()));
+        Self { failure, file_error: Some(Arc::new(AssertUnwindSafe(Box::new(error)))) }
+    }
+
+    pub(super) fn from_attach(error: &ClusterError) -> Self {
+        // A client's builder has `tls_ca` where a server's has `tls`.
+        let message = for_library(&error.to_string().replace(" --tls-ca", " tls_ca()"));
+        Self::new(Failure::new(attach_kind(error), message))
+    }
+}
+
+impl fmt::Display for ConnectError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.failure.message)
+    }
+}
+
+impl Error for ConnectError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        self.file_error.as_ref().and_then(|error| error.0.source()).or_else(|| self.kind().as_source())
+    }
+}
+
+const fn attach_kind(error: &ClusterError) -> ErrorKind {
+    match error {
+        ClusterError::AccessDenied { .. } => ErrorKind::AccessDenied,
+        ClusterError::SeveralClusters { .. } | ClusterError::UncertainCluster { .. } => ErrorKind::InvalidInput,
+        _ => ErrorKind::Unreachable,
+    }
+}
+
+/// An error returned by an operation on a [`Cluster`](crate::Cluster) or a
+/// [`ClusterAdmin`](crate::ClusterAdmin).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OperationError {
+    /// The operation was rejected, for example because the node does not exist.
+    Refused(String),
+    /// The operation timed out. It may still take effect.
+    TimedOut(String),
+    /// A node halted because of a disk failure or a safety violation.
+    Halted(String),
+    /// The cluster has shut down.
+    Ended,
+}
+
+impl OperationError {
+    /// Returns the cause of the error.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+Self::Refused(text) => label(text).unwrap_or(ErrorKind::Other),
+Self::TimedOut(_) => ErrorKind::TimedOut,
+Self::Halted(_) => ErrorKind::Halted,
+Self::Ended => ErrorKind::Stopped,
+}
+    }
+}
+
+impl fmt::Display for OperationError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+Self::Refused(text) => f.write_str(without_label(text)),
+Self::TimedOut(text) => write!(f, "timed out: {text}"),
+Self::Halted(text) => write!(f, "a node halted: {text}; see the log (`tracing`) for details"),
+Self::Ended => f.write_str("the cluster has stopped; start another one"),
+}
+    }
+}
+
+impl Error for OperationError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        self.kind().as_source()
+    }
+}
+
 /// An error returned when a node fails to start or halts.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NodeError {
     /// A setting is missing or conflicts with another.
-    #[error("{0}")]
     Settings(String),
     /// The data directory is locked, corrupt or full, or belongs to another node.
-    #[error("{0}")]
     Folder(String),
-    /// A listen address could not be bound.
-    #[error("{0}")]
+    /// A listen address could not be bound, or no node to join could be reached.
     Address(String),
-    /// The node halted because of a disk failure or a safety violation.
-    #[error("{0}")]
+    /// The node was removed from its cluster, could not open its store, or halted because of a disk
+    /// failure or a safety violation. [`kind`](Self::kind) tells these three apart.
     Halted(String),
     /// The nodes started but did not elect a leader in time.
-    #[error("no leader was elected: {0}; check that the machine is not overloaded")]
     NoLeader(String),
+}
+
+impl NodeError {
+    /// Returns the cause of the error.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+Self::Settings(_) => ErrorKind::InvalidInput,
+Self::Folder(_) => ErrorKind::Storage,
+Self::Address(text) => label(text).unwrap_or(ErrorKind::AddressUnavailable),
+Self::Halted(text) => label(text).unwrap_or(ErrorKind::Halted),
+Self::NoLeader(_) => ErrorKind::NoLeader,
+}
+    }
+}
+
+impl fmt::Display for NodeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+Self::Settings(text) | Self::Folder(text) => f.write_str(text),
+Self::Address(text) | Self::Halted(text) => f.write_str(without_label(text)),
+Self::NoLeader(text) => write!(f, "no leader was elected: {text}; check that the machine is not overloaded"),
+}
+    }
+}
+
+impl Error for NodeError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        self.kind().as_source()
+    }
 }
 
 impl From<ClusterError> for NodeError {
     fn from(error: ClusterError) -> Self {
-        let text = flags_to_methods(&error.to_string());
+        let text = for_library(&error.to_string());
         match error {
             ClusterError::InvalidNodeCount { .. }
             | ClusterError::NodeCountMismatch { .. }
@@ -38,7 +228,7 @@ impl From<ClusterError> for NodeError {
             | ClusterError::NoRaftState { .. }
             | ClusterError::AccessDenied { .. }
             | ClusterError::SeveralClusters { .. }
-            | ClusterError::UncertainCluster { .. } => Self::Address(text),
+            | ClusterError::UncertainCluster { .. } => Self::Address(Failure::new(attach_kind(&error), text).labeled()),
             ClusterError::Locked { .. }
             | ClusterError::NotAClusterDir { .. }
             | ClusterError::WorldWritable { .. }
@@ -53,7 +243,7 @@ impl From<ClusterError> for NodeError {
 
 impl From<HostError> for NodeError {
     fn from(error: HostError) -> Self {
-        let text = flags_to_methods(&error.to_string());
+        let text = for_library(&error.to_string());
         match error {
             HostError::Members(_)
             | HostError::Exposed { .. }
@@ -63,55 +253,12 @@ impl From<HostError> for NodeError {
             | HostError::Tokens(_)
             | HostError::Tls(_)
             | HostError::Halted { reason: HaltReason::Settings, .. } => Self::Settings(text),
-            HostError::Peers(_) | HostError::Listen { .. } | HostError::JoinUnreachable { .. } => Self::Address(text),
+            HostError::Peers(_) | HostError::Listen { .. } => Self::Address(Failure::new(ErrorKind::AddressUnavailable, text).labeled()),
+HostError::JoinUnreachable { .. } => Self::Address(Failure::new(ErrorKind::Unreachable, text).labeled()),
             HostError::DataDir { .. } | HostError::DataLost { .. } | HostError::Audit { .. } => Self::Folder(text),
-            HostError::Halted { .. } => Self::Halted(text),
+            HostError::Halted { reason: reason @ (HaltReason::Removed | HaltReason::Violation), message } => Self::Halted(Failure::halted(reason, &message).labeled()),
+HostError::Halted { .. } => Self::Halted(Failure::new(ErrorKind::Storage, text).labeled()),
         }
     }
 }
 
-/// Replaces each command-line flag in `text` with its builder method, so that `--data-dir` becomes
-/// `data_dir()`.
-pub(super) fn flags_to_methods(text: &str) -> String {
-    let mut parts = text.split("--");
-    let mut output = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        // Two hyphens within a word, such as a path, do not start a flag.
-        if output.ends_with(|c: char| !c.is_whitespace() && !"(`".contains(c)) {
-            output.push_str("--");
-            output.push_str(part);
-            continue;
-        }
-        let end = part.find(|c: char| !c.is_ascii_lowercase() && c != '-').unwrap_or(part.len());
-        let (flag, rest) = part.split_at(end);
-        let method = match flag {
-            "tls-ca" | "tls-cert" | "tls-key" => "tls".to_owned(),
-            "enable-chaos" => "chaos".to_owned(),
-            "insecure-i-know" => "insecure".to_owned(),
-            flag => flag.replace('-', "_"),
-        };
-        let call = format!("{method}()");
-        // The three TLS flags all map to `tls()`. If they appear as a list, write `tls()` only
-        // once.
-        if output.ends_with(&format!("{call}, ")) {
-            output.truncate(output.len() - 2);
-        } else {
-            output.push_str(&call);
-        }
-        output.push_str(rest);
-    }
-    output
-}
-
-#[cfg(test)]
-mod tests {
-    use super::flags_to_methods;
-
-    #[test]
-    fn errors_name_builder_methods_instead_of_cli_flags() {
-        let flags = "give --tls-ca, --tls-cert, --tls-key and --token-file, or listen on 127.0.0.1";
-        assert_eq!(flags_to_methods(flags), "give tls() and token_file(), or listen on 127.0.0.1");
-        assert_eq!(flags_to_methods("choose another --data-dir"), "choose another data_dir()");
-        assert_eq!(flags_to_methods("/srv/raft--a is full"), "/srv/raft--a is full");
-    }
-}

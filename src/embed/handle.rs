@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tokio::sync::{OnceCell, watch};
 
-use super::{Client, ClientBuilder, ClusterAdmin, ConnectError};
-use crate::node::driver::Report;
+use super::{Client, ClientBuilder, ClusterAdmin, ConnectError, ReadError};
+use super::local::LocalNode;
+use crate::node::driver::{ClientRequest, Report};
 use crate::raft::{NodeId, Role};
 use crate::transport::net::Net;
 
@@ -38,7 +40,7 @@ pub struct ServerStatus {
 }
 
 impl ServerStatus {
-    fn of(Report { status, metrics, .. }: &Report) -> Self {
+    pub(super) fn of(Report { status, metrics, .. }: &Report) -> Self {
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
         Self {
             id: status.id.0,
@@ -59,7 +61,8 @@ impl ServerStatus {
     ///
     /// A partitioned or paused leader may not know yet that it was replaced, so two nodes can
     /// briefly both return true. If an action must happen only once, submit it as a command through
-    /// the log.
+    /// the log. A new leader may not have applied earlier commands yet; see
+    /// [`ServerHandle::barrier`].
     #[must_use]
     pub fn is_leader(&self) -> bool {
         self.role == Role::Leader
@@ -69,7 +72,7 @@ impl ServerStatus {
 /// A cloneable handle to a [`Server`](crate::Server), for use from any task.
 #[derive(Clone)]
 pub struct ServerHandle {
-    reports: watch::Receiver<Option<Arc<Report>>>,
+    node: LocalNode,
     pub(super) stop: watch::Sender<bool>,
     net: Arc<dyn Net>,
     builder: ClientBuilder,
@@ -84,18 +87,17 @@ impl std::fmt::Debug for ServerHandle {
 
 impl ServerHandle {
     pub(super) fn new(
-        reports: watch::Receiver<Option<Arc<Report>>>,
+        node: LocalNode,
         net: Arc<dyn Net>,
         builder: ClientBuilder,
     ) -> Self {
-        Self { reports, stop: watch::Sender::new(false), net, builder, client: Arc::default() }
+        Self { node, stop: watch::Sender::new(false), net, builder, client: Arc::default() }
     }
 
     /// Returns the current state, or `None` once the server has stopped.
     #[must_use]
     pub fn status(&self) -> Option<ServerStatus> {
-        self.reports.has_changed().ok()?;
-        self.reports.borrow().as_deref().map(ServerStatus::of)
+        self.node.status().ok()
     }
 
     /// Whether the server is running and [considers itself the leader](ServerStatus::is_leader).
@@ -106,15 +108,8 @@ impl ServerHandle {
 
     /// Waits until the state meets a condition, and returns that state. Returns `None` if the
     /// server stops first.
-    pub async fn wait_for(&self, mut condition: impl FnMut(&ServerStatus) -> bool) -> Option<ServerStatus> {
-        let mut reports = self.reports.clone();
-        loop {
-            let status = self.status()?;
-            if condition(&status) {
-                return Some(status);
-            }
-            reports.changed().await.ok()?;
-        }
+    pub async fn wait_for(&self, condition: impl FnMut(&ServerStatus) -> bool) -> Option<ServerStatus> {
+        self.node.wait_for(condition).await
     }
 
     /// Waits until the leader or the term differs from those in `since`. Returns `None` if the
@@ -122,6 +117,28 @@ impl ServerHandle {
     pub async fn leadership_changed(&self, since: &ServerStatus) -> Option<ServerStatus> {
         self.wait_for(|now| (now.term, now.leader, now.is_leader()) != (since.term, since.leader, since.is_leader()))
             .await
+    }
+
+    /// Waits until a majority has confirmed that this node leads, and its state machine has applied
+    /// every command that was committed before the call. Nothing is written to the log.
+    ///
+    /// Call this on a new leader before acting on its state. Pass the returned status to
+    /// [`leadership_changed`](Self::leadership_changed) to learn when to stop.
+    ///
+    /// Fails with [`NotLeader`](crate::ErrorKind::NotLeader) if the node does not lead or loses
+    /// leadership, and with [`TimedOut`](crate::ErrorKind::TimedOut) after the
+    /// [client timeout](crate::ServerBuilder::client_timeout).
+    pub async fn barrier(&self) -> Result<ServerStatus, ReadError> {
+        self.node.barrier().await.map_err(ReadError)
+    }
+
+    /// Queries this server's own state machine, in any role and without contacting another node.
+    ///
+    /// The reply reflects only committed commands, but may be stale. After a
+    /// [`barrier`](Self::barrier), it reflects all that were committed before the barrier.
+    pub async fn read_local(&self, query: impl Into<Bytes>) -> Result<Bytes, ReadError> {
+        let (_, reply) = self.node.read(ClientRequest::ReadLocal(query.into())).await.map_err(ReadError)?;
+        Ok(reply)
     }
 
     /// Returns a client that reaches this node in memory, without TCP. All calls share one client.
@@ -132,7 +149,14 @@ impl ServerHandle {
     /// If the server has a token file, the client uses the first `operator` token in that file. If
     /// that token is removed, the client switches to the next one.
     pub async fn client(&self) -> Result<Client, ConnectError> {
-        self.client.get_or_try_init(|| self.builder.clone().connect_on(Arc::clone(&self.net))).await.cloned()
+        let connect = || async {
+            self.node.status().map_err(ConnectError::new)?;
+            match self.builder.clone().connect_on(Arc::clone(&self.net)).await {
+                Ok(client) => Ok(Client { local: Some(self.node.clone()), ..client }),
+                Err(error) => Err(self.node.status().err().map_or(error, ConnectError::new)),
+            }
+        };
+        self.client.get_or_try_init(connect).await.cloned()
     }
 
     /// Returns the interface for membership changes, leadership transfer and backups.

@@ -3,12 +3,17 @@
 //! A slow subscriber misses the oldest notifications, and never blocks the cluster.
 
 use std::fmt;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::stream::{self, BoxStream, Stream, StreamExt};
 use tokio::sync::broadcast;
 
 use crate::model::{ClusterEvent, ClusterEventKind, RunState, narrate};
 use crate::raft::EventKind;
+use crate::util::sync::lock;
 
 /// An event in a [`Cluster`](crate::Cluster). [`Display`](fmt::Display) formats it as a sentence.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,23 +76,46 @@ impl fmt::Display for Notification {
 }
 
 /// A subscription to cluster events, created by [`Cluster::events`](crate::Cluster::events).
-#[derive(Debug)]
+///
+/// It implements the `Stream` trait of the `futures` crates.
 pub struct Notifications {
-    pub(super) received: broadcast::Receiver<Notification>,
-    pub(super) _listening: std::sync::Arc<()>,
+    /// The mutex only makes this type `Sync`.
+    stream: Mutex<BoxStream<'static, Notification>>,
+    _listening: Arc<()>,
 }
 
 impl Notifications {
+    pub(super) fn new(receiver: broadcast::Receiver<Notification>, listening: Arc<()>) -> Self {
+        let stream = stream::unfold(receiver, |mut receiver| async move {
+            loop {
+                match receiver.recv().await {
+                    Ok(notification) => return Some((notification, receiver)),
+                    Err(broadcast::error::RecvError::Lagged(_)) => {}
+                    Err(broadcast::error::RecvError::Closed) => return None,
+                }
+            }
+        });
+        Self { stream: Mutex::new(stream.fuse().boxed()), _listening: listening }
+    }
+
     /// Waits for the next notification. Returns `None` once the cluster has shut down.
     ///
     /// A subscriber that falls thousands of notifications behind misses the oldest ones.
     pub async fn next(&mut self) -> Option<Notification> {
-        loop {
-            match self.received.recv().await {
-                Ok(notification) => return Some(notification),
-                Err(broadcast::error::RecvError::Lagged(_)) => {}
-                Err(broadcast::error::RecvError::Closed) => return None,
-            }
-        }
+        StreamExt::next(self).await
+    }
+}
+
+impl Stream for Notifications {
+    type Item = Notification;
+
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Notification>> {
+        lock(&self.stream).poll_next_unpin(context)
+    }
+}
+
+impl fmt::Debug for Notifications {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Notifications").finish_non_exhaustive()
     }
 }

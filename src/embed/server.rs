@@ -9,6 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::client::{CLIENT_TIMEOUT, ticks};
+use super::failure::Failure;
+use super::local::LocalNode;
+use super::wording::for_library;
 use super::{Client, NodeError, ServerHandle};
 use crate::machine::StateMachine;
 use crate::raft::NodeId;
@@ -100,7 +103,7 @@ impl Server {
 
     /// Runs until `stop` completes, then transfers leadership if necessary and closes the log.
     ///
-    /// Returns an error if the node halts.
+    /// Returns an error if the node halts or is removed from its cluster; see [`NodeError::kind`].
     pub async fn run_until(self, stop: impl Future<Output = ()>) -> Result<(), NodeError> {
         let mut stopped = self.handle.stop.subscribe();
         let stop = async {
@@ -111,7 +114,7 @@ impl Server {
         };
         match self.host.run(stop, std::future::pending()).await {
             Ended::Stopped => Ok(()),
-            Ended::Halted { message, .. } => Err(NodeError::Halted(message)),
+            Ended::Halted { message, reason } => Err(NodeError::Halted(Failure::halted(reason, &message).labeled())),
         }
     }
 }
@@ -340,7 +343,7 @@ impl ServerBuilder {
             .config
             .timing
             .with(self.election_timeout.map(micros), self.heartbeat.map(micros))
-            .map_err(NodeError::Settings)?;
+            .map_err(|message| NodeError::Settings(for_library(&message)))?;
         if peers.is_empty() {
             if join.is_empty() && !self.data_dir.as_deref().is_some_and(host::has_joined) {
                 return Err(missing("peers"));
@@ -389,7 +392,7 @@ impl ServerBuilder {
         if let Some(files) = self.config.tls {
             client = client.tls_ca(files.ca);
         }
-        let handle = ServerHandle::new(host.reports(), net, client);
+        let handle = ServerHandle::new(LocalNode::new(&host), net, client);
         Ok(Server {
             host,
             handle,

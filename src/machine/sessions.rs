@@ -26,7 +26,7 @@ use crate::util::mutants::mutant;
 use crate::util::queue_map::QueueMap;
 
 /// The encoded length of a command's session header ([`Stamp`]).
-const STAMP_BYTES: usize = 24;
+pub(crate) const STAMP_BYTES: usize = 24;
 
 /// The overhead charged for each cached reply, in addition to its length.
 const REPLY_COST_BYTES: u64 = 64;

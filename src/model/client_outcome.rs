@@ -6,6 +6,7 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::RefusalCode;
 use crate::raft::{ChangeRefusal, Index, LogPosition, NodeId};
 
 /// The outcome of a client's request.
@@ -72,6 +73,10 @@ pub enum FailureReason {
     Unconfirmed,
     /// An earlier membership change has not finished.
     ChangeInProgress,
+    /// The client's session has too many pending commands.
+    SessionFull,
+    /// Like `Other`, but the client knows the cause. The code is not serialized.
+    Coded(RefusalCode, Cow<'static, str>),
     /// Any other reason, as a message for the user. It never counts as transient.
     Other(Cow<'static, str>),
 }
@@ -80,6 +85,27 @@ impl FailureReason {
     /// Whether the same request may succeed if the client sends it again, to any node.
     pub(crate) const fn is_transient(&self) -> bool {
         matches!(self, Self::Replaced | Self::NotRunning | Self::SessionsUnavailable)
+    }
+
+    /// Returns the category of the reason, if it is known.
+    pub(crate) const fn code(&self) -> Option<RefusalCode> {
+        Some(match self {
+            Self::Replaced => RefusalCode::Changed,
+            Self::NotRunning => RefusalCode::NotRunning,
+            Self::SessionsUnavailable | Self::ChangeInProgress => RefusalCode::NotReady,
+            Self::Unconfirmed => RefusalCode::TimedOut,
+            Self::SessionFull => RefusalCode::Busy,
+            Self::Coded(code, _) => *code,
+            Self::Other(_) => return None,
+        })
+    }
+
+    /// Gives the reason a category, unless it already has one.
+    pub(crate) fn or_code(self, code: RefusalCode) -> Self {
+        match self {
+            Self::Other(message) => Self::Coded(code, message),
+            known => known,
+        }
     }
 
     /// Returns the text sent over the wire. Already released clients match on this text, so it must
@@ -91,7 +117,8 @@ impl FailureReason {
             Self::SessionsUnavailable => "not every member is known to run a version with client sessions",
             Self::Unconfirmed => "it is in the leader's log, but no majority confirmed it in time",
             Self::ChangeInProgress => "another change of the members is under way: wait until it is complete",
-            Self::Other(message) => message,
+            Self::SessionFull => "this session has too many pending commands",
+            Self::Coded(_, message) | Self::Other(message) => message,
         }
     }
 }
@@ -112,7 +139,7 @@ impl<'de> Deserialize<'de> for FailureReason {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         let known =
-            [Self::Replaced, Self::NotRunning, Self::SessionsUnavailable, Self::Unconfirmed, Self::ChangeInProgress];
+            [Self::Replaced, Self::NotRunning, Self::SessionsUnavailable, Self::Unconfirmed, Self::ChangeInProgress, Self::SessionFull];
         Ok(known.into_iter().find(|reason| reason.wire_text() == text).unwrap_or_else(|| text.into()))
     }
 }

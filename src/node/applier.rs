@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::ClientOutcome;
+use super::{ClientOutcome, FailureReason};
 use crate::machine::sessions::KeptReply;
 use crate::machine::{ApplyContext, InSession, ReplicatedState};
 use crate::raft::{Batch, Digest, Entry, EntryKind, Index, LogPosition, Ticket};
@@ -150,7 +150,7 @@ fn outcome_in_session(position: LogPosition, result: InSession) -> (ClientOutcom
         InSession::Repeated(KeptReply { index, term, reply }) => applied_at(LogPosition::new(index, term), reply),
         InSession::Expired => ClientOutcome::SessionExpired,
         InSession::Forgotten => ClientOutcome::Unknown { reason: "its reply is no longer cached".into() },
-        InSession::TooMany => ClientOutcome::NotApplied { reason: "this session has too many pending commands".into() },
+        InSession::TooMany => ClientOutcome::NotApplied { reason: FailureReason::SessionFull },
     };
     (outcome, None)
 }

@@ -200,6 +200,8 @@ async fn run_node<A: Responder>(
     driver.close(exit).await
 }
 
+const DISK_HUNG: &str = "its disk has not responded for 20 s; check the disk, then restart the node";
+
 enum ExitReason {
     Requested(Stop),
     Halted(String, HaltReason),
@@ -543,7 +545,7 @@ impl<A: Responder> Driver<A> {
                 Ended::Halted { message, reason },
             ),
             ExitReason::DiskHung => {
-                let message = "its disk has not responded for 20 s; check the disk, then restart the node".to_owned();
+                let message = DISK_HUNG.to_owned();
                 let record = TraceRecord::Crash { reason: Some(message.clone()) };
                 (self.writer.crash(), record, Ended::Halted { message, reason: HaltReason::Disk })
             }
@@ -578,21 +580,23 @@ impl<A: Responder> Driver<A> {
     /// Publishes the node's last status report before it stops. A panic is reported as a safety
     /// violation.
     fn publish_final(&mut self, exit: &ExitReason) {
-        let violation = match exit {
-            ExitReason::Halted(message, HaltReason::Violation) => Some(message.clone()),
-            ExitReason::Halted(..) | ExitReason::Requested(_) | ExitReason::DiskHung => None,
-        };
-        self.publish_with(violation);
+        self.publish_with(match exit {
+            ExitReason::Halted(message, reason) => Some((message.clone(), *reason)),
+            ExitReason::DiskHung => Some((DISK_HUNG.to_owned(), HaltReason::Disk)),
+            ExitReason::Requested(_) => None,
+        });
     }
 
     fn publish(&mut self) {
         self.publish_with(None);
     }
 
-    fn publish_with(&mut self, violation: Option<String>) {
+    fn publish_with(&mut self, halt: Option<(String, HaltReason)>) {
         let now = self.clock.now();
         let mut status = self.node.status();
-        status.halted = status.halted.or(violation);
+        if let Some((message, HaltReason::Violation)) = &halt {
+            status.halted.get_or_insert_with(|| message.clone());
+        }
         let made_at = Instant::now();
         let unsynced = self.disk_watch.oldest(made_at);
         let unsynced_us = unsynced.map(|age| age.as_micros() as u64);
@@ -604,7 +608,7 @@ impl<A: Responder> Driver<A> {
         let facts = self.node.log_facts(&status);
         let last = status.last.index;
         let tail = if last <= self.reports_tail_until { self.node.tail(last) } else { Vec::new() };
-        let report = Report { status, metrics, facts, tail, histograms, required_version, notes, alarms, made_at };
+        let report = Report { status, metrics, facts, tail, histograms, required_version, notes, alarms, made_at, halt };
         self.reported_at = Some(report.made_at);
         self.has_unreported_changes = false;
         // Always store the report. While the node is idle, only heartbeats change the report, so do

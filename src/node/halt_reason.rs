@@ -34,6 +34,22 @@ impl HaltReason {
         matches!(self, Self::Injected | Self::Removed)
     }
 
+    /// Describes the reason, for a caller that does not have the node's own message.
+    pub(crate) const fn describe(self) -> &'static str {
+        match self {
+            Self::Disk => "a disk operation failed",
+            Self::NoSpace => "its disk is full",
+            Self::Corrupt => "its data is damaged",
+            Self::Locked => "its data directory is in use",
+            Self::WrongStore => "its store belongs to another cluster or node",
+            Self::Newer => "its store was written by a newer release",
+            Self::Settings => "its settings and its store list different members",
+            Self::Violation => "it panicked or found a safety violation",
+            Self::Removed => "it was removed from its cluster",
+            Self::Injected => "a fault was injected",
+        }
+    }
+
     /// Classifies a storage error.
     pub(crate) fn from_storage_error(error: &StorageError) -> Self {
         match error {

@@ -86,6 +86,8 @@ pub(crate) struct Report {
     pub alarms: Vec<String>,
     /// The real time at which this report was created.
     pub made_at: Instant,
+    /// The message and reason of the halt, if this is the last report of a halted node.
+    pub halt: Option<(String, HaltReason)>,
 }
 
 /// Controls a running node.
@@ -126,6 +128,8 @@ pub(crate) enum ClientRequest {
         /// Whether a leader may rely on its lease instead of asking a majority.
         by_lease: bool,
     },
+    /// Wait like a linearizable read, but do not query the state machine.
+    Barrier,
     /// Change the membership. The request fails if the configuration has changed since log index
     /// `decided_on`.
     ChangeMembers {
@@ -152,6 +156,7 @@ impl ClientRequest {
             Self::ChangeMembers { changes, decided_on } => {
                 NodeInput::ChangeMembers { ticket, changes, decided_on: Some(decided_on) }
             }
+            Self::Barrier => NodeInput::Barrier(ticket),
             Self::ReadLocal(query) => NodeInput::ReadLocal { ticket, query },
             Self::Freeze(to) => return (NodeInput::Freeze(ticket), Some(to)),
         };

@@ -99,6 +99,8 @@ pub enum NodeInput {
         /// The query, which is passed unchanged to the state machine.
         query: Bytes,
     },
+    /// A client waits as for a linearizable read, but does not query the state machine.
+    Barrier(Ticket),
     /// A client queries the local state machine. The answer may be stale.
     ReadLocal {
         /// Identifies the request. Must be unique since the node started.
@@ -419,9 +421,13 @@ impl Node {
                 self.raft.step(now_us, Input::ChangeMembers(ChangeMembers { ticket, changes, decided_on }));
             }
             NodeInput::Read { by_lease, ticket, query } => {
-                self.waiting.add_query(now_us, ticket, query);
+                self.waiting.add_query(now_us, ticket, Some(query));
                 let read = if by_lease { Input::LeaseRead(ticket) } else { Input::Read(ticket) };
                 self.raft.step(now_us, read);
+            }
+            NodeInput::Barrier(ticket) => {
+                self.waiting.add_query(now_us, ticket, None);
+                self.raft.step(now_us, Input::Read(ticket));
             }
             NodeInput::ReadLocal { ticket, query } => {
                 self.waiting.add_local_read(now_us, ticket);

@@ -170,7 +170,8 @@ impl Tracer {
                 | NodeInput::ChangeMembers { .. }
                 | NodeInput::Read { .. }
                 | NodeInput::ReadLocal { .. }
-                | NodeInput::Freeze(_)
+                | NodeInput::Barrier(_)
+| NodeInput::Freeze(_)
                 | NodeInput::Worked(_)
                 | NodeInput::Transfer { .. }
                 | NodeInput::Versions(_)

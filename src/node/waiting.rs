@@ -18,8 +18,8 @@ type ReplyFn<'a> = &'a mut dyn FnMut(Ticket, ClientOutcome);
 enum RequestState {
     /// A command, with its position once it is in the log.
     Command(Option<LogPosition>),
-    /// A read that is waiting for the leader's confirmation.
-    Query(Bytes),
+    /// A read that is waiting for the leader's confirmation. A barrier has no query.
+    Query(Option<Bytes>),
     /// A read that is waiting for the state machine.
     Machine,
 }
@@ -58,7 +58,7 @@ impl WaitingClients {
     }
 
     /// Registers a linearizable read.
-    pub(super) fn add_query(&mut self, now_us: u64, ticket: Ticket, query: Bytes) {
+    pub(super) fn add_query(&mut self, now_us: u64, ticket: Ticket, query: Option<Bytes>) {
         self.tickets.insert(ticket, (now_us + self.timeout_us, RequestState::Query(query)));
     }
 
@@ -87,7 +87,8 @@ impl WaitingClients {
                 ClientOutcome::NotApplied { reason: reason.into() }
             }
             (Outcome::Busy { uncommitted_bytes }, _) => ClientOutcome::Busy { uncommitted_bytes },
-            (Outcome::ReadReady(_), RequestState::Query(query)) => {
+            (Outcome::ReadReady(index), RequestState::Query(None)) => ClientOutcome::Value { index, reply: Bytes::new() },
+(Outcome::ReadReady(_), RequestState::Query(Some(query))) => {
                 let query = std::mem::take(query);
                 *state = RequestState::Machine;
                 return Some(query);

@@ -347,6 +347,10 @@ fn into_ended(ended: Result<Ended, tokio::task::JoinError>) -> Ended {
 }
 
 impl Host {
+    pub(crate) const fn node(&self) -> &Arc<HostedNode> {
+        &self.node
+    }
+
     /// The node's reports. The channel closes when the node stops.
     pub(crate) fn reports(&self) -> tokio::sync::watch::Receiver<Option<Arc<driver::Report>>> {
         self.handle.report.clone()

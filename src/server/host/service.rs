@@ -255,6 +255,11 @@ impl HostedNode {
         lock(&self.driver).as_ref()?.report.borrow().clone()
     }
 
+    /// Returns the reason why this node must not serve reads, if there is one.
+    pub(crate) fn exclusion(&self) -> Option<String> {
+        self.network.get()?.exclusion()
+    }
+
     /// Returns the safety violation that halted the node, if any. A panic does not count as one.
     pub(crate) fn violation(&self) -> Option<String> {
         self.report()?.status.halted.clone().filter(|why| !why.starts_with(FAILED_ASSERTION))
@@ -542,7 +547,7 @@ impl NodeService for HostedNode {
     }
 
     fn read(&self, query: Bytes, level: ReadLevel, to: ReplyTo) {
-        if let Some(why) = self.network.get().and_then(|network| network.exclusion()) {
+        if let Some(why) = self.exclusion() {
             return to.reply(ControlReply::Client(ClientOutcome::ReadFailed { reason: why.into() }));
         }
         let request = match level {

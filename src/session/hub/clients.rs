@@ -216,7 +216,7 @@ impl Clients {
             self.shared.sessions.expired(&sequence);
             if timer.deadline.has_passed(&*self.shared.clock) {
                 *outcome = ClientOutcome::NotApplied {
-                    reason: "the client's session was closed, and the request timed out".into(),
+                    reason: timed_out("the client's session was closed, and the request timed out"),
                 };
                 return answer;
             }
@@ -328,15 +328,14 @@ impl Clients {
                 Assignment::NotOpen => {}
             }
             let _guard = tokio::select! {
-                            biased;
-                            opening = sessions.opening.lock() => opening,
-                            () = timer.deadline.sleep_past_grace(&*self.shared.clock) => {
-                                let reason = "no session could be opened in time; check the nodes with `status`".into();
-            let outcome = ClientOutcome::NotApplied { reason };
-            let elapsed_us = self.now_us() - timer.at_us;
-                                return Err(Answer::Client { outcome, node: None, elapsed_us });
-                            }
-                        };
+                biased;
+                opening = sessions.opening.lock() => opening,
+                () = timer.deadline.sleep_past_grace(&*self.shared.clock) => {
+                    let reason = timed_out("no session could be opened in time; check the nodes with `status`");
+                    let outcome = ClientOutcome::NotApplied { reason };
+                    return Err(Answer::Client { outcome, node: None, elapsed_us: self.now_us() - timer.at_us });
+                }
+            };
             if !matches!(sessions.assign(self.now_us()), Assignment::NotOpen) {
                 continue;
             }
@@ -351,7 +350,7 @@ impl Clients {
                     elapsed_us,
                 } => {
                     let reason =
-                        "no majority confirmed the client's new session in time, so the write was not sent".into();
+                        timed_out("no majority confirmed the client's new session in time, so the write was not sent");
                     return Err(Answer::Client { outcome: ClientOutcome::NotApplied { reason }, node, elapsed_us });
                 }
                 answer => return Err(answer),
@@ -403,7 +402,8 @@ impl Clients {
                     }
                 }
             } else if let Some(gone) = self.unavailable_reason(via) {
-                state.last_error = gone.into();
+                let code = if via.is_some() { RefusalCode::Unreachable } else { RefusalCode::NoLeader };
+state.last_error = FailureReason::Coded(code, gone.into());
                 return answer(state.give_up(), via);
             } else if let Some(node) = via {
                 state.last_error = format!("{node} is not responding; run `status` for details").into();
@@ -490,6 +490,10 @@ impl Clients {
             latency: stats.latency.latency(),
         }
     }
+}
+
+fn timed_out(reason: impl Into<FailureReason>) -> FailureReason {
+    reason.into().or_code(RefusalCode::TimedOut)
 }
 
 /// Tracks an in-flight write, and records an unknown outcome if it is dropped early.
@@ -594,17 +598,18 @@ impl RequestState {
                 ControlRequest::Translate(_) => Some(RefusalCode::Invalid),
                 _ => None,
             },
-            last_error: "no leader was found in time; check the nodes with `status`".into(),
+            last_error: FailureReason::Coded(RefusalCode::NoLeader, "no leader was found in time; check the nodes with `status`".into()),
             maybe_acted: None,
         }
     }
 
     /// Returns the outcome of a request that will not be retried any more.
     fn give_up(self) -> ClientOutcome {
-        match self {
-            Self { maybe_acted: Some(reason), .. } => ClientOutcome::Unknown { reason },
-            Self { is_read: true, last_error: reason, .. } => ClientOutcome::ReadFailed { reason },
-            Self { last_error: reason, .. } => ClientOutcome::NotApplied { reason },
+        let code = self.last_error.code().unwrap_or(RefusalCode::TimedOut);
+        match self.maybe_acted {
+            Some(reason) => ClientOutcome::Unknown { reason: reason.or_code(code) },
+            None if self.is_read => ClientOutcome::ReadFailed { reason: self.last_error.or_code(code) },
+            None => ClientOutcome::NotApplied { reason: self.last_error.or_code(code) },
         }
     }
 
@@ -612,7 +617,7 @@ impl RequestState {
     fn outcome(&self, answered: ReplyResult) -> ClientOutcome {
         match answered {
             Ok(ControlReply::Client(outcome)) => outcome,
-            Ok(ControlReply::Refused { message: reason, .. }) => ClientOutcome::NotApplied { reason: reason.into() },
+            Ok(ControlReply::Refused { code, message }) => ClientOutcome::NotApplied { reason: FailureReason::Coded(code, message.into()) },
             // `Done` is not a valid reply to a client request, so the outcome is unknown.
             Ok(ControlReply::Done(text)) => {
                 ClientOutcome::Unknown { reason: format!("the node responded without a result: {text}").into() }
@@ -620,7 +625,7 @@ impl RequestState {
             Ok(ControlReply::Backup(_) | ControlReply::Journal(_)) => {
                 ClientOutcome::Unknown { reason: "the node sent an unexpected response".into() }
             }
-            Err(error) if error.was_sent && !self.is_read => ClientOutcome::Unknown { reason: error.message.into() },
+            Err(error) if error.was_sent && !self.is_read => ClientOutcome::Unknown { reason: timed_out(error.message) },
             // The request was a read or was never sent, so it had no effect. `ReadFailed` marks it
             // as safe to retry, even if it is a write.
             Err(error) => ClientOutcome::ReadFailed { reason: error.message.into() },

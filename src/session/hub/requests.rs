@@ -186,7 +186,9 @@ pub(super) fn group_by_message(messages: impl IntoIterator<Item = (String, Strin
 /// effect, the combined outcome is unknown.
 pub(super) fn combine_errors(refusals: &[(NodeId, Refused)]) -> Refused {
     let decisive = refusals.iter().find(|(_, refused)| refused.may_take_effect()).or_else(|| refusals.first());
-    let code = decisive.map_or(RefusalCode::Unreachable, |(_, refused)| refused.code);
+    let Some(code) = decisive.map(|(_, refused)| refused.code) else {
+        return Refused::new(RefusalCode::Unreachable, "no member is known; the node may be waiting to be added");
+    };
     Refused::new(
         code,
         group_by_message(refusals.iter().map(|(node, refused)| (node.to_string(), refused.message.clone()))),

@@ -117,7 +117,8 @@ impl Requests {
             }
             NodeInput::ChangeMembers { ticket, .. }
             | NodeInput::ReadLocal { ticket, .. }
-            | NodeInput::Freeze(ticket) => (ticket, RequestKind::Other),
+            | NodeInput::Barrier(ticket)
+| NodeInput::Freeze(ticket) => (ticket, RequestKind::Other),
             _ => return,
         };
         let requested_us = facts.clock_us;

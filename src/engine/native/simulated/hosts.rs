@@ -304,6 +304,7 @@ impl Inner {
         let unsynced = report.metrics.unsynced_us.map(Duration::from_micros);
         host.reported_at = Some(made_at);
         host.report.send_replace(Some(Arc::new(Report {
+            halt: None,
             status,
             metrics: report.metrics,
             facts: report.facts,

@@ -1,0 +1,157 @@
+//! The kinds of errors, and the kind of each error type of the lower layers.
+
+use std::error::Error;
+
+use super::{ConnectError, NodeError, OperationError, ReadError, SubmitError};
+use crate::machine::kv::{KvError, ParseError};
+use crate::model::{RefusalCode, Refused};
+use crate::raft::types::InvalidNodeId;
+use crate::raft::{ChangeRefusal, TransferError};
+use crate::storage::StorageError;
+
+/// The cause of an error. Every error type of this crate has a `kind` method that returns one.
+///
+/// A kind does not say whether a command was applied; the variant of [`SubmitError`] does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// The request did not complete in time, and no more specific cause is known.
+    #[error("timed out")]
+    TimedOut,
+    /// The cluster has no leader, because an election is in progress or no majority is connected.
+    #[error("no leader")]
+    NoLeader,
+    /// The call works only on the leader, and this node does not lead.
+    #[error("not the leader")]
+    NotLeader,
+    /// A node that the request needs cannot be reached, or the TLS handshake with it fails.
+    #[error("unreachable")]
+    Unreachable,
+    /// The cluster cannot do this yet: a queue is full, another change is in progress, or a node
+    /// must first catch up or be restarted.
+    #[error("not ready")]
+    NotReady,
+    /// The servers reject this client. Usually its token is missing, revoked or too weak.
+    #[error("access denied")]
+    AccessDenied,
+    /// The node is unknown to the cluster, or is still waiting to be added.
+    #[error("not a member")]
+    NotMember,
+    /// The node was removed from its cluster, and can never start again.
+    #[error("node removed")]
+    Removed,
+    /// The node stopped itself after a disk failure, a panic or a safety violation.
+    #[error("node halted")]
+    Halted,
+    /// The server or cluster was shut down.
+    #[error("stopped")]
+    Stopped,
+    /// An argument, a setting, or a token or certificate file is invalid.
+    #[error("invalid input")]
+    InvalidInput,
+    /// A data directory, store or backup file cannot be used.
+    #[error("storage error")]
+    Storage,
+    /// A listen address cannot be bound.
+    #[error("address unavailable")]
+    AddressUnavailable,
+    /// Any other cause. A later release may give such an error a more specific kind.
+    #[error("other error")]
+    Other,
+}
+
+impl ErrorKind {
+    pub(super) const ALL: &[Self] = &[Self::TimedOut, Self::NoLeader, Self::NotLeader, Self::Unreachable, Self::NotReady, Self::AccessDenied, Self::NotMember, Self::Removed, Self::Halted, Self::Stopped, Self::InvalidInput, Self::Storage, Self::AddressUnavailable, Self::Other];
+
+    /// Returns the kind of a boxed or wrapped error, or `None` if neither the error nor any of its
+    /// sources comes from this crate.
+    pub fn of(error: &(dyn Error + 'static)) -> Option<Self> {
+        error.downcast_ref().copied()
+            .or_else(|| error.downcast_ref().map(SubmitError::kind))
+            .or_else(|| error.downcast_ref().map(ReadError::kind))
+            .or_else(|| error.downcast_ref().map(ConnectError::kind))
+            .or_else(|| error.downcast_ref().map(OperationError::kind))
+            .or_else(|| error.downcast_ref().map(NodeError::kind))
+            .or_else(|| error.downcast_ref().map(StorageError::kind))
+            .or_else(|| error.downcast_ref().map(TransferError::kind))
+            .or_else(|| error.downcast_ref().map(ChangeRefusal::kind))
+            .or_else(|| error.downcast_ref().map(InvalidNodeId::kind))
+            .or_else(|| error.downcast_ref().map(KvError::kind))
+            .or_else(|| error.downcast_ref().map(ParseError::kind))
+            .or_else(|| Self::of(error.source()?))
+    }
+
+    /// Returns this kind as the source of an error that holds no other cause.
+    pub(super) fn as_source(self) -> Option<&'static (dyn Error + 'static)> {
+        Self::ALL.iter().find(|kind| **kind == self).map(|kind| kind as _)
+    }
+
+    pub(super) const fn from_code(code: RefusalCode) -> Self {
+        use RefusalCode as Code;
+        match code {
+            Code::TimedOut => Self::TimedOut,
+            Code::NoLeader => Self::NoLeader,
+            Code::NotLeader => Self::NotLeader,
+            Code::Unreachable | Code::NotRunning => Self::Unreachable,
+            // The client arms its session itself, so `NotArmed` lasts only until it has done so.
+            Code::Busy | Code::NotReady | Code::Changed | Code::NotArmed => Self::NotReady,
+            Code::AccessDenied | Code::ChaosDisabled => Self::AccessDenied,
+            Code::UnknownNode => Self::NotMember,
+            Code::Halted => Self::Halted,
+            Code::AlreadyRunning | Code::Unsupported | Code::OutOfBounds | Code::Invalid | Code::Rejected => Self::InvalidInput,
+            Code::NotApplied | Code::Unknown => Self::Other,
+        }
+    }
+}
+
+impl TransferError {
+    /// Returns the cause of the error.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::NotLeader { .. } => ErrorKind::NotLeader,
+            Self::LeadsAlready(_) => ErrorKind::InvalidInput,
+            other => ErrorKind::from_code(Refused::from(*other).code),
+        }
+    }
+}
+
+impl ChangeRefusal {
+    /// Returns the cause of the error.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Behind { .. } => ErrorKind::NotReady,
+            other => ErrorKind::from_code(Refused::from(other).code),
+        }
+    }
+}
+
+impl StorageError {
+    /// Returns the cause of the error. The variant has the details.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::OtherMembers { .. } => ErrorKind::InvalidInput,
+            _ => ErrorKind::Storage,
+        }
+    }
+}
+
+impl InvalidNodeId {
+    /// Returns [`ErrorKind::InvalidInput`].
+    pub fn kind(&self) -> ErrorKind {
+        ErrorKind::InvalidInput
+    }
+}
+
+impl KvError {
+    /// Returns [`ErrorKind::InvalidInput`].
+    pub fn kind(&self) -> ErrorKind {
+        ErrorKind::InvalidInput
+    }
+}
+
+impl ParseError {
+    /// Returns [`ErrorKind::InvalidInput`].
+    pub fn kind(&self) -> ErrorKind {
+        ErrorKind::InvalidInput
+    }
+}

@@ -1,0 +1,69 @@
+//! Rewrites the advice in messages of lower layers, which names flags and console commands.
+
+/// Advice for a user of the console, and its replacement for a user of the library.
+const ADVICE: &[(&str, &str)] = &[
+    ("; use `wait leader` to wait for one", ""),
+    ("; `status` shows the difference", ""),
+    (", or choose another node with --via", ""),
+    (", as 1=host:port,2=…", ""),
+    ("add it to --endpoints", "pass it to Client::connect()"),
+    ("`status`", "`raft-tui status`"),
+    ("`why`", "`raft-tui why`"),
+    ("run `member replace`", "call replace()"),
+    ("`member replace`", "replace()"),
+    ("`member ", "the console's `member "),
+    ("run the same command again", "repeat the call"),
+    ("run the command again", "repeat the call"),
+    ("this console", "this client"),
+];
+
+pub(super) fn for_library(text: &str) -> String {
+    flags_to_methods(&ADVICE.iter().fold(text.to_owned(), |text, (console, library)| text.replace(console, library)))
+}
+
+/// Replaces each command-line flag in `text` with its builder method, so that `--data-dir` becomes
+/// `data_dir()`.
+fn flags_to_methods(text: &str) -> String {
+    let mut parts = text.split("--");
+    let mut output = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        // Two hyphens within a word, such as a path, do not start a flag.
+        if output.ends_with(|c: char| !c.is_whitespace() && !"(`".contains(c)) {
+            output.push_str("--");
+            output.push_str(part);
+            continue;
+        }
+        let end = part.find(|c: char| !c.is_ascii_lowercase() && c != '-').unwrap_or(part.len());
+        let (flag, rest) = part.split_at(end);
+        let method = match flag {
+            "tls-ca" | "tls-cert" | "tls-key" => "tls".to_owned(),
+            "members" => "peers".to_owned(),
+            "enable-chaos" => "chaos".to_owned(),
+            "insecure-i-know" => "insecure".to_owned(),
+            flag => flag.replace('-', "_"),
+        };
+        let call = format!("{method}()");
+        // The three TLS flags all map to `tls()`. If they appear as a list, write `tls()` only
+        // once.
+        if output.ends_with(&format!("{call}, ")) {
+            output.truncate(output.len() - 2);
+        } else {
+            output.push_str(&call);
+        }
+        output.push_str(rest);
+    }
+    output
+}
+
+#[cfg(test)]
+mod tests {
+    use super::flags_to_methods;
+
+    #[test]
+    fn errors_name_builder_methods_instead_of_cli_flags() {
+        let flags = "give --tls-ca, --tls-cert, --tls-key and --token-file, or listen on 127.0.0.1";
+        assert_eq!(flags_to_methods(flags), "give tls() and token_file(), or listen on 127.0.0.1");
+        assert_eq!(flags_to_methods("choose another --data-dir"), "choose another data_dir()");
+        assert_eq!(flags_to_methods("/srv/raft--a is full"), "/srv/raft--a is full");
+    }
+}
