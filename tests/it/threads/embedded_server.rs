@@ -14,13 +14,13 @@ use crate::support::nodes::free_ports;
 use crate::support::shell::Shell;
 use crate::support::wait::{TIMEOUT, retry_async};
 
-type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
+pub(super) type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
-fn builder(id: u64, directory: &Path) -> ServerBuilder {
+pub(super) fn builder(id: u64, directory: &Path) -> ServerBuilder {
     Server::builder().id(id).data_dir(directory).election_timeout(Duration::from_secs(1)).client_timeout(TIMEOUT)
 }
 
-async fn start(builder: ServerBuilder) -> TestResult<(ServerHandle, JoinHandle<Result<(), NodeError>>)> {
+pub(super) async fn start(builder: ServerBuilder) -> TestResult<(ServerHandle, JoinHandle<Result<(), NodeError>>)> {
     let server = Box::pin(builder.start()).await?;
     Ok((server.handle(), tokio::spawn(server.run())))
 }

@@ -2,5 +2,6 @@
 
 mod embed;
 mod embedded_server;
+mod error_kinds;
 mod headless_machine;
 mod peer_flood;
