@@ -12,6 +12,7 @@
 //! curl           127.0.0.1:8001/locks/backup
 //! curl -X DELETE 127.0.0.1:8001/locks/backup/worker-a
 //! raft-tui attach 127.0.0.1:7101
+//! curl -X DELETE 127.0.0.1:8001/members/2
 //! ```
 //!
 //! `init` creates the cluster and exits. Run it once, by hand: if the service did this itself, a
@@ -29,8 +30,8 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
-use raft_tui::machine::{ApplyContext, Bytes, Frozen, StateMachine};
-use raft_tui::{Server, ServerHandle, ServerStatus};
+use raft_tui::machine::{ApplyContext, Bytes, Frozen, StateDigest, StateMachine};
+use raft_tui::{ErrorKind, Server, ServerHandle, ServerStatus, SubmitError};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 
@@ -44,76 +45,132 @@ struct Lock {
     expires: Duration,
 }
 
+impl Lock {
+    fn digest_input(&self) -> String {
+        format!("{} {} {}", self.owner, self.fencing_token, self.expires.as_micros())
+    }
+}
+
 /// The replicated state. Commands are text, so that the console can show and submit them.
 #[derive(Default)]
-struct Locks(BTreeMap<String, Lock>);
+struct Locks {
+    held: BTreeMap<String, Lock>,
+    digest: StateDigest,
+}
 
 impl StateMachine for Locks {
     /// An empty reply means that the command was rejected.
     fn apply(&mut self, command: &[u8], context: ApplyContext) -> Bytes {
-        let is_free_for = |name: &str, owner: &str| self.0.get(name).is_none_or(|lock| lock.owner == owner);
+        let is_free_for = |name: &str, owner: &str| self.held.get(name).is_none_or(|lock| lock.owner == owner);
         match String::from_utf8_lossy(command).split(' ').collect::<Vec<_>>()[..] {
             ["acquire", name, owner, seconds] if is_free_for(name, owner) => {
                 let Ok(seconds) = seconds.parse() else { return Bytes::new() };
                 // The time comes from the log, because every node must compute the same state.
                 let expires = context.time.saturating_add(Duration::from_secs(seconds));
-                self.0.insert(name.into(), Lock { owner: owner.into(), fencing_token: context.index, expires });
+                let lock = Lock { owner: owner.into(), fencing_token: context.index, expires };
+                self.digest.insert(name, lock.digest_input());
+                if let Some(renewed) = self.held.insert(name.into(), lock) {
+                    self.digest.remove(name, renewed.digest_input());
+                }
                 self.query(name.as_bytes())
             }
             ["release", name, owner] if is_free_for(name, owner) => {
-                self.0.remove(name);
+                if let Some(lock) = self.held.remove(name) {
+                    self.digest.remove(name, lock.digest_input());
+                }
                 "released".into()
             }
             ["expire"] => {
-                let expired = self.0.extract_if(.., |_, lock| lock.expires <= context.time);
-                expired.map(|(name, _)| name).collect::<Vec<_>>().join(" ").into()
+                let mut expired = Vec::new();
+                for (name, lock) in self.held.extract_if(.., |_, lock| lock.expires <= context.time) {
+                    self.digest.remove(&name, lock.digest_input());
+                    expired.push(name);
+                }
+                expired.join(" ").into()
             }
             _ => Bytes::new(),
         }
     }
 
+    /// Returns the holder of a lock, or the number of locks if the name is empty.
     fn query(&self, name: &[u8]) -> Bytes {
-        let lock = self.0.get(&*String::from_utf8_lossy(name));
+        if name.is_empty() {
+            return self.held.len().to_string().into();
+        }
+        let lock = self.held.get(&*String::from_utf8_lossy(name));
         lock.map(|lock| format!("{} {}", lock.owner, lock.fencing_token).into()).unwrap_or_default()
     }
 
     fn snapshot(&self) -> Frozen {
-        let locks = self.0.clone();
+        let locks = self.held.clone();
         Box::new(move |file: &mut dyn Write| Ok(serde_json::to_writer(file, &locks)?))
     }
 
     fn restore(&mut self, file: &mut dyn Read) -> io::Result<()> {
-        self.0 = serde_json::from_reader(file)?;
+        self.held = serde_json::from_reader(file)?;
+        self.digest = StateDigest::default();
+        for (name, lock) in &self.held {
+            self.digest.insert(name, lock.digest_input());
+        }
         Ok(())
     }
 
     fn digest(&self) -> u128 {
-        self.0.values().map(|lock| u128::from(lock.fencing_token)).sum()
+        self.digest.value()
     }
 }
 
-/// Expires locks while this node leads. The job acts through the log, so it does no harm if a
-/// former leader runs it a moment too long.
-async fn expire_locks(node: ServerHandle) -> Result<(), Error> {
-    let client = node.client().await?;
-    while let Some(status) = node.wait_for(ServerStatus::is_leader).await {
-        println!("leading in term {}", status.term);
-        while tokio::time::timeout(Duration::from_secs(1), node.leadership_changed(&status)).await.is_err() {
-            match client.submit("expire").await {
-                Ok(applied) if applied.reply.is_empty() => {}
-                Ok(applied) => println!("expired {}", String::from_utf8_lossy(&applied.reply)),
-                Err(error) => println!("cannot expire locks: {error}"),
+/// Expires locks until this node stops leading. The job acts through the log, so it does no harm if
+/// a former leader runs it a moment too long.
+async fn expire_locks(node: &ServerHandle) -> Result<(), Error> {
+    // A new leader may not have applied the locks that its predecessor granted.
+    let status = node.barrier().await?;
+    println!("leading in term {}, locks held: {}", status.term, String::from_utf8_lossy(&node.read_local("").await?));
+    while tokio::time::timeout(Duration::from_secs(1), node.leadership_changed(&status)).await.is_err() {
+        if node.read_local("").await? != "0" {
+            let expired = node.client().await?.submit("expire").await?.reply;
+            if !expired.is_empty() {
+                println!("expired {}", String::from_utf8_lossy(&expired));
             }
         }
     }
     Ok(())
 }
 
+/// Runs the job whenever this node leads.
+async fn run_job(node: ServerHandle) -> Result<(), Error> {
+    while node.wait_for(ServerStatus::is_leader).await.is_some() {
+        let Err(error) = expire_locks(&node).await else { continue };
+        match ErrorKind::of(&*error) {
+            Some(ErrorKind::NotLeader) => {}
+            // `run_until` reports why the node stopped.
+            Some(ErrorKind::Stopped | ErrorKind::Removed | ErrorKind::Halted) => break,
+            Some(ErrorKind::AccessDenied) => return Err(error),
+            _ => {
+                println!("cannot expire locks: {error}");
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Chooses the HTTP status for a failed request. After a 504, the request may still take effect.
+fn http_status(error: &Error) -> u16 {
+    match ErrorKind::of(&**error) {
+        _ if matches!(error.downcast_ref(), Some(SubmitError::Unknown(_))) => 504,
+        Some(ErrorKind::TimedOut) => 504,
+        Some(ErrorKind::InvalidInput) | None => 400,
+        Some(ErrorKind::NotMember | ErrorKind::Removed) => 421,
+        Some(_) => 503,
+    }
+}
+
 /// Handles a request on any node, and returns the HTTP status and body.
 async fn route(node: &ServerHandle, method: &str, path: &str) -> Result<(u16, Bytes), Error> {
     let client = node.client().await?;
     let or_else = |status, reply: Bytes| (if reply.is_empty() { status } else { 200 }, reply);
-    Ok(match (method, &path.split('/').skip(1).collect::<Vec<_>>()[..]) {
+    Ok(match (method, &path.split('/').filter(|part| !part.is_empty()).collect::<Vec<_>>()[..]) {
         ("GET", ["locks", name]) => or_else(404, client.read((*name).to_owned()).await?),
         ("PUT", ["locks", name, owner, seconds]) if seconds.parse::<u32>().is_ok() => {
             or_else(409, client.submit(format!("acquire {name} {owner} {seconds}")).await?.reply)
@@ -126,6 +183,10 @@ async fn route(node: &ServerHandle, method: &str, path: &str) -> Result<(u16, By
             client.admin().add_voter(id.parse()?, *address).await?;
             (200, "added".into())
         }
+        ("DELETE", ["members", id]) => {
+            client.admin().remove(id.parse()?).await?;
+            (200, "removed".into())
+        }
         _ => (400, "unknown request".into()),
     })
 }
@@ -137,7 +198,7 @@ async fn serve_http(listener: TcpListener, node: ServerHandle) -> io::Result<()>
             let node = node.clone();
             async move {
                 let result = route(&node, request.method().as_str(), request.uri().path()).await;
-                let (status, body) = result.unwrap_or_else(|error| (503, error.to_string().into()));
+                let (status, body) = result.unwrap_or_else(|error| (http_status(&error), error.to_string().into()));
                 Response::builder().status(status).body(Full::new(body))
             }
         });
@@ -164,8 +225,15 @@ async fn main() -> Result<(), Error> {
     let server = builder.start().await?;
     let node = server.handle();
     tokio::select! {
-        stopped = server.run_until(async { drop(tokio::signal::ctrl_c().await) }) => Ok(stopped?),
-        Err(error) = expire_locks(node.clone()) => Err(error),
+        stopped = server.run_until(async { drop(tokio::signal::ctrl_c().await) }) => match stopped {
+            // Exit successfully, so that a supervisor does not restart a removed node.
+            Err(error) if error.kind() == ErrorKind::Removed => {
+                println!("{error}");
+                Ok(())
+            }
+            stopped => Ok(stopped?),
+        },
+        Err(error) = run_job(node.clone()) => Err(error),
         Err(error) = serve_http(listener, node) => Err(error.into()),
     }
 }

@@ -113,7 +113,7 @@ pub mod tui;
 pub mod cli;
 
 pub use embed::{
-    Applied, Client, ClientBuilder, Cluster, ClusterAdmin, ClusterBuilder, ConnectError, ErrorKind, NodeError, Notification,
-    NotificationKind, Notifications, OperationError, ReadError, Server, ServerBuilder, ServerHandle, ServerStatus,
-    SubmitError,
+    Applied, Client, ClientBuilder, Cluster, ClusterAdmin, ClusterBuilder, ConnectError, ErrorKind, NodeError,
+    Notification, NotificationKind, Notifications, OperationError, ReadError, Server, ServerBuilder, ServerHandle,
+    ServerStatus, SubmitError,
 };

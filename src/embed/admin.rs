@@ -30,7 +30,8 @@ pub struct ClusterAdmin {
 
 fn validate_address(peer_address: impl Into<String>) -> Result<String, OperationError> {
     let address = peer_address.into();
-    address::check(&address, Purpose::Advertise).map_err(|error| refused(&Failure::new(ErrorKind::InvalidInput, error.to_string())))?;
+    address::check(&address, Purpose::Advertise)
+        .map_err(|error| refused(&Failure::new(ErrorKind::InvalidInput, error.to_string())))?;
     Ok(address)
 }
 
@@ -132,9 +133,12 @@ impl ClusterAdmin {
         let saved = backups.save(BackupSpec { file, overwrite: false, via: None, timeout: TIMEOUT, taken_at_s }).await;
         saved.map(drop).map_err(|error| {
             refused(&match error {
-BackupError::Exists => Failure::new(ErrorKind::InvalidInput, format!("{} already exists; choose another name", file.display())),
-BackupError::File(error) => Failure::new(error.kind(), error.to_string()),
-BackupError::Refused(refusal) => self.client.failure(&refusal.into()),
+                BackupError::Exists => Failure::new(
+                    ErrorKind::InvalidInput,
+                    format!("{} already exists; choose another name", file.display()),
+                ),
+                BackupError::File(error) => Failure::new(error.kind(), error.to_string()),
+                BackupError::Refused(refusal) => self.client.failure(&refusal.into()),
             })
         })
     }

@@ -12,9 +12,9 @@ use bytes::Bytes;
 use super::failure::Failure;
 use super::local::LocalNode;
 use super::{ConnectError, ErrorKind, ReadError, SubmitError};
-use crate::machine::sessions::STAMP_BYTES;
 use crate::engine::{AttachSpec, attach};
 use crate::machine::PlainText;
+use crate::machine::sessions::STAMP_BYTES;
 use crate::model::{Access, Answer, NodeView, Operation, ReadLevel, RefusalCode};
 use crate::node::ClientOutcome;
 use crate::raft::{COMMAND_BYTES_MAX, TICK_US, Ticks};
@@ -181,7 +181,9 @@ impl Client {
             Ok(Answer::Done(_)) => Ok(()),
             Ok(answer) => Err(self.failure(&answer)),
             Err(NoReply::NotSent) => Err(Failure::cluster_stopped()),
-Err(NoReply::OutcomeUnknown) => Err(self.explain(Failure::new(ErrorKind::TimedOut, "the cluster did not respond in time"))),
+            Err(NoReply::OutcomeUnknown) => {
+                Err(self.explain(Failure::new(ErrorKind::TimedOut, "the cluster did not respond in time")))
+            }
         }
     }
 }
@@ -229,7 +231,8 @@ impl ClientBuilder {
     }
 
     pub(super) async fn connect_on(self, net: Arc<dyn Net>) -> Result<Client, ConnectError> {
-        let errors: Vec<_> = self.addresses.iter().filter_map(|one| address::check(one, Purpose::Listen).err()).collect();
+        let errors: Vec<_> =
+            self.addresses.iter().filter_map(|one| address::check(one, Purpose::Listen).err()).collect();
         // One usable address is enough.
         if errors.len() == self.addresses.len() {
             let message = errors.first().map_or_else(|| "no control address was given".to_owned(), ToString::to_string);
@@ -249,7 +252,7 @@ impl ClientBuilder {
             let tokens = Tokens::read(file).map_err(ConnectError::from_file)?;
             let holder = tokens.for_access(Access::Operator).ok_or_else(|| {
                 let message = format!("no token in {} allows operator access; use another token file", file.display());
-ConnectError::new(Failure::new(ErrorKind::AccessDenied, message))
+                ConnectError::new(Failure::new(ErrorKind::AccessDenied, message))
             })?;
             spec.name.clone_from(&holder.name);
             spec.token = Some(Arc::new(holder.token.clone()));

@@ -25,16 +25,20 @@ impl SubmitError {
     /// Returns the cause of the error.
     pub fn kind(&self) -> ErrorKind {
         let (Self::NotApplied(text) | Self::Unknown(text)) = self;
-label(text).unwrap_or(ErrorKind::Other)
+        label(text).unwrap_or(ErrorKind::Other)
     }
 }
 
 impl fmt::Display for SubmitError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-Self::NotApplied(text) => write!(f, "not applied: {}", without_label(text)),
-Self::Unknown(text) => write!(f, "it is unknown whether the command was applied: {}; check with a read before you submit it again", without_label(text)),
-}
+            Self::NotApplied(text) => write!(f, "not applied: {}", without_label(text)),
+            Self::Unknown(text) => write!(
+                f,
+                "it is unknown whether the command was applied: {}; check with a read before you submit it again",
+                without_label(text)
+            ),
+        }
     }
 }
 
@@ -146,22 +150,22 @@ impl OperationError {
     /// Returns the cause of the error.
     pub fn kind(&self) -> ErrorKind {
         match self {
-Self::Refused(text) => label(text).unwrap_or(ErrorKind::Other),
-Self::TimedOut(_) => ErrorKind::TimedOut,
-Self::Halted(_) => ErrorKind::Halted,
-Self::Ended => ErrorKind::Stopped,
-}
+            Self::Refused(text) => label(text).unwrap_or(ErrorKind::Other),
+            Self::TimedOut(_) => ErrorKind::TimedOut,
+            Self::Halted(_) => ErrorKind::Halted,
+            Self::Ended => ErrorKind::Stopped,
+        }
     }
 }
 
 impl fmt::Display for OperationError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-Self::Refused(text) => f.write_str(without_label(text)),
-Self::TimedOut(text) => write!(f, "timed out: {text}"),
-Self::Halted(text) => write!(f, "a node halted: {text}; see the log (`tracing`) for details"),
-Self::Ended => f.write_str("the cluster has stopped; start another one"),
-}
+            Self::Refused(text) => f.write_str(without_label(text)),
+            Self::TimedOut(text) => write!(f, "timed out: {text}"),
+            Self::Halted(text) => write!(f, "a node halted: {text}; see the log (`tracing`) for details"),
+            Self::Ended => f.write_str("the cluster has stopped; start another one"),
+        }
     }
 }
 
@@ -192,22 +196,24 @@ impl NodeError {
     /// Returns the cause of the error.
     pub fn kind(&self) -> ErrorKind {
         match self {
-Self::Settings(_) => ErrorKind::InvalidInput,
-Self::Folder(_) => ErrorKind::Storage,
-Self::Address(text) => label(text).unwrap_or(ErrorKind::AddressUnavailable),
-Self::Halted(text) => label(text).unwrap_or(ErrorKind::Halted),
-Self::NoLeader(_) => ErrorKind::NoLeader,
-}
+            Self::Settings(_) => ErrorKind::InvalidInput,
+            Self::Folder(_) => ErrorKind::Storage,
+            Self::Address(text) => label(text).unwrap_or(ErrorKind::AddressUnavailable),
+            Self::Halted(text) => label(text).unwrap_or(ErrorKind::Halted),
+            Self::NoLeader(_) => ErrorKind::NoLeader,
+        }
     }
 }
 
 impl fmt::Display for NodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-Self::Settings(text) | Self::Folder(text) => f.write_str(text),
-Self::Address(text) | Self::Halted(text) => f.write_str(without_label(text)),
-Self::NoLeader(text) => write!(f, "no leader was elected: {text}; check that the machine is not overloaded"),
-}
+            Self::Settings(text) | Self::Folder(text) => f.write_str(text),
+            Self::Address(text) | Self::Halted(text) => f.write_str(without_label(text)),
+            Self::NoLeader(text) => {
+                write!(f, "no leader was elected: {text}; check that the machine is not overloaded")
+            }
+        }
     }
 }
 
@@ -253,12 +259,15 @@ impl From<HostError> for NodeError {
             | HostError::Tokens(_)
             | HostError::Tls(_)
             | HostError::Halted { reason: HaltReason::Settings, .. } => Self::Settings(text),
-            HostError::Peers(_) | HostError::Listen { .. } => Self::Address(Failure::new(ErrorKind::AddressUnavailable, text).labeled()),
-HostError::JoinUnreachable { .. } => Self::Address(Failure::new(ErrorKind::Unreachable, text).labeled()),
+            HostError::Peers(_) | HostError::Listen { .. } => {
+                Self::Address(Failure::new(ErrorKind::AddressUnavailable, text).labeled())
+            }
+            HostError::JoinUnreachable { .. } => Self::Address(Failure::new(ErrorKind::Unreachable, text).labeled()),
             HostError::DataDir { .. } | HostError::DataLost { .. } | HostError::Audit { .. } => Self::Folder(text),
-            HostError::Halted { reason: reason @ (HaltReason::Removed | HaltReason::Violation), message } => Self::Halted(Failure::halted(reason, &message).labeled()),
-HostError::Halted { .. } => Self::Halted(Failure::new(ErrorKind::Storage, text).labeled()),
+            HostError::Halted { reason: reason @ (HaltReason::Removed | HaltReason::Violation), message } => {
+                Self::Halted(Failure::halted(reason, &message).labeled())
+            }
+            HostError::Halted { .. } => Self::Halted(Failure::new(ErrorKind::Storage, text).labeled()),
         }
     }
 }
-

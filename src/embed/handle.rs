@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::{OnceCell, watch};
 
-use super::{Client, ClientBuilder, ClusterAdmin, ConnectError, ReadError};
 use super::local::LocalNode;
+use super::{Client, ClientBuilder, ClusterAdmin, ConnectError, ReadError};
 use crate::node::driver::{ClientRequest, Report};
 use crate::raft::{NodeId, Role};
 use crate::transport::net::Net;
@@ -86,11 +86,7 @@ impl std::fmt::Debug for ServerHandle {
 }
 
 impl ServerHandle {
-    pub(super) fn new(
-        node: LocalNode,
-        net: Arc<dyn Net>,
-        builder: ClientBuilder,
-    ) -> Self {
+    pub(super) fn new(node: LocalNode, net: Arc<dyn Net>, builder: ClientBuilder) -> Self {
         Self { node, stop: watch::Sender::new(false), net, builder, client: Arc::default() }
     }
 

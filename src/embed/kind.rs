@@ -61,12 +61,29 @@ pub enum ErrorKind {
 }
 
 impl ErrorKind {
-    pub(super) const ALL: &[Self] = &[Self::TimedOut, Self::NoLeader, Self::NotLeader, Self::Unreachable, Self::NotReady, Self::AccessDenied, Self::NotMember, Self::Removed, Self::Halted, Self::Stopped, Self::InvalidInput, Self::Storage, Self::AddressUnavailable, Self::Other];
+    pub(super) const ALL: &[Self] = &[
+        Self::TimedOut,
+        Self::NoLeader,
+        Self::NotLeader,
+        Self::Unreachable,
+        Self::NotReady,
+        Self::AccessDenied,
+        Self::NotMember,
+        Self::Removed,
+        Self::Halted,
+        Self::Stopped,
+        Self::InvalidInput,
+        Self::Storage,
+        Self::AddressUnavailable,
+        Self::Other,
+    ];
 
     /// Returns the kind of a boxed or wrapped error, or `None` if neither the error nor any of its
     /// sources comes from this crate.
     pub fn of(error: &(dyn Error + 'static)) -> Option<Self> {
-        error.downcast_ref().copied()
+        error
+            .downcast_ref()
+            .copied()
             .or_else(|| error.downcast_ref().map(SubmitError::kind))
             .or_else(|| error.downcast_ref().map(ReadError::kind))
             .or_else(|| error.downcast_ref().map(ConnectError::kind))
@@ -98,7 +115,9 @@ impl ErrorKind {
             Code::AccessDenied | Code::ChaosDisabled => Self::AccessDenied,
             Code::UnknownNode => Self::NotMember,
             Code::Halted => Self::Halted,
-            Code::AlreadyRunning | Code::Unsupported | Code::OutOfBounds | Code::Invalid | Code::Rejected => Self::InvalidInput,
+            Code::AlreadyRunning | Code::Unsupported | Code::OutOfBounds | Code::Invalid | Code::Rejected => {
+                Self::InvalidInput
+            }
             Code::NotApplied | Code::Unknown => Self::Other,
         }
     }

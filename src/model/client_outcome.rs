@@ -138,8 +138,14 @@ impl Serialize for FailureReason {
 impl<'de> Deserialize<'de> for FailureReason {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        let known =
-            [Self::Replaced, Self::NotRunning, Self::SessionsUnavailable, Self::Unconfirmed, Self::ChangeInProgress, Self::SessionFull];
+        let known = [
+            Self::Replaced,
+            Self::NotRunning,
+            Self::SessionsUnavailable,
+            Self::Unconfirmed,
+            Self::ChangeInProgress,
+            Self::SessionFull,
+        ];
         Ok(known.into_iter().find(|reason| reason.wire_text() == text).unwrap_or_else(|| text.into()))
     }
 }

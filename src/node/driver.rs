@@ -608,7 +608,8 @@ impl<A: Responder> Driver<A> {
         let facts = self.node.log_facts(&status);
         let last = status.last.index;
         let tail = if last <= self.reports_tail_until { self.node.tail(last) } else { Vec::new() };
-        let report = Report { status, metrics, facts, tail, histograms, required_version, notes, alarms, made_at, halt };
+        let report =
+            Report { status, metrics, facts, tail, histograms, required_version, notes, alarms, made_at, halt };
         self.reported_at = Some(report.made_at);
         self.has_unreported_changes = false;
         // Always store the report. While the node is idle, only heartbeats change the report, so do

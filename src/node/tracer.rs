@@ -171,7 +171,7 @@ impl Tracer {
                 | NodeInput::Read { .. }
                 | NodeInput::ReadLocal { .. }
                 | NodeInput::Barrier(_)
-| NodeInput::Freeze(_)
+                | NodeInput::Freeze(_)
                 | NodeInput::Worked(_)
                 | NodeInput::Transfer { .. }
                 | NodeInput::Versions(_)

@@ -87,8 +87,10 @@ impl WaitingClients {
                 ClientOutcome::NotApplied { reason: reason.into() }
             }
             (Outcome::Busy { uncommitted_bytes }, _) => ClientOutcome::Busy { uncommitted_bytes },
-            (Outcome::ReadReady(index), RequestState::Query(None)) => ClientOutcome::Value { index, reply: Bytes::new() },
-(Outcome::ReadReady(_), RequestState::Query(Some(query))) => {
+            (Outcome::ReadReady(index), RequestState::Query(None)) => {
+                ClientOutcome::Value { index, reply: Bytes::new() }
+            }
+            (Outcome::ReadReady(_), RequestState::Query(Some(query))) => {
                 let query = std::mem::take(query);
                 *state = RequestState::Machine;
                 return Some(query);

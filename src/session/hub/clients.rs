@@ -403,7 +403,7 @@ impl Clients {
                 }
             } else if let Some(gone) = self.unavailable_reason(via) {
                 let code = if via.is_some() { RefusalCode::Unreachable } else { RefusalCode::NoLeader };
-state.last_error = FailureReason::Coded(code, gone.into());
+                state.last_error = FailureReason::Coded(code, gone.into());
                 return answer(state.give_up(), via);
             } else if let Some(node) = via {
                 state.last_error = format!("{node} is not responding; run `status` for details").into();
@@ -598,7 +598,10 @@ impl RequestState {
                 ControlRequest::Translate(_) => Some(RefusalCode::Invalid),
                 _ => None,
             },
-            last_error: FailureReason::Coded(RefusalCode::NoLeader, "no leader was found in time; check the nodes with `status`".into()),
+            last_error: FailureReason::Coded(
+                RefusalCode::NoLeader,
+                "no leader was found in time; check the nodes with `status`".into(),
+            ),
             maybe_acted: None,
         }
     }
@@ -617,7 +620,9 @@ impl RequestState {
     fn outcome(&self, answered: ReplyResult) -> ClientOutcome {
         match answered {
             Ok(ControlReply::Client(outcome)) => outcome,
-            Ok(ControlReply::Refused { code, message }) => ClientOutcome::NotApplied { reason: FailureReason::Coded(code, message.into()) },
+            Ok(ControlReply::Refused { code, message }) => {
+                ClientOutcome::NotApplied { reason: FailureReason::Coded(code, message.into()) }
+            }
             // `Done` is not a valid reply to a client request, so the outcome is unknown.
             Ok(ControlReply::Done(text)) => {
                 ClientOutcome::Unknown { reason: format!("the node responded without a result: {text}").into() }
@@ -625,7 +630,9 @@ impl RequestState {
             Ok(ControlReply::Backup(_) | ControlReply::Journal(_)) => {
                 ClientOutcome::Unknown { reason: "the node sent an unexpected response".into() }
             }
-            Err(error) if error.was_sent && !self.is_read => ClientOutcome::Unknown { reason: timed_out(error.message) },
+            Err(error) if error.was_sent && !self.is_read => {
+                ClientOutcome::Unknown { reason: timed_out(error.message) }
+            }
             // The request was a read or was never sent, so it had no effect. `ReadFailed` marks it
             // as safe to retry, even if it is a write.
             Err(error) => ClientOutcome::ReadFailed { reason: error.message.into() },

@@ -118,7 +118,7 @@ impl Requests {
             NodeInput::ChangeMembers { ticket, .. }
             | NodeInput::ReadLocal { ticket, .. }
             | NodeInput::Barrier(ticket)
-| NodeInput::Freeze(ticket) => (ticket, RequestKind::Other),
+            | NodeInput::Freeze(ticket) => (ticket, RequestKind::Other),
             _ => return,
         };
         let requested_us = facts.clock_us;

@@ -1,4 +1,4 @@
-//! Runs `examples/lock_service.rs` as three processes.
+//! Runs `examples/lock_service.rs` as several processes.
 
 use crate::support::command::ChildGuard;
 use crate::support::http;
@@ -11,8 +11,8 @@ use crate::support::wait::until;
 fn lock_service_grows_to_three_nodes_and_survives_leader_crash() {
     let shell = Shell::new();
     let program = super::three_processes::example("lock_service");
-    let ports = free_ports(9);
-    let [http, peer, control] = [0, 3, 6].map(|first| {
+    let ports = free_ports(12);
+    let [http, peer, control] = [0, 4, 8].map(|first| {
         let ports = &ports;
         move |id: usize| format!("127.0.0.1:{}", ports[first + id - 1])
     });
@@ -31,11 +31,17 @@ fn lock_service_grows_to_three_nodes_and_survives_leader_crash() {
     shell.ok(&format!("{} init", line(1)));
     let mut nodes = vec![Some(ChildGuard(shell.command(&line(1)).spawn().expect("the process should start")))];
     let held = expect(1, "PUT", "/locks/backup/a/3600", "200");
-    for id in [2, 3] {
+    for id in [2, 3, 4] {
         nodes.push(Some(ChildGuard(shell.command(&line(id)).spawn().expect("the process should start"))));
         expect(id, "GET", "/leader", "false 200");
+        expect(id, "PUT", "/locks/backup/b/1", "421");
         expect(1, "PUT", &format!("/members/{id}/{}", peer(id)), "200");
     }
+    expect(1, "PUT", "/members/5/no-port", "400");
+    expect(1, "DELETE", "/members/4", "200");
+    let mut removed = nodes[3].take().expect("n4 should have started");
+    assert!(until("the exit of n4", || removed.0.try_wait().expect("n4 should be a child")).success());
+
     let leader = || until("a leader", || (1..=3).find(|id| request(*id, "GET", "/leader") == "true 200"));
     let killed = leader();
     nodes[killed - 1] = None;
@@ -47,7 +53,7 @@ fn lock_service_grows_to_three_nodes_and_survives_leader_crash() {
     let log = until("the job", || {
         (1..=3).map(|id| shell.read(&format!("out{id}"))).find(|log| log.contains("expired brief"))
     });
-    assert!(log.starts_with("leading in term"), "{log}");
+    assert!(log.contains("locks held: 1"), "{log}");
 
     let terminal = Terminal::start(120, 40, &["attach", &control(follower)]);
     terminal.until("a leader and a lost node", |screen| screen.contains("leads t") && screen.contains("2 of 3 up"));

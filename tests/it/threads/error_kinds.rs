@@ -176,12 +176,16 @@ async fn denied_token_differs_from_unreachable_server() -> TestResult {
     let shell = Shell::new();
     shell.ok("raft-tui token operator a --file tokens; cp -p tokens old; raft-tui token operator b --file new");
     let [control] = addresses();
-    let (node, running) = start(founder(&shell, "127.0.0.1:0").control(&control).token_file(shell.path("tokens"))).await?;
+    let (node, running) =
+        start(founder(&shell, "127.0.0.1:0").control(&control).token_file(shell.path("tokens"))).await?;
     let connect = |file| Client::builder([&control]).token_file(shell.path(file)).client_timeout(SHORT).connect();
     assert_kind(Client::connect([&control]).await, ErrorKind::AccessDenied);
     assert_kind(connect("new").await, ErrorKind::AccessDenied);
     let missing = assert_kind(connect("missing").await, ErrorKind::InvalidInput);
-    assert_eq!(missing.source().and_then(|source| source.downcast_ref()).map(io::Error::kind), Some(io::ErrorKind::NotFound));
+    assert_eq!(
+        missing.source().and_then(|source| source.downcast_ref()).map(io::Error::kind),
+        Some(io::ErrorKind::NotFound)
+    );
 
     let revoked = connect("old").await?;
     shell.ok("mv new tokens");
