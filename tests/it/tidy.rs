@@ -89,7 +89,7 @@ const CRATE_USERS: &[(&str, &[&str])] = &[
     ("hdrhistogram", &["cli/"]),
     ("lz4_flex", &["recording/"]),
     ("aho_corasick", &["logs/"]),
-    ("flate2", &["logs/", "recording/"]),
+    ("flate2", &["engine/polled/gzip.rs", "logs/", "recording/"]),
     ("memchr", &["logs/"]),
     ("imbl", &["machine/", "check/traces.rs"]),
     ("unicode_width", &["util/text.rs", "tui/"]),
