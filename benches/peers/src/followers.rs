@@ -84,14 +84,14 @@ async fn first_read(system: &System, cluster: &Cluster, id: usize) -> anyhow::Re
     let answered = async {
         loop {
             tokio::select! {
-                            _ = ticks.tick() => {
-                    let kind = system.kind;
-                    let program = system.program.clone();
-                    let layout = cluster.layout.clone();
-                                asked.spawn(async move { timeout(TRY_WITHIN, client::read_at(kind, &program, &layout, id)).await });
-                            }
-                            Some(read) = asked.join_next() => if matches!(read, Ok(Ok(Ok(())))) { return },
-                        }
+                    _ = ticks.tick() => {
+            let kind = system.kind;
+            let program = system.program.clone();
+            let layout = cluster.layout.clone();
+                        asked.spawn(async move { timeout(TRY_WITHIN, client::read_at(kind, &program, &layout, id)).await });
+                    }
+                    Some(read) = asked.join_next() => if matches!(read, Ok(Ok(Ok(())))) { return },
+                }
         }
     };
     timeout(TIMEOUT, answered).await.with_context(|| format!("n{id} answers no read"))

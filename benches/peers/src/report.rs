@@ -10,7 +10,6 @@ use serde::Serialize;
 
 use crate::calls::{self, CallCount};
 use crate::figures::{Latencies, Spread, ratios};
-use crate::goals;
 use crate::growth::{self, GrowthStep};
 use crate::idle::{self, IdleRun};
 use crate::machine::Machine;
@@ -19,7 +18,7 @@ use crate::options::Options;
 use crate::snapshots::{self, SnapshotRun};
 
 /// The version of the JSON report. Increase it when a field is renamed or removed.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 /// The names under which raft-tui is measured. Each ratio in the report divides one of their
 /// results by another system's.
 const OURS: [&str; 2] = ["raft-tui", "raft-tui load"];
@@ -58,7 +57,7 @@ impl Profile {
     }
 
     /// Whether this profile gives all systems the same load, so that their results can be compared.
-    const fn is_compared(self) -> bool {
+    pub(crate) const fn is_compared(self) -> bool {
         !matches!(self, Self::HalfOfPeak | Self::MostOfPeak | Self::Overload)
     }
 }
@@ -205,9 +204,9 @@ impl Report {
         struct WithRatios<'a> {
             #[serde(flatten)]
             report: &'a Report,
-            ratios: Vec<goals::Ratio>,
+            ratios: Vec<crate::ratios::Ratio>,
         }
-        serde_json::to_string_pretty(&WithRatios { report: self, ratios: goals::of(self) })
+        serde_json::to_string_pretty(&WithRatios { report: self, ratios: crate::ratios::of(self) })
     }
 
     /// Renders the report as Markdown.
@@ -228,7 +227,7 @@ impl Report {
         snapshots::markdown(&mut text, &self.snapshots);
         idle::markdown(&mut text, &self.idle);
         memory::markdown(&mut text, &self.in_memory);
-        goals::markdown(&mut text, &goals::of(self));
+        crate::ratios::markdown(&mut text, &crate::ratios::of(self));
         if !self.failures.is_empty() {
             text.push_str("\n## Not measured\n\n");
             text.extend(self.failures.iter().map(|failure| format!("- {failure}\n")));

@@ -88,17 +88,17 @@ fn report_lists_failures_and_settings() {
 fn json_report_has_version_and_unnested_latency_fields() {
     let text = report(vec![run("raft-tui", 1, 64, 100.0)]).json().expect("it is data");
     let json: serde_json::Value = serde_json::from_str(&text).expect("it is JSON");
-    assert_eq!(json["version"], 1);
+    assert_eq!(json["version"], 2);
     assert_eq!(json["runs"][0]["profile"], "writes");
     assert_eq!(json["runs"][0]["p99_us"], 0);
 }
 
 #[test]
-fn report_shows_ratio_to_probe_with_its_goal() {
+fn report_shows_ratio_to_probe() {
     let report = report(vec![run("raft-tui", 1, 64, 70.0), run("probe", 1, 64, 100.0)]);
     let text = report.markdown();
-    assert!(text.contains("| Writes, 64 clients : probe | 256 | **0.70** | 0.70 | 0.8, missed |"), "{text}");
-    assert!(report.json().expect("it is data").contains("\"goal\": 0.8"));
+    assert!(text.contains("| Writes, 64 clients : probe | 256 | **0.70** | 0.70 |"), "{text}");
+    assert!(report.json().expect("it is data").contains("\"median\": 0.7"));
 }
 
 #[test]
@@ -108,16 +108,16 @@ fn report_compares_lease_reads_to_plain_reads_and_overload_to_peak_rate() {
     runs.extend([of(Profile::Writes, 1, 64, 100.0), of(Profile::Overload, 1, 256, 90.0)]);
     runs.extend([of(Profile::Writes, 2, 256, 200.0), of(Profile::Overload, 2, 1_024, 140.0)]);
     let text = report(runs).markdown();
-    assert!(text.contains("linearizable reads | 256 | **2.00** | 2.00 | 1.5, met |"), "{text}");
-    assert!(text.contains("the peak | 256 | **0.80** | 0.90 0.70 | 0.9, missed |"), "{text}");
+    assert!(text.contains("linearizable reads | 256 | **2.00** | 2.00 |"), "{text}");
+    assert!(text.contains("the peak | 256 | **0.80** | 0.90 0.70 |"), "{text}");
 }
 
 #[test]
-fn throughput_goal_is_a_minimum_and_cpu_goal_is_a_maximum() {
+fn report_compares_throughput_and_cpu_time() {
     let of = |system, rate, server_cpu_us| Run { server_cpu_us, ..run(system, 1, 256, rate) };
     let text = report(vec![of("raft-tui", 500.0, 10.0), of("etcd", 100.0, 100.0)]).markdown();
-    assert!(text.contains("256 clients : etcd | 256 | **5.00** | 5.00 | 6, missed |"), "{text}");
-    assert!(text.contains("CPU : etcd | 256 | **0.10** | 0.10 | at most 0.19, met |"), "{text}");
+    assert!(text.contains("256 clients : etcd | 256 | **5.00** | 5.00 |"), "{text}");
+    assert!(text.contains("CPU : etcd | 256 | **0.10** | 0.10 |"), "{text}");
 }
 
 #[test]
@@ -126,17 +126,15 @@ fn failovers_with_equal_and_default_timers_are_reported_separately() {
         [("raft-tui", false, 400.0), ("etcd", false, 1_000.0), ("raft-tui", true, 220.0), ("etcd", true, 200.0)];
     let kills = kills.map(|(system, equal_timers, ms)| Failover { system: system.into(), equal_timers, number: 1, ms });
     let text = Report { failovers: kills.into(), ..report(Vec::new()) }.markdown();
-    assert!(text.contains("timers as shipped : etcd | - | **0.40** | 0.40 | at most 0.5, met |"), "{text}");
-    assert!(text.contains("equal timers : etcd | - | **1.10** | 1.10 | at most 1, missed |"), "{text}");
+    assert!(text.contains("timers as shipped : etcd | - | **0.40** | 0.40 |"), "{text}");
+    assert!(text.contains("equal timers : etcd | - | **1.10** | 1.10 |"), "{text}");
 }
 
 #[test]
-fn idle_cpu_goal_applies_only_to_three_node_raft_tui() {
+fn report_shows_range_of_idle_cpu_time() {
     let idle = |system, round, cpu_percent| IdleRun { system, round, seconds: 60, cpu_percent, memory_kib: 2_048 };
     let idle = vec![idle("raft-tui", 1, 1.2), idle("etcd", 1, 0.1), idle("raft-tui", 2, 1.4), idle("etcd", 2, 0.1)];
     let three = Report { idle, ..report(Vec::new()) };
     let text = three.markdown();
     assert!(text.contains("| raft-tui | 1.30 (1.20–1.40) | 2.00 |"), "{text}");
-    assert!(text.contains(": 1 % of a core | - | **1.30** | 1.20 1.40 | at most 1, missed |"), "{text}");
-    assert!(!Report { nodes: 5, ..three }.markdown().contains("1 % of a core"));
 }

@@ -142,16 +142,8 @@ pub(crate) fn markdown(text: &mut String, all: &[SnapshotRun]) {
         "{CLIENTS} clients, against the rest of the run. Taken: while any node writes one, and {AFTERWARDS:?} more. Sent: from \
          the start of a follower that has missed all keys until it has applied them."
     );
-    let head = [
-        "keys",
-        "snapshot",
-        "writes meanwhile",
-        "p99.9 ms",
-        "in the rest",
-        "ratio (goal: at most 2)",
-        "longest gap ms (goal: at most 200)",
-        "in the rest",
-    ];
+    let head =
+        ["keys", "snapshot", "writes meanwhile", "p99.9 ms", "in the rest", "ratio", "longest gap ms", "in the rest"];
     table(text, "Writes while raft-tui takes and sends snapshots", &about, head, rows);
 }
 
