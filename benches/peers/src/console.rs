@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::recovery::TIMEOUT;
+use crate::server::{UserAndSystem, cpu_us};
 
 pub(crate) struct Console(Box<dyn Child + Send + Sync>);
 
@@ -41,6 +42,11 @@ impl Console {
         });
         timeout(TIMEOUT, shown).await.context("the console shows no leader")?.context("the console exited")?;
         Ok(console)
+    }
+
+    pub(crate) fn cpu_us(&self) -> f64 {
+        let stat = self.0.process_id().and_then(|id| std::fs::read_to_string(format!("/proc/{id}/stat")).ok());
+        cpu_us(&stat.unwrap_or_default(), UserAndSystem::Own)
     }
 
     /// Fails if the console has exited unexpectedly.

@@ -5,6 +5,7 @@ mod calls;
 mod client;
 mod cluster;
 mod console;
+mod console_cost;
 mod figures;
 mod followers;
 mod growth;

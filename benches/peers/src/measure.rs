@@ -12,6 +12,7 @@ use crate::calls;
 use crate::client::KEYS;
 use crate::cluster::{Cluster, System};
 use crate::console::Console;
+use crate::console_cost;
 use crate::figures::Latencies;
 use crate::growth;
 use crate::idle;
@@ -109,6 +110,13 @@ impl Bench<'_> {
                 let run = idle::measure(system, self.options, seconds, round).await;
                 let what = format!("{}, idle, round {round}", system.name());
                 keep(report, &what, run, |report, run| report.idle.push(run));
+            }
+            if let Some(rate) = self.options.console_cost.filter(|_| system.kind == Kind::RaftTui) {
+                for clients in self.options.clients.iter().copied() {
+                    let cost = console_cost::measure(system, self.options, clients, rate, round).await;
+                    let what = format!("{}, console, {clients} clients, round {round}", system.name());
+                    keep(report, &what, cost, |report, cost| report.console_costs.push(cost));
+                }
             }
             if let Some(writes) = self.options.growth {
                 let steps = growth::measure(system, self.options, writes, round).await;

@@ -82,6 +82,10 @@ pub(crate) struct Options {
     #[arg(long)]
     pub(crate) watched: bool,
 
+    /// Also measure the CPU time that a console adds at this many writes per second [default: 10000]
+    #[arg(long, value_name = "RATE", num_args = 0..=1, default_missing_value = "10000", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    pub(crate) console_cost: Option<u64>,
+
     /// Also read, linearizably; from raft-tui also by lease
     #[arg(long)]
     pub(crate) reads: bool,

@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 
 use crate::calls::{self, CallCount};
+use crate::console_cost::{self, ConsoleCost};
 use crate::figures::{Latencies, Spread, ratios};
 use crate::growth::{self, GrowthStep};
 use crate::idle::{self, IdleRun};
@@ -157,6 +158,7 @@ pub(crate) struct Report {
     pub(crate) growth: Vec<GrowthStep>,
     pub(crate) snapshots: Vec<SnapshotRun>,
     pub(crate) idle: Vec<IdleRun>,
+    pub(crate) console_costs: Vec<ConsoleCost>,
     pub(crate) in_memory: Vec<MemoryRun>,
     /// The error messages of the measurements that failed.
     pub(crate) failures: Vec<String>,
@@ -182,6 +184,7 @@ impl Report {
             growth: Vec::new(),
             snapshots: Vec::new(),
             idle: Vec::new(),
+            console_costs: Vec::new(),
             in_memory: Vec::new(),
             failures: Vec::new(),
         }
@@ -226,6 +229,7 @@ impl Report {
         growth::markdown(&mut text, &self.growth);
         snapshots::markdown(&mut text, &self.snapshots);
         idle::markdown(&mut text, &self.idle);
+        console_cost::markdown(&mut text, &self.console_costs);
         memory::markdown(&mut text, &self.in_memory);
         crate::ratios::markdown(&mut text, &crate::ratios::of(self));
         if !self.failures.is_empty() {
