@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds raft-tui and the bench, gets etcd and NATS if they are missing, and compares all three.
+# Builds the package of raft-tui and the bench, gets etcd and NATS if they are missing, and compares all three.
 #
 # Usage: benches/peers/run.sh [OPTIONS]    the options are those of `peers`; see --help
 set -euo pipefail
@@ -9,10 +9,10 @@ root=$(cd "$here/../.." && pwd)
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$root/target}
 systems=$CARGO_TARGET_DIR/systems
 
-cargo build --profile dist --locked --manifest-path "$root/Cargo.toml"
+"$root/packaging/release.sh" >&2
 cargo build --release --locked --manifest-path "$here/Cargo.toml"
 if [ ! -x "$systems/usr/bin/etcd" ] || [ ! -x "$systems/usr/sbin/nats-server" ]; then
   "$here/fetch.sh" "$systems" >/dev/null
 fi
-exec "$CARGO_TARGET_DIR/release/peers" --raft-tui "$CARGO_TARGET_DIR/dist/raft-tui" \
+exec "$CARGO_TARGET_DIR/release/peers" --raft-tui "$CARGO_TARGET_DIR/$(uname -m)-unknown-linux-musl/dist/raft-tui" \
   --against "etcd=$systems/usr/bin/etcd,nats=$systems/usr/sbin/nats-server" "$@"
