@@ -201,10 +201,11 @@ pub(crate) fn escape_prefix(bytes: &[u8], escapes: Escapes, cells: usize) -> (St
     // length, input length)`.
     let mut cuts = Vec::new();
     let bounded = cells != usize::MAX;
-    // The loop sums character widths, which overestimates the width of some graphemes. So scan well
-    // past `cells`, and trim the result afterwards.
+    // The loop sums character widths, which overestimates the width of some non-ASCII graphemes. So
+    // scan well past `cells` unless ASCII alone fills them, and trim the result afterwards.
     let scan_limit = cells.saturating_mul(4).saturating_add(16);
     let mut seen = 0_usize;
+    let mut ascii = 0;
     let mut used = 0;
     let mut combining = COMBINING_MAX;
     'input: for chunk in bytes.utf8_chunks() {
@@ -218,17 +219,19 @@ pub(crate) fn escape_prefix(bytes: &[u8], escapes: Escapes, cells: usize) -> (St
                 combining = if zero_width { combining + 1 } else { 0 };
                 out.push(c);
                 seen += c.width().unwrap_or(0).max(1);
+                ascii += usize::from(c.is_ascii());
             } else {
                 // A combining character that comes next would attach to this escape sequence.
                 // Setting the count to its maximum makes that character get escaped too.
                 combining = COMBINING_MAX;
                 push_escape(&mut out, c, escapes);
                 seen += out.len() - before;
+                ascii += out.len() - before;
             }
             used += c.len_utf8();
             if bounded {
                 cuts.push((out.len(), used));
-                if seen > scan_limit {
+                if seen > scan_limit || ascii > cells {
                     break 'input;
                 }
             }
@@ -237,10 +240,11 @@ pub(crate) fn escape_prefix(bytes: &[u8], escapes: Escapes, cells: usize) -> (St
             combining = COMBINING_MAX;
             push_byte(&mut out, *byte);
             seen += 4;
+            ascii += 4;
             used += 1;
             if bounded {
                 cuts.push((out.len(), used));
-                if seen > scan_limit {
+                if seen > scan_limit || ascii > cells {
                     break 'input;
                 }
             }
@@ -279,9 +283,11 @@ pub(crate) fn utc(since: Duration) -> String {
 
 /// Returns the byte length of the longest prefix of whole graphemes that fits in `cells` cells.
 fn graphemes_within(text: &str, cells: usize) -> usize {
-    let mut taken = 0_usize;
-    let mut end = 0;
-    for grapheme in text.graphemes(true) {
+    // Fast path: a printable ASCII character is a grapheme of one cell if another one follows it.
+    let ascii = text.bytes().take(cells.saturating_add(1)).take_while(|byte| matches!(byte, b' '..=b'~')).count();
+    let mut end = ascii.saturating_sub(1);
+    let mut taken = end;
+    for grapheme in text.split_at(end).1.graphemes(true) {
         taken = taken.saturating_add(width(grapheme));
         if taken > cells {
             break;
