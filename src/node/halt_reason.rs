@@ -67,6 +67,15 @@ impl HaltReason {
     }
 }
 
+/// Returns the message for a store that cannot be opened, with the flag that corrects the error.
+pub(super) fn open_failure_message(error: &StorageError) -> String {
+    match error {
+        StorageError::Locked { .. } => format!("{error} with --data-dir"),
+        StorageError::OtherMembers { .. } => format!("{error} with --peers"),
+        _ => error.to_string(),
+    }
+}
+
 /// Returns the halt message of a node that was removed by the entry at index `index`.
 pub(super) fn removal_message(node: NodeId, index: Index) -> String {
     format!(

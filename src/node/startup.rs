@@ -75,7 +75,10 @@ impl Opened {
 }
 
 fn halted_by(error: &StorageError) -> Ended {
-    Ended::Halted { message: error.to_string(), reason: HaltReason::from_storage_error(error) }
+    Ended::Halted {
+        message: super::halt_reason::open_failure_message(error),
+        reason: HaltReason::from_storage_error(error),
+    }
 }
 
 /// Creates a state machine and restores a snapshot into it. The work runs on one of tokio's

@@ -280,7 +280,7 @@ pub enum StorageError {
     /// The stored membership differs from the configured one, which could allow two leaders.
     #[error(
         "{path} belongs to a cluster of {found}, but the node was started with {wanted}: pass the \
-         cluster's initial or current members as its peers"
+         cluster's initial or current members"
     )]
     OtherMembers {
         /// The file that records the membership.
