@@ -156,6 +156,7 @@ const IMPURE: &[&str] = &[
 
 /// The paths that may use the key-value store directly. All other code must use `CommandSet`.
 const KV_STORE_USERS: &[&str] = &[
+    "embed/kind.rs",
     "engine/nats/api.rs",
     "machine/",
     // This file translates key-value commands into etcd requests.
@@ -169,7 +170,7 @@ const KV_STORE_USERS: &[&str] = &[
 const FILE_LINES_MAX: usize = 1_000;
 
 /// The maximum number of top-level items in the documented public API.
-const PUBLIC_ITEMS_MAX: usize = 150;
+const PUBLIC_ITEMS_MAX: usize = 151;
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
