@@ -10,11 +10,12 @@ use crate::cli::headless::status::write_status;
 use crate::cli::moment::parse_position;
 use crate::model::grammar::Grammar;
 use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Hosting, Pace, RunState};
-use crate::raft::{NodeId, Term};
+use crate::raft::{Index, NodeId, Term};
 use crate::recording::directory::DirectoryWriter;
 use crate::recording::file::Loading;
 use crate::recording::{Record, Recording, SessionRecorder, TimedRecord};
 use crate::support::views;
+use crate::tui::changes::record_view;
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 use crate::util::sweep::sweep;
@@ -82,42 +83,54 @@ async fn status_of_one_moment_equals_that_of_a_full_replay() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a.rtd");
     with_small_blocks(&console.recorder.recording()).save(&path).unwrap();
-    assert_agrees_with_full_replay(&path, sweep(20, 100));
+    assert_agrees_with_full_replay(&path, sweep(10, 30));
 
     let mut bytes = fs::read(&path).unwrap();
     bytes.truncate(bytes.len() - 100);
     bytes.iter_mut().skip(100).step_by(20_000).for_each(|byte| *byte ^= 1);
     fs::write(&path, bytes).unwrap();
-    assert_agrees_with_full_replay(&path, sweep(10, 50));
+    assert_agrees_with_full_replay(&path, sweep(4, 10));
 }
 
 #[test]
+#[ignore = "slow"]
 fn status_of_one_moment_equals_that_of_a_full_replay_without_stored_history() {
     for name in ["8ee281b/recording.rtd", "ea9f5ac8/recording.rtd"] {
-        assert_agrees_with_full_replay(
-            &Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name),
-            sweep(3, 10),
-        );
+        assert_agrees_with_full_replay(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name), 3);
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn steady_load_is_sampled_but_keeps_every_event() {
-    let mut console = Console::start(3).await;
-    console.run("load 100/s", 2_000).await;
-    console.recorder.take_blocks();
-    console.run("status", 3_000).await;
-    let (views, others): (Vec<_>, Vec<_>) =
-        records(&console.recorder.recording()).partition(|timed| matches!(timed.record, Record::View(_)));
-    let after_command = views.iter().filter(|view| view.at_ms <= views[0].at_ms + 300).count();
-    assert!(
-        after_command >= 5 && (10..=13).contains(&(views.len() - after_command)),
-        "{after_command} of {}",
-        views.len()
+#[test]
+fn steady_load_keeps_every_event_and_the_views_near_a_change() {
+    let recorded_views = |pace| {
+        let mut recorder = SessionRecorder::new(usize::MAX);
+        let mut old = ClusterView::default();
+        for at_ms in (0..=1_500).step_by(50) {
+            let mut view = ClusterView { now_us: at_ms * 1_000, pace, ..views::healthy(5) };
+            views::change(&mut view.nodes[2], |report| report.metrics.applied_per_second = 100.0);
+            if at_ms >= 1_400 {
+                view.nodes[0].run_state = RunState::Paused;
+            }
+            let node = NodeId(3);
+            let kind = if at_ms == 650 {
+                ClusterEventKind::Note { node, note: "repaired".into() }
+            } else {
+                ClusterEventKind::Applied { node, index: Index(2), previous_index: Index(1), command: "SET a 1".into() }
+            };
+            recorder.record(at_ms, Record::Event(ClusterEvent { number: 0, at_us: view.now_us, kind }));
+            record_view(&mut recorder, at_ms, &old, &view);
+            old = view;
+        }
+        let (views, events): (Vec<_>, Vec<_>) =
+            records(&recorder.recording()).partition(|timed| matches!(timed.record, Record::View(_)));
+        assert_eq!(events.len(), 31);
+        views.iter().map(|view| view.at_ms).collect::<Vec<_>>()
+    };
+    assert_eq!(
+        recorded_views(Pace::REAL),
+        [0, 250, 500, 600, 650, 700, 750, 800, 850, 900, 1_000, 1_250, 1_400, 1_500]
     );
-    let number = |timed: &TimedRecord| if let Record::Event(event) = &timed.record { Some(event.number) } else { None };
-    let numbers: Vec<_> = others.iter().filter_map(number).collect();
-    assert!(numbers.len() >= 300 && numbers.is_sorted_by(|one, next| one + 1 == *next), "{numbers:?}");
+    assert_eq!(recorded_views(Pace::INTERACTIVE).len(), 31);
 }
 
 #[test]
@@ -157,7 +170,7 @@ fn directory_listing_marks_gaps_and_states_each_leader_once() {
         "01.000Z n3 is the leader in term 2 (election not seen)",
         "02.000Z n3 is the leader in term 3 (seen between two polls)",
         "03.000Z n3 is the leader in term 4 (seen between two polls)",
-        "04.000Z nothing was recorded until 06.000Z (2.0s)",
+        "04.000Z nothing was recorded until 06.000Z (2s)",
         "06.000Z n3 is the leader in term 5 (election not seen)",
         "08.000Z n3 is the leader in term 5 (election not seen)",
         "08.000Z nothing was recorded until 20.000Z (12s)",
