@@ -154,10 +154,9 @@ impl Recording {
     pub(crate) fn open_with(path: &Path, loading: Loading) -> Result<LoadedRecording, RecordingError> {
         let io = RecordingError::io(path);
         let file = Arc::new(input::open(path).map_err(io)?);
-        let format = read_header(path, &mut &*file)?;
         let metadata = file.metadata().map_err(io)?;
+        let format = read_header(path, &mut &*file, metadata.len())?;
         let loaded = if metadata.is_file() {
-            input::RECORDING.check(metadata.len()).map_err(io)?;
             let kept_in = (loading == Loading::OnDemand && format > 1).then_some(&file);
             read_blocks(BufReader::new(&*file), metadata.len(), format, kept_in)
         } else {
@@ -169,7 +168,8 @@ impl Recording {
 
     /// Parses a recording from `bytes`. `path` is used only in error messages.
     pub fn read(path: &Path, mut bytes: &[u8]) -> Result<LoadedRecording, RecordingError> {
-        let format = read_header(path, &mut bytes)?;
+        let size = bytes.len() as u64;
+        let format = read_header(path, &mut bytes, size)?;
         read_blocks(Cursor::new(bytes), bytes.len() as u64, format, None)
             .map_err(RecordingError::io(path))?
             .unless_empty(path)
@@ -186,7 +186,7 @@ impl LoadedRecording {
 }
 
 /// Reads the header of a file, and returns its format.
-fn read_header(path: &Path, input: &mut impl Read) -> Result<u16, RecordingError> {
+fn read_header(path: &Path, input: &mut impl Read, file_bytes: u64) -> Result<u16, RecordingError> {
     let not_recording = || RecordingError::NotARecording { path: path.to_owned() };
     let mut take = |length: usize| {
         let mut bytes = Vec::new();
@@ -196,6 +196,7 @@ fn read_header(path: &Path, input: &mut impl Read) -> Result<u16, RecordingError
     if take(MAGIC.len())? != MAGIC {
         return Err(not_recording());
     }
+    input::RECORDING.check(file_bytes).map_err(RecordingError::io(path))?;
     let fields = take(3)?;
     let found = u16::from_le_bytes([fields[0], fields[1]]);
     let program = sanitize_str(&String::from_utf8_lossy(&take(fields[2].into())?));
