@@ -14,8 +14,10 @@ use crate::util::sync::lock;
 /// How long the result of an attempt is used. A lost member is dialed more often than this.
 const VALID_FOR: Duration = Duration::from_secs(3);
 
+type TimedResult = (Instant, Result<(), DialError>);
+
 #[derive(Default)]
-pub(super) struct Attempts(Mutex<BTreeMap<String, (Instant, Result<(), DialError>)>>);
+pub(super) struct Attempts(Mutex<BTreeMap<String, TimedResult>>);
 
 /// Records its result when it is dropped. An attempt that its caller abandons has found no error.
 struct Attempt<'a> {

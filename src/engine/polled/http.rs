@@ -296,7 +296,7 @@ impl Channel {
         );
         // After any failure the connection is dropped, because it may be in the middle of a reply.
         let mut open = self.take_connection(deadline, time_limit, &silent).await?;
-        let mut has_replied = open.has_answered;
+        let mut has_replied = false;
         let exchange = async {
             let (head, body) = open.sender.send(request).await?.into_parts();
             has_replied = true;

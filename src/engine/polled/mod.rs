@@ -182,9 +182,9 @@ impl Member {
                 was_down |= outage.is_some();
                 let due = match outage {
                     _ if is_lasting => began + PERSISTENT_ERROR_DELAY,
-                    Some(outage) => began + outage.interval(index),
+                    Some(outage) if outage.source != index || !outage.is_unconfirmed => began + outage.interval(index),
                     None if was_down => break,
-                    None => self.due(&*source, began, &alerts.borrow_and_update()),
+                    Some(_) | None => self.due(&*source, began, &alerts.borrow_and_update()),
                 };
                 tokio::select! {
                     () = sleep_until(due) => break,

@@ -28,6 +28,9 @@ pub(super) struct Outage {
     /// The index of the source that keeps trying.
     pub(super) source: usize,
     pub(super) error: SourceError,
+    /// Whether a working connection has just broken. The next attempt is then not delayed, because
+    /// it shows whether the port is closed.
+    pub(super) is_unconfirmed: bool,
     pub(super) attempt_took: Duration,
     pub(super) redial_interval: Duration,
 }

@@ -206,7 +206,7 @@ pub struct SourceError {
     /// Whether an immediate retry would fail in the same way.
     #[serde(rename = "is_lasting")]
     pub is_persistent: bool,
-    /// Whether no connection could be opened, or a new one was closed without a reply.
+    /// Whether no connection could be opened, or it was closed without a reply.
     #[serde(skip)]
     pub is_unreachable: bool,
 }

@@ -515,9 +515,12 @@ impl MemberTracker {
         let Contact::Lost(_) = self.contact() else { return None };
         let positions = self.slots.iter().enumerate().filter(|(_, slot)| slot.spec.role == SourceRole::Position);
         let (source, slot) = positions.max_by_key(|(_, slot)| slot.has_succeeded)?;
+        let error = slot.error().filter(|error| error.is_unreachable && !error.is_persistent)?.clone();
+        let is_first_failure = slot.has_succeeded && slot.failing_us == Some(slot.began_us);
         let outage = Outage {
             source,
-            error: slot.error().filter(|error| error.is_unreachable && !error.is_persistent)?.clone(),
+            is_unconfirmed: is_first_failure && error.failure == ConnectFailure::Other,
+            error,
             attempt_took: Duration::from_micros(slot.ended_us.saturating_sub(slot.began_us)),
             redial_interval: self.spec.redial_interval?,
         };
@@ -587,6 +590,18 @@ mod tests {
     fn reconnected(id: &str) -> SourceReading {
         let position = Some(RaftPosition::with_role(Role::Leader));
         SourceReading { member: Some(id.into()), position, is_new_connection: true, ..SourceReading::default() }
+    }
+
+    #[test]
+    fn broken_connection_is_an_unconfirmed_outage_until_the_next_attempt_fails() {
+        let directory = &mut Directory::default();
+        let mut track = leader("one", directory);
+        for (now_us, is_unconfirmed) in [(3, true), (4, false)] {
+            track.end(0, now_us, Err(SourceError::new(ConnectFailure::Other, "reset").unreachable()), directory);
+            assert_eq!(track.outage(now_us).unwrap().is_unconfirmed, is_unconfirmed);
+        }
+        track.end(0, 5, Ok(reconnected("one")), directory);
+        assert_eq!(track.outage(5), None);
     }
 
     #[test]
