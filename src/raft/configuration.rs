@@ -502,7 +502,13 @@ const VERSIONED_BYTES: [u8; 2] = [1, 0];
 impl Serialize for Configuration {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if self.is_first() {
-            return self.0.voters.serialize(serializer);
+            // The decoder expects a tuple. In bincode, the tuple adds no bytes.
+            let voters = &self.0.voters;
+            return if serializer.is_human_readable() {
+                voters.serialize(serializer)
+            } else {
+                (voters,).serialize(serializer)
+            };
         }
         if self.0.log_version == 0 {
             let mut both = serializer.serialize_tuple(2)?;
@@ -520,11 +526,23 @@ impl Serialize for Configuration {
 
 impl<'de> Deserialize<'de> for Configuration {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_tuple(3, ConfigurationVisitor)
+        let is_text = deserializer.is_human_readable();
+        deserializer.deserialize_tuple(3, ConfigurationVisitor { is_text })
     }
 }
 
-struct ConfigurationVisitor;
+/// The first element of a configuration in a text format such as JSON. Unlike bincode, such a
+/// format distinguishes a list of voters from a tuple that starts with one.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum FirstElement {
+    Voter(NodeId),
+    List(Vec<NodeId>),
+}
+
+struct ConfigurationVisitor {
+    is_text: bool,
+}
 
 impl<'de> Visitor<'de> for ConfigurationVisitor {
     type Value = Configuration;
@@ -535,7 +553,17 @@ impl<'de> Visitor<'de> for ConfigurationVisitor {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<Configuration, A::Error> {
         let missing = || A::Error::custom("a configuration without members");
-        let first: Vec<NodeId> = parts.next_element()?.ok_or_else(missing)?;
+        let first = if self.is_text { parts.next_element()? } else { parts.next_element()?.map(FirstElement::List) };
+        let first = match first.ok_or_else(missing)? {
+            FirstElement::List(list) => list,
+            FirstElement::Voter(voter) => {
+                let mut voters = vec![voter];
+                while let Some(voter) = parts.next_element()? {
+                    voters.push(voter);
+                }
+                voters
+            }
+        };
         let is_versioned = first == VERSIONED;
         if !first.is_empty() && !is_versioned {
             return Ok(Configuration::new(first));

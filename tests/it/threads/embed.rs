@@ -1,6 +1,7 @@
 //! Tests the library's public API from the point of view of an application.
 
 use raft_tui::machine::kv::{KvCommand, KvQuery, KvReply};
+use raft_tui::raft::{Configuration, MemberChange, NodeId};
 use raft_tui::{Client, Cluster, NodeError, NotificationKind, OperationError, Server, SubmitError};
 
 use crate::support::nodes::free_ports;
@@ -115,4 +116,16 @@ async fn invalid_settings_are_refused_with_builder_method_hints() {
     assert_refused(server().peers([(1, "127.0.0.1")]).start().await.err(), "HOST:PORT");
     assert_refused(server().peers([(1, "0.0.0.0:1")]).start().await.err(), "tls() and token_file()");
     assert!(Client::connect(["127.0.0.1:1"]).await.is_err());
+}
+
+/// A custom store must serialize the configuration in each snapshot's metadata.
+#[test]
+fn configuration_round_trips_through_json() {
+    let initial = Configuration::new((1..=5).map(NodeId));
+    let grown = initial.changed(&[MemberChange::Add { node: NodeId(6), address: "n6:7001".into() }]).unwrap();
+    let joint = grown.changed(&[MemberChange::Promote(NodeId(6))]).unwrap();
+    for configuration in [Configuration::new([NodeId(1)]), initial, grown, joint] {
+        let json = serde_json::to_string(&configuration).unwrap();
+        assert_eq!(serde_json::from_str::<Configuration>(&json).unwrap(), configuration, "{json}");
+    }
 }
