@@ -331,14 +331,14 @@ impl MemberTracker {
         if let Some((bytes, _)) = reading.database {
             history.sizes.add(now_us, bytes);
         }
+        let first_us = now_us.saturating_sub(reading.behind_us.unwrap_or(0));
         if let Some(position) = reading.position.filter(|_| self.position_source() == Some(source)) {
             self.advance(source, now_us, position, reading.is_new_connection, directory);
-            self.compare_with_leader(now_us, directory);
+            self.compare_with_leader(now_us, first_us, directory);
         }
         let commit = self.history.position.as_ref().and_then(|(_, position)| position.commit);
         let applied = self.applied();
         let behind = applied.filter(|applied| commit > Some(*applied));
-        let first_us = now_us.saturating_sub(reading.behind_us.unwrap_or(0));
         let since_us = |applied| self.history.stuck.filter(|(at, _)| *at == applied).map_or(first_us, |(_, us)| us);
         self.history.stuck = behind.map(|applied| (applied, since_us(applied)));
     }
@@ -364,7 +364,8 @@ impl MemberTracker {
         BuildHasherDefault::<DefaultHasher>::new().hash_one(identity)
     }
 
-    fn compare_with_leader(&mut self, now_us: u64, directory: &mut Directory) {
+    /// Notes whether the member lags the leader. A new lag counts from `first_us`.
+    fn compare_with_leader(&mut self, now_us: u64, first_us: u64, directory: &mut Directory) {
         let before = self.history.behind.take();
         let Some((_, RaftPosition { role, commit: Some(index), .. })) = self.history.position else { return };
         let group = self.group();
@@ -375,7 +376,7 @@ impl MemberTracker {
             leader.group == group && leader.index > index && leader.read_us + STUCK_AFTER_US / 2 > now_us
         };
         if directory.leader_commit.is_some_and(is_ahead) {
-            self.history.behind = before.filter(|(former, _)| *former == index).or(Some((index, now_us)));
+            self.history.behind = before.filter(|(former, _)| *former == index).or(Some((index, first_us)));
         }
     }
 
