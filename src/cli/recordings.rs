@@ -186,7 +186,7 @@ fn view_times(blocks: &[Block]) -> impl DoubleEndedIterator<Item = (u64, u64)> {
 fn views_around(recording: &Recording, wanted_ms: u64) -> [Option<(u64, u64)>; 2] {
     let blocks = &recording.blocks;
     let has_begun = |from: &usize| view_times(&blocks[*from..]).next().is_some_and(|(unix_ms, _)| unix_ms <= wanted_ms);
-    let begun = Vec::from_iter(0..blocks.len()).partition_point(has_begun);
+    let begun = (0..blocks.len()).collect::<Vec<_>>().partition_point(has_begun);
     [
         view_times(&blocks[..begun]).rfind(|(unix_ms, _)| *unix_ms <= wanted_ms),
         view_times(&blocks[begun.saturating_sub(1)..]).find(|(unix_ms, _)| *unix_ms >= wanted_ms),

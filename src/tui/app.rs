@@ -226,7 +226,7 @@ impl App {
         match event {
             UiEvent::View(view) => changes::record_view(&mut self.recorder, at_ms, &self.state.view, view),
             UiEvent::Observed(Observation::Event(event)) => {
-                self.recorder.record(at_ms, Record::Event((**event).clone()))
+                self.recorder.record(at_ms, Record::Event((**event).clone()));
             }
             _ => {}
         }
