@@ -10,7 +10,8 @@ use raft_tui::cli::{Arguments, Exit};
 
 use super::frozen::Release;
 use super::run;
-use crate::support::nodes::{Nodes, free_ports};
+use crate::support::nodes::Nodes;
+use crate::support::ports::free_ports;
 use crate::support::wait::until;
 
 /// Adds one entry to `lines` for each accepted spelling of `command` and its arguments, including

@@ -1,6 +1,7 @@
 //! Tests clusters whose peer addresses are mistyped, outdated or all changed at once.
 
-use crate::support::nodes::{Nodes, free_ports};
+use crate::support::nodes::Nodes;
+use crate::support::ports::free_ports;
 use crate::support::wait::until;
 
 /// Runs a subcommand, and returns its exit code and everything that it printed.

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::support::ports::free_port;
 use crate::support::processes::Nodes;
 use crate::support::program::{Program, run_plain};
 use crate::support::wait::retry;
@@ -175,9 +176,7 @@ fn attach_takes_endpoints_from_context_or_environment() {
 #[test]
 fn attach_to_closed_port_fails_with_hint() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
-    let free = std::net::TcpListener::bind("127.0.0.1:0").expect("the address should be free");
-    let address = free.local_addr().expect("the socket should be bound").to_string();
-    drop(free);
+    let address = format!("127.0.0.1:{}", free_port());
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_raft-tui"));
     command.args(["attach", "--plain", &address]).stdin(std::process::Stdio::null()).current_dir(&dir);
     let output = command.output().expect("the command should run");

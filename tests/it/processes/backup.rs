@@ -17,9 +17,10 @@ use raft_tui::transport::net::Tcp;
 use serde_json::Value;
 
 use crate::support::members::{
-    Member, NodeProcess, free_port, node, read, run_subcommand, status, three_members, wait_for_alarm, write,
+    Member, NodeProcess, node, read, run_subcommand, status, three_members, wait_for_alarm, write,
 };
 use crate::support::node_dirs::tree;
+use crate::support::ports::free_port;
 use crate::support::scripted::spec;
 use crate::support::wait::{TIMEOUT, until};
 

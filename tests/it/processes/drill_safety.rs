@@ -7,7 +7,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Command, Stdio};
 
 use crate::support::command::{ChildGuard, CommandOutput, finish};
-use crate::support::nodes::{PROGRAM, free_ports, write_secret};
+use crate::support::nodes::{PROGRAM, write_secret};
+use crate::support::ports::free_ports;
 use crate::support::processes::{Nodes, pids_matching};
 use crate::support::require::{Need, require};
 use crate::support::second_machine::Ledger;

@@ -3,7 +3,8 @@
 
 use std::process::{Command, Stdio};
 
-use crate::support::nodes::{PROGRAM, free_ports};
+use crate::support::nodes::PROGRAM;
+use crate::support::ports::free_ports;
 use crate::support::require::{Need, require};
 use crate::support::wait::until;
 

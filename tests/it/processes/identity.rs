@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::support::members::{Member, copy_dir, free_port, node, run_subcommand, status, wait_for_alarm, write};
+use crate::support::members::{Member, copy_dir, node, run_subcommand, status, wait_for_alarm, write};
+use crate::support::ports::free_port;
 use crate::support::three_nodes::Cluster;
 use crate::support::wait::until;
 

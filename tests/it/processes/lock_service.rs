@@ -2,7 +2,7 @@
 
 use crate::support::command::ChildGuard;
 use crate::support::http;
-use crate::support::nodes::free_ports;
+use crate::support::ports::free_ports;
 use crate::support::shell::Shell;
 use crate::support::terminal::Terminal;
 use crate::support::wait::until;

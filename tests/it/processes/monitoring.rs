@@ -9,7 +9,8 @@ use raft_tui::transport::tls::Tls;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::support::command::{ChildGuard, finish};
-use crate::support::nodes::{Nodes, PROGRAM, free_ports};
+use crate::support::nodes::{Nodes, PROGRAM};
+use crate::support::ports::free_ports;
 use crate::support::require::{Need, require};
 use crate::support::shell::Shell;
 use crate::support::wait::{TIMEOUT, retry, retry_async};

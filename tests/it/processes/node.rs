@@ -19,6 +19,7 @@ use raft_tui::transport::net::{Net as _, Tcp};
 
 use crate::support::capture;
 use crate::support::consoles::{Console, Greeting, cut, token};
+use crate::support::ports::free_ports;
 use crate::support::wait::{retry, retry_async};
 
 /// A node process, which is killed on drop.
@@ -43,11 +44,7 @@ struct Cluster {
 
 impl Cluster {
     fn new(nodes: usize) -> Self {
-        // Hold all listeners at the same time, so that the ports are distinct.
-        let free: Vec<_> = (0..nodes)
-            .map(|_| std::net::TcpListener::bind("127.0.0.1:0").expect("the address should be free"))
-            .collect();
-        let ports = free.iter().map(|free| free.local_addr().expect("the socket should be bound").port()).collect();
+        let ports = free_ports(nodes);
         Self { root: tempfile::tempdir().expect("the temp dir should be created"), ports }
     }
 

@@ -12,7 +12,7 @@ use crate::support::require::{Need, require};
 use crate::support::shell::Shell;
 use crate::support::terminal::Terminal;
 use crate::support::three_nodes::Cluster;
-use crate::support::wait::until;
+use crate::support::wait::{eventually, until};
 
 fn endpoints(cluster: &Cluster) -> String {
     cluster.controls().iter().map(|port| format!("127.0.0.1:{port}")).collect::<Vec<_>>().join(",")
@@ -38,7 +38,8 @@ fn recorder_killed_during_a_failover_leaves_files_that_replay() {
         ChildGuard(child.expect("the recorder should start"))
     };
     let recorder = start();
-    until("a failed connection", || fs::read_to_string(&log).is_ok_and(|log| log.contains("retrying")));
+    let printed = || fs::read_to_string(&log).expect("the log should be readable");
+    eventually!(printed().contains("retrying"), "a failed connection; the recorder printed: {}", printed());
     (1..=3).for_each(|id| cluster.start_node(id));
     assert!(run(&arguments).contains_all(&["another recorder"]));
     cluster.write("first");

@@ -12,7 +12,8 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 
-use crate::support::nodes::{PROGRAM, free_ports};
+use crate::support::nodes::PROGRAM;
+use crate::support::ports::free_ports;
 use crate::support::three_nodes::Cluster;
 use crate::support::wait::{retry, until};
 

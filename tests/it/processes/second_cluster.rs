@@ -1,7 +1,7 @@
 //! Tests nodes that their peers refuse because of a wiped or outdated data directory.
 
 use crate::support::command::{ChildGuard, CommandOutput};
-use crate::support::nodes::free_ports;
+use crate::support::ports::free_ports;
 use crate::support::shell::Shell;
 use crate::support::wait::{retry, until};
 

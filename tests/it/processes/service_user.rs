@@ -3,7 +3,8 @@
 use std::os::unix::process::CommandExt as _;
 
 use crate::support::command::ChildGuard;
-use crate::support::nodes::{PROGRAM, free_ports};
+use crate::support::nodes::PROGRAM;
+use crate::support::ports::free_ports;
 use crate::support::require::{Need, require};
 use crate::support::shell::Shell;
 use crate::support::wait::eventually;

@@ -1,11 +1,11 @@
 //! Runs the `three_processes` example, which has a custom state machine, and injects faults into it
 //! with `raft-tui attach`.
 
-use std::net::TcpListener;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use crate::support::ports::free_ports;
 use crate::support::program::Program;
 
 /// Returns the modification time of a file, or of the newest file below a directory.
@@ -48,12 +48,7 @@ pub(super) fn example(name: &str) -> PathBuf {
 
 /// Returns a `BASE_PORT` for which all ports that the example uses are free.
 fn free_base() -> u16 {
-    let free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let candidate = || {
-        TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("the address should be free").port()
-    };
-    let fits = |base: &u16| *base < u16::MAX - 13 && (1..=3).all(|id| free(base + id) && free(base + 10 + id));
-    std::iter::repeat_with(candidate).find(fits).expect("the address should be free")
+    free_ports(14)[0]
 }
 
 struct Servers {

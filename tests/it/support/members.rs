@@ -2,13 +2,13 @@
 //! values.
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+use super::ports::free_ports;
 use super::wait::{retry, until};
 
 /// The command-line settings of one node.
@@ -27,9 +27,7 @@ pub struct Member {
 
 /// Returns valid settings for a cluster of three nodes.
 pub fn three_members(root: &Path, extra_args: &[&str]) -> BTreeMap<u64, Member> {
-    // Hold all listeners at the same time, so that the ports are distinct.
-    let free: Vec<_> = (0..6).map(|_| TcpListener::bind("127.0.0.1:0").expect("the address should be free")).collect();
-    let ports: Vec<_> = free.iter().map(|free| free.local_addr().expect("the socket should be bound").port()).collect();
+    let ports = free_ports(6);
     let peers: BTreeMap<_, _> = (1..=3).zip(ports[..3].iter().copied()).collect();
     let member = |id: u64| Member {
         cluster: Some("0a"),
@@ -41,11 +39,6 @@ pub fn three_members(root: &Path, extra_args: &[&str]) -> BTreeMap<u64, Member> 
         extra_args: extra_args.iter().map(ToString::to_string).collect(),
     };
     (1..=3).map(|id| (id, member(id))).collect()
-}
-
-/// Returns a loopback port that is currently free.
-pub fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("the address should be free").port()
 }
 
 impl Member {

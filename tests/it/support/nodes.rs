@@ -1,12 +1,13 @@
 //! A cluster of `raft-tui node` processes on loopback, which a test can kill, pause and restart.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use super::ports::free_ports;
 use super::program::Program;
 use super::wait::{eventually, retry};
 
@@ -30,13 +31,6 @@ pub struct Nodes {
     program: PathBuf,
     /// Whether nodes run under strace, which writes to `n1.calls`, `n2.calls` and so on.
     is_traced: bool,
-}
-
-/// Returns `count` distinct loopback ports that are currently free.
-pub fn free_ports(count: usize) -> Vec<u16> {
-    let taken: Vec<_> =
-        (0..count).map(|_| TcpListener::bind("127.0.0.1:0").expect("the address should be free")).collect();
-    taken.iter().map(|listener| listener.local_addr().expect("the socket should be bound").port()).collect()
 }
 
 impl Nodes {

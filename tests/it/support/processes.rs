@@ -1,10 +1,10 @@
 //! Node processes with fixed addresses, for tests that attach a console.
 
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use super::capture;
+use super::ports::free_ports;
 use super::wait::{eventually, until};
 
 /// A cluster whose nodes keep their ports across restarts. The processes are killed on drop.
@@ -20,13 +20,7 @@ impl Nodes {
     /// Starts `count` nodes and waits until they are ready. With `chaos`, the nodes allow fault
     /// injection and require a token.
     pub fn start(count: usize, chaos: bool) -> Self {
-        // Hold all listeners at the same time, so that the ports are distinct.
-        let free: Vec<_> =
-            (0..count * 2).map(|_| TcpListener::bind("127.0.0.1:0").expect("the address should be free")).collect();
-        let mut peers: Vec<_> =
-            free.iter().map(|free| free.local_addr().expect("the socket should be bound").port()).collect();
-        let control = peers.split_off(count);
-        drop(free);
+        let (peers, control) = (free_ports(count), free_ports(count));
         let root = tempfile::tempdir().expect("the temp dir should be created");
         let mut nodes = Self { root, peers, control, children: (0..count).map(|_| None).collect(), chaos };
         if chaos {

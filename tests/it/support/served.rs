@@ -7,7 +7,7 @@ use raft_tui::machine::StateMachine;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::nodes::free_ports;
+use super::ports::free_ports;
 
 /// A running single-node cluster with a custom state machine.
 pub struct EmbeddedServer {

@@ -4,7 +4,7 @@ use raft_tui::machine::kv::{KvCommand, KvQuery, KvReply};
 use raft_tui::raft::{Configuration, MemberChange, NodeId};
 use raft_tui::{Client, Cluster, NodeError, NotificationKind, OperationError, Server, SubmitError};
 
-use crate::support::nodes::free_ports;
+use crate::support::ports::free_ports;
 use crate::support::second_machine::Ledger;
 use crate::support::wait::TIMEOUT;
 

@@ -10,7 +10,7 @@ use raft_tui::{Client, Cluster, NodeError, Server, ServerBuilder, ServerHandle, 
 use tokio::task::JoinHandle;
 
 use crate::support::http;
-use crate::support::nodes::free_ports;
+use crate::support::ports::free_ports;
 use crate::support::shell::Shell;
 use crate::support::wait::{TIMEOUT, retry_async};
 

@@ -12,7 +12,7 @@ use raft_tui::machine::{ApplyContext, Bytes, Frozen, StateMachine};
 use raft_tui::{Client, Cluster, ErrorKind, NotificationKind, ServerBuilder, ServerStatus, SubmitError};
 
 use super::embedded_server::{TestResult, builder, start};
-use crate::support::nodes::free_ports;
+use crate::support::ports::free_ports;
 use crate::support::shell::Shell;
 use crate::support::wait::{TIMEOUT, retry_async, until, with_timeout};
 
