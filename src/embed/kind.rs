@@ -129,6 +129,7 @@ impl TransferError {
         match self {
             Self::NotLeader { .. } => ErrorKind::NotLeader,
             Self::LeadsAlready(_) => ErrorKind::InvalidInput,
+            Self::TookTooLong(_) => ErrorKind::TimedOut,
             other => ErrorKind::from_code(Refused::from(*other).code),
         }
     }
@@ -172,5 +173,33 @@ impl ParseError {
     /// Returns [`ErrorKind::InvalidInput`].
     pub fn kind(&self) -> ErrorKind {
         ErrorKind::InvalidInput
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::kv::KvReply;
+    use crate::raft::NodeId;
+
+    #[test]
+    fn errors_of_lower_layers_have_specific_kinds() {
+        let node = NodeId(2);
+        let cases: [(&(dyn Error + 'static), _); _] = [
+            (&TransferError::NotLeader { leader: None }, ErrorKind::NotLeader),
+            (&TransferError::TookTooLong(node), ErrorKind::TimedOut),
+            (&TransferError::NotInContact(node), ErrorKind::Unreachable),
+            (&TransferError::UnderWay(node), ErrorKind::NotReady),
+            (&TransferError::NotAVoter(node), ErrorKind::InvalidInput),
+            (&ChangeRefusal::NotAMember(node), ErrorKind::NotMember),
+            (&ChangeRefusal::UnderWay, ErrorKind::NotReady),
+            (&ChangeRefusal::NoVoters, ErrorKind::InvalidInput),
+            (&"leader".parse::<NodeId>().unwrap_err(), ErrorKind::InvalidInput),
+            (&KvReply::decode(&[0xff]).unwrap_err(), ErrorKind::InvalidInput),
+        ];
+        for (error, kind) in cases {
+            assert_eq!(ErrorKind::of(error), Some(kind), "{error}");
+        }
+        assert_eq!(ErrorKind::of(&std::fmt::Error), None);
     }
 }
