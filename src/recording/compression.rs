@@ -21,6 +21,9 @@ use super::BLOCK_BYTES_MAX;
 
 const COLUMNS: u32 = 1 << 31;
 
+/// Every dashboard compresses its history as it runs, so the level is below the default.
+const LEVEL: Compression = Compression::new(3);
+
 /// The length up to which records are stored in columns.
 const SHORT_BYTES: usize = 128;
 
@@ -60,7 +63,7 @@ pub(super) fn compress(bytes: &[u8]) -> Vec<u8> {
     for record in long {
         stored.extend_from_slice(record);
     }
-    let mut encoder = ZlibEncoder::new((bytes.len() as u32 | COLUMNS).to_le_bytes().to_vec(), Compression::default());
+    let mut encoder = ZlibEncoder::new((bytes.len() as u32 | COLUMNS).to_le_bytes().to_vec(), LEVEL);
     encoder.write_all(&stored).and_then(|()| encoder.finish()).expect("writing to memory cannot fail")
 }
 

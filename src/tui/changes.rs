@@ -9,14 +9,14 @@ use crate::recording::{Record, SessionRecorder};
 /// The write rate above which nobody follows single writes.
 const BUSY_PER_SECOND: f32 = 10.0;
 
-/// The cluster time between the recorded views of a cluster under steady load.
-const STEADY_INTERVAL_US: u64 = 250_000;
+/// The cluster time between the recorded or drawn views of a cluster under steady load.
+pub(crate) const STEADY_INTERVAL_US: u64 = 250_000;
 
 /// Returns whether two views differ only in timers, ages and message counts.
 pub(crate) fn is_unchanged(old: &ClusterView, new: &ClusterView) -> bool {
     let log = |node: &NodeView| (node.first_index, node.last, node.commit, node.applied);
     old.nodes.iter().map(log).eq(new.nodes.iter().map(log))
-        && (&old.clients, &old.load) == (&new.clients, &new.load)
+        && (&old.clients, &old.load, old.dropped_details) == (&new.clients, &new.load, new.dropped_details)
         && differs_only_in_writes(old, new)
 }
 
@@ -33,7 +33,6 @@ fn differs_only_in_writes(old: &ClusterView, new: &ClusterView) -> bool {
         && (old.session.hosting, old.session.chaos, &old.alarms)
             == (new.session.hosting, new.session.chaos, &new.alarms)
         && (&old.session.mode, old.session.values_masked) == (&new.session.mode, new.session.values_masked)
-        && old.dropped_details == new.dropped_details
 }
 
 /// Returns whether a recording needs `new`, which directly follows `old`. One view per second is
@@ -50,11 +49,16 @@ pub(crate) fn is_busy(view: &ClusterView) -> bool {
         && matches!(insight::verdict(view), Verdict::Ok { per_second: Some(rate), .. } if rate > BUSY_PER_SECOND)
 }
 
+/// Returns whether two views of a busy cluster differ only in the progress of writes.
+pub(crate) fn is_steady(old: &ClusterView, new: &ClusterView) -> bool {
+    differs_only_in_writes(old, new) && is_busy(old) && is_busy(new)
+}
+
 /// Records `new`, which directly follows `old`, unless a replay can do without it.
 pub(crate) fn record_view(recorder: &mut SessionRecorder, at_ms: u64, old: &ClusterView, new: &ClusterView) {
     if !is_worth_recording(old, new) {
         recorder.record_idle(at_ms, new);
-    } else if differs_only_in_writes(old, new) && is_busy(old) && is_busy(new) {
+    } else if is_steady(old, new) {
         recorder.record_steady(at_ms, new, STEADY_INTERVAL_US);
     } else {
         recorder.record(at_ms, Record::View(Box::new(new.clone())));

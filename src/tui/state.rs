@@ -245,6 +245,8 @@ pub struct DisplayState {
     is_animated: bool,
     /// Whether the dashboard captures the mouse.
     has_mouse: bool,
+    /// Whether commits and applies wait for the next periodic redraw.
+    pub(crate) is_steady: bool,
     /// Whether the whole screen needs a redraw.
     is_dirty: bool,
     /// Whether at least the header needs a redraw.
@@ -326,6 +328,7 @@ impl Default for DisplayState {
             is_ascii: false,
             is_animated: true,
             has_mouse: false,
+            is_steady: false,
             is_dirty: true,
             is_header_dirty: false,
         }

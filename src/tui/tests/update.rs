@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use crate::machine::StateMachine as _;
 use crate::model::grammar::Grammar;
-use crate::model::{Answer, ClusterEvent, ClusterEventKind, Observation, Operation, Pace, RefusalCode};
+use crate::model::{
+    Answer, ClusterEvent, ClusterEventKind, ClusterView, Hosting, Observation, Operation, Pace, RefusalCode, RunState,
+};
 use crate::raft::{self, Cause, EventKind, Index, NodeId, Term};
 use crate::support::screen::Screen;
 use crate::support::second_machine::Ledger;
@@ -12,6 +14,7 @@ use crate::support::views;
 use crate::tui::command::{line, next_pace, usage};
 use crate::tui::event::UiEvent;
 use crate::tui::event_log::MAX_EVENTS;
+use crate::tui::update::update;
 
 fn applied(number: u64, at_us: u64) -> Observation {
     let kind = ClusterEventKind::Applied {
@@ -59,9 +62,37 @@ fn idle_cluster_is_not_redrawn() {
 }
 
 #[test]
+fn attached_console_defers_steady_writes_but_not_changes() {
+    let view = |at_ms: u64| {
+        let mut view = ClusterView { now_us: at_ms * 1_000, pace: Pace::REAL, ..views::healthy(5) };
+        view.session.hosting = Hosting::Attached;
+        view.dropped_details = at_ms;
+        views::change(&mut view.nodes[2], |report| {
+            report.metrics.applied_per_second = 100.0;
+            report.status.last.index.0 += at_ms / 50;
+        });
+        view
+    };
+    let mut screen = Screen::new(80, 24, view(0));
+    let mut redraws = |event| {
+        screen.state.display.mark_drawn();
+        update(&mut screen.state, event);
+        screen.state.display.is_dirty()
+    };
+    redraws(UiEvent::View(view(0).into()));
+    let drawn: Vec<_> = (50..=550).step_by(50).filter(|at_ms| redraws(UiEvent::View(view(*at_ms).into()))).collect();
+    assert_eq!(drawn, [250, 500]);
+    assert!(!redraws(UiEvent::Observed(applied(1, 560_000))));
+    assert!(redraws(UiEvent::Observed(fault_event(2, "cut n1 n2"))));
+    let mut paused = view(600);
+    paused.nodes[0].run_state = RunState::Paused;
+    assert!(redraws(UiEvent::View(paused.into())));
+}
+
+#[test]
 fn downtime_of_crashed_node_keeps_counting_without_cluster_updates() {
     let mut view = views::busy();
-    view.session.hosting = crate::model::Hosting::Attached;
+    view.session.hosting = Hosting::Attached;
     let mut screen = Screen::new(80, 24, view);
     assert!(screen.shows(&["n5", "DOWN 12s"]));
     screen.tick(3_000);

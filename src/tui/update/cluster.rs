@@ -7,7 +7,7 @@ use super::toast;
 use crate::insight;
 use crate::model::narrate::{self, Severity};
 use crate::model::{
-    Answer, ClusterEvent, ClusterEventKind, ClusterView, EarlierEvent, Observation, Operation, OperationId,
+    Answer, ClusterEvent, ClusterEventKind, ClusterView, EarlierEvent, Hosting, Observation, Operation, OperationId,
     SimulationOperation,
 };
 use crate::raft::{EventKind, NodeId};
@@ -28,10 +28,17 @@ const IDLE_REDRAW_INTERVAL_US: u64 = 5_000_000;
 /// Applies a new cluster view.
 pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     let old = &state.view;
-    // If only timers and counters have changed, redraw only in slow motion. At full speed the user
-    // cannot follow them.
-    state.display.invalidate_if(!changes::is_unchanged(old, &view) || (view.pace.is_slow() && old.nodes != view.nodes));
     let passes = |every_us: u64| old.now_us / every_us != view.now_us / every_us;
+    // An attached console may share a machine with a node, so it draws steady writes less often.
+    let is_steady = view.session.hosting == Hosting::Attached && !view.is_polled() && changes::is_steady(old, &view);
+    state.display.is_steady = is_steady;
+    state.display.invalidate_if(if is_steady {
+        passes(changes::STEADY_INTERVAL_US)
+    } else {
+        // If only timers and counters have changed, redraw only in slow motion. At full speed the
+        // user cannot follow them.
+        !changes::is_unchanged(old, &view) || (view.pace.is_slow() && old.nodes != view.nodes)
+    });
     if passes(1_000_000) {
         let is_idle = matches!(state.mode, InputMode::Browse) && insight::is_idle(old) && insight::is_idle(&view);
         state.display.invalidate_header();
@@ -180,7 +187,8 @@ fn on_event(state: &mut State, cluster_event: &ClusterEvent) {
         state.view.unix_us_at(cluster_event.at_us),
         dropped.as_deref(),
     ));
-    state.display.invalidate();
+    let can_wait = state.display.is_steady && routine(cluster_event).is_some_and(Routine::is_normal_work);
+    state.display.invalidate_if(!can_wait);
 }
 
 fn event_line(
