@@ -61,7 +61,7 @@ impl ReadError {
 
 impl fmt::Display for ReadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "read failed: {}", self.0.message)
+        f.write_str(&self.0.message)
     }
 }
 

@@ -189,7 +189,8 @@ impl ServerBuilder {
         self
     }
 
-    /// Sets the cluster name, which must be the same on all nodes. The default is `cluster`.
+    /// Sets the cluster name, which must be the same on all nodes. The default is `cluster`,
+    /// whereas that of `raft-tui node` is `demo`.
     pub fn cluster(mut self, name: impl Into<String>) -> Self {
         self.config.cluster = name.into();
         self
