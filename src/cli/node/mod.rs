@@ -227,6 +227,10 @@ fn listen_for_shutdown(die_with_parent: bool) -> anyhow::Result<watch::Receiver<
 /// Returns a receiver that completes when standard input is closed. The read runs on a separate
 /// thread, because it cannot be canceled.
 fn orphaned() -> io::Result<tokio::sync::oneshot::Receiver<()>> {
+    // A paused node must resume to see the end of its input. By default the kernel resumes it only
+    // if all its threads have already stopped, and if no process of the same session adopts it.
+    #[cfg(target_os = "linux")]
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::CONT))?;
     let (notify, receiver) = tokio::sync::oneshot::channel();
     std::thread::Builder::new().name("parent".into()).spawn(move || {
         // A read error counts as the end of the input.
