@@ -11,6 +11,7 @@
 mod support {
     pub mod capture;
     pub mod nodes;
+    pub mod ports;
     pub mod program;
     pub mod wait;
 }

@@ -10,6 +10,7 @@
 mod support {
     pub mod capture;
     pub mod nodes;
+    pub mod ports;
     pub mod program;
     pub mod wait;
 }
