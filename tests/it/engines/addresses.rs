@@ -91,7 +91,7 @@ fn closed_http_port_is_reported_once_with_advice() {
     let Some(etcd) = Etcd::start(&[]) else { return };
     etcd.until(0, &["check", "--expect=3", "--http-port=1"], |ran| {
         ran.code == 0
-            && ran.text.matches("missing on").count() == 1
+            && ran.text.matches("(connection refused").count() == 1
             && ran.text.matches("only on loopback").count() == 1
     });
 }

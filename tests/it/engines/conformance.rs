@@ -207,9 +207,11 @@ async fn view_of_healthy_etcd_cluster_passes_engine_conformance_checks() {
     let session = attach(spec).await.expect("the server should respond").0;
     let view = view_when(&session, is_healthy).await;
     let shown = conforms(&view, session.capabilities);
-    for text in ["1 more node may fail", "revision", "watchers", "requests", "read time", "memory"] {
+    for text in ["1 more node may fail", "revision", "watchers", "requests", "memory"] {
         assert!(shown.contains(text), "{text}: {shown}");
     }
+    // The read time is that of `/health`, which is not called before etcd 3.5.
+    assert_eq!(shown.contains("read time"), etcd.version() >= vec![3, 5], "{shown}");
 }
 
 /// Runs the conformance checks against three healthy servers of an external engine.
