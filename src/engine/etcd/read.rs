@@ -313,6 +313,9 @@ pub fn health(body: &[u8]) -> Result<SourceReading, SourceError> {
         // etcd's health check normally performs a read, but skips it while an alarm is active. The
         // probe result is then unknown.
         Some(name) => (None, vec![alarm(name, None)]),
+        // With authentication on, etcd 3.5.0 denies its own read, but only after a majority has
+        // confirmed it.
+        None if reason.starts_with("RANGE ERROR:auth: ") => (Some(Ok(())), Vec::new()),
         None => (Some(Err(reason)), Vec::new()),
     };
     Ok(SourceReading { probe, alarms: Some(alarms), ..SourceReading::default() })

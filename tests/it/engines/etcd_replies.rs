@@ -78,6 +78,15 @@ fn alarms_are_parsed_from_status_and_health_replies() {
 }
 
 #[test]
+fn health_check_that_fails_only_on_authentication_counts_as_passed() {
+    for (error, passes) in [("auth: user name is empty", true), ("context deadline exceeded", false)] {
+        let body = format!(r#"{{"health":"false","reason":"RANGE ERROR:{error}"}}"#);
+        let probe = read::health(body.as_bytes()).expect("the input should parse").probe;
+        assert_eq!(probe.map(|result| result.is_ok()), Some(passes), "{error}");
+    }
+}
+
+#[test]
 fn metrics_parser_ignores_keepalives_and_rejects_truncation() {
     let page = fixture("metrics.txt");
     let reading = read::metrics(&page, u64::MAX).expect("the input should parse");
