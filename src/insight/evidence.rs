@@ -364,7 +364,9 @@ impl<'a> Evidence<'a> {
         let is_silent = |peer| node.traffic_with(peer).is_some_and(|link| link.silent_us > limit_us);
         let leader = self.view.node(node.leader?).filter(|leader| self.is_reporting(leader))?;
         let is_overdue = if leader.id == node.id {
-            self.view.knows_voters() && !self.view.members.is_majority(|voter| !is_silent(voter))
+            // The member list can be stale, and a leader does not wait for members it does not track.
+            let is_awaited = |voter| node.followers.is_none() || node.follower(voter).is_some();
+            self.view.knows_voters() && !self.view.members.is_majority(|voter| !(is_awaited(voter) && is_silent(voter)))
         } else {
             is_silent(leader.id) || (!leader.is_leader() && leader.vitals.in_role_us? > limit_us)
         };

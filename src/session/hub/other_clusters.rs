@@ -71,7 +71,9 @@ pub(super) fn too_small(all: &[Node], given: &[String]) -> Option<Alarm> {
     let live = || all.iter().filter(|node| node.is_live());
     let leader = live().find(|node| node.snapshot.report().is_some_and(|report| report.role == Some(Role::Leader)))?;
     let report = leader.snapshot.report().filter(|it| it.vitals.polling.is_some() && it.vitals.database.is_some())?;
-    let members = report.configuration.as_ref()?.voters().len();
+    let listed = report.configuration.as_ref()?.voters().len();
+    // A restored etcd 3.5.0 can still list its former peers, but does not replicate to them.
+    let members = report.followers.as_ref().map_or(listed, |followers| listed.min(followers.len() + 1));
     let is_lost = |node: &&Node| given.contains(&node.address) && node.id().is_none();
     let lost: Vec<_> = all.iter().filter(is_lost).map(|node| node.address.as_str()).collect();
     if members == 0 || 2 * members >= given.len() || 2 * lost.len() <= given.len() {
