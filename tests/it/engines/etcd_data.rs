@@ -87,7 +87,7 @@ fn etcd_maintenance_under_writes_raises_no_false_data_mismatch_alarm() {
     let (leader, slow) = etcd.leader();
     let watch = format!("exec raft-tui watch --endpoints {} > events", etcd.endpoint(leader));
     let mut watcher = ChildGuard(shell.command(&watch).spawn().unwrap());
-    let _writers = [0, 1, 2].map(|member| etcd.keep_writing(member));
+    let writers = [0, 1, 2].map(|member| etcd.keep_writing(member));
     until("the watch to start", || shell.run("grep cp- events").code == 0);
     etcd.add_learner();
     let seconds = std::env::var("SOAK_SECONDS").map_or(0, |text| text.parse().unwrap());
@@ -107,6 +107,8 @@ fn etcd_maintenance_under_writes_raises_no_false_data_mismatch_alarm() {
         assert!(!plan.contains_all(&["differs"]), "{plan:?}");
         etcd.post(round % 3, "/v3/maintenance/defragment", &json!({}));
     }
+    // Revisions are confirmed only between writes, and a slow machine may have no such moment.
+    drop(writers);
     etcd.until(leader, &["status", "-o", "json"], |ran| ran.contains_all(&["revisions are equal"]));
     let events = shell.read("events");
     assert!(watcher.0.try_wait().unwrap().is_none() && !events.contains("differ"), "{events}");
