@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use crate::support::command::{run, run_with};
+#[cfg(target_os = "linux")]
 use crate::support::etcd::Etcd;
 use crate::support::http::Server;
 
@@ -85,6 +86,7 @@ fn client_agent_shows_the_leader_that_it_forwards_to() {
     assert!(ran.code == 3 && ran.contains_all(&["it is Consul, not Nomad"]), "{ran:?}");
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 #[ignore = "needs etcd"]
 fn closed_http_port_is_reported_once_with_advice() {

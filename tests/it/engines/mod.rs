@@ -8,12 +8,14 @@ mod deployments;
 mod etcd_access;
 #[cfg(target_os = "linux")]
 mod etcd_data;
+#[cfg(target_os = "linux")]
 mod etcd_faults;
 #[cfg(target_os = "linux")]
 mod etcd_local;
 #[cfg(target_os = "linux")]
 mod etcd_operations;
 mod etcd_replies;
+#[cfg(target_os = "linux")]
 mod etcd_safeguards;
 #[cfg(target_os = "linux")]
 mod hooks;

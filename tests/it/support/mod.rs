@@ -39,6 +39,7 @@ pub mod screen;
 pub mod scripted;
 #[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod second_machine;
+#[cfg(target_os = "linux")]
 pub mod secured_etcd;
 pub mod served;
 #[cfg(target_os = "linux")]
