@@ -98,7 +98,9 @@ fn check_recovery(target: &Path, log: &Log, context: &str, keep_writing: bool, o
                 error,
                 StorageError::Amnesia { .. } | StorageError::Corrupt { .. } | StorageError::WrongIdentity { .. }
             );
-            assert!(is_expected, "{context}: {error}");
+            // A database that seems to be of another fjall release must be left untouched.
+            let is_other_format = error.to_string().contains("InvalidVersion(Some");
+            assert!(is_expected || is_other_format, "{context}: {error}");
             outcomes.refused += 1;
             return;
         }
