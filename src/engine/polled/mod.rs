@@ -85,6 +85,8 @@ struct Alert {
     changed_at: Instant,
     /// The members that may have a problem, identified by `Member::number`.
     suspects: BTreeSet<u64>,
+    /// The member that went down most recently, and when.
+    last_loss: Option<(u64, Instant)>,
 }
 
 struct Cluster {
@@ -123,7 +125,7 @@ pub fn dial(
     sources: impl Fn(&str) -> Vec<Box<dyn Source>> + Send + Sync + 'static,
 ) -> Dial {
     let started = Instant::now();
-    let alert = watch::Sender::new(Alert { changed_at: started, suspects: BTreeSet::new() });
+    let alert = watch::Sender::new(Alert { changed_at: started, suspects: BTreeSet::new(), last_loss: None });
     let cluster = Arc::new(Cluster { started, directory: Mutex::new(directory), alert, members: AtomicU64::new(0) });
     Arc::new(move |address| {
         let sources = sources(address);
@@ -180,8 +182,12 @@ impl Member {
             loop {
                 let outage = outages.borrow_and_update().clone().filter(|_| has_failed);
                 was_down |= outage.is_some();
+                let other_was_lost =
+                    alerts.borrow().last_loss.is_some_and(|(lost, at)| lost != self.number && at > began);
                 let due = match outage {
                     _ if is_lasting => began + PERSISTENT_ERROR_DELAY,
+                    // In a rolling restart this member is already back, so the majority is not lost.
+                    Some(outage) if outage.source == index && other_was_lost => break,
                     Some(outage) if outage.source != index || !outage.is_unconfirmed => began + outage.interval(index),
                     None if was_down => break,
                     Some(_) | None => self.due(&*source, began, &alerts.borrow_and_update()),
@@ -250,6 +256,7 @@ impl Member {
         inner.track.end(index, self.cluster.us(now), result, &mut lock(&self.cluster.directory));
         inner.refreshed_at = None;
         let outage = inner.track.outage(self.cluster.us(now));
+        let went_down = outage.is_some() && self.outage.borrow().is_none();
         self.outage.send_if_modified(|known| std::mem::replace(known, outage) != *known);
         let condition = inner.track.condition(self.cluster.us(now));
         let has_problem = condition.0;
@@ -257,6 +264,9 @@ impl Member {
         // Release `inner` before locking `alert`. `due` locks `inner` while its caller holds
         // `alert`, so holding both here could deadlock.
         drop(inner);
+        if went_down {
+            self.cluster.alert.send_modify(|alert| alert.last_loss = Some((self.number, now)));
+        }
         if has_changed {
             self.cluster.alert.send_modify(|alert| {
                 alert.changed_at = now;

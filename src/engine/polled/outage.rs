@@ -78,6 +78,37 @@ mod tests {
         }
     }
 
+    /// Refuses every call, and records its address.
+    #[derive(Default)]
+    struct Closed(Mutex<Vec<String>>);
+
+    impl Interceptor for Closed {
+        fn intercept<'a>(&'a self, address: &'a str, _: &'a str, _: PendingCall<'a>) -> PendingCall<'a> {
+            lock(&self.0).push(address.to_owned());
+            Box::pin(std::future::ready(Err(SourceError::new(ConnectFailure::Refused, "down").unreachable())))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn dead_member_is_tried_once_more_when_another_goes_down() {
+        for engine in ENGINES {
+            let closed = Arc::new(Closed::default());
+            let options = EngineOptions {
+                interceptor: Some(closed.clone()),
+                token: Some("token".into()),
+                ..EngineOptions::default()
+            };
+            let dial = (engine.connect)(&options);
+            let _first = dial("127.0.0.1:1");
+            sleep(Duration::from_millis(3_100)).await;
+            lock(&closed.0).clear();
+            let _second = dial("127.0.0.1:2");
+            sleep(Duration::from_millis(500)).await;
+            let tried = lock(&closed.0);
+            assert_eq!(tried.iter().filter(|address| *address == "127.0.0.1:1").count(), 1, "{}", engine.name);
+        }
+    }
+
     #[tokio::test(start_paused = true)]
     async fn dead_member_of_any_engine_is_tried_rarely_and_all_calls_resume_within_two_seconds() {
         for engine in ENGINES {
