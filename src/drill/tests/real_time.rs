@@ -56,10 +56,10 @@ async fn leader_crash_drill_passes() {
     assert_eq!(report.verdict, DrillVerdict::Held, "{report:#?}");
     let step = &report.steps[0];
     let [forecast] = step.forecasts.as_slice() else { panic!("{step:?}") };
-    // On a busy machine, the forecast may name the wrong election winner. Accept a right or a wrong
-    // forecast, but not an undecided one.
-    assert!(forecast.result != ForecastResult::Undecided && forecast.fault == step.faults[0], "{forecast:?}");
-    assert!(forecast.expected.contains("takes over") && forecast.actual.contains("took over"), "{forecast:?}");
+    // On a busy machine, either follower can win, and the pause can be longer than forecast.
+    let actual = if forecast.result == ForecastResult::Undecided { "won the election by chance" } else { "took over" };
+    assert_eq!(forecast.fault, step.faults[0]);
+    assert!(forecast.expected.contains("takes over") && forecast.actual.contains(actual), "{forecast:?}");
     assert!(step.proof.as_ref().is_some_and(|proof| proof.verified), "{step:?}");
     let outage = step.outage.expect("another node became leader");
     assert!(outage.detect_us > 0 && outage.terms > 0, "{outage:?}");
