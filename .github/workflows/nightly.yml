@@ -11,7 +11,7 @@ permissions:
 jobs:
   nightly:
     runs-on: ubuntu-latest
-    timeout-minutes: 180
+    timeout-minutes: 360
     # The scripts install Debian packages, and the tests create network namespaces.
     container:
       image: rust:1-bookworm
