@@ -5,9 +5,9 @@
 # $L is the leader, and $F and $G are followers; $F is never on the console's host.
 # Each engine's file defines deploy, start, leader, is_ready and write.
 
-# wait_for COMMAND…
+# [WAIT_SECONDS=N] wait_for COMMAND…
 wait_for() {
-  local deadline=$((SECONDS + 120)) output=wait-$BASHPID.out
+  local deadline=$((SECONDS + ${WAIT_SECONDS:-120})) output=wait-$BASHPID.out
   until "$@" >"$output" 2>&1; do
     [ $SECONDS -lt $deadline ] || { echo "timed out: $*: $(cat "$output")" >&2; return 1; }
     sleep 0.5

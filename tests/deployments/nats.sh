@@ -72,6 +72,8 @@ deploy() {
     forwarded) forward_all ;;
   esac
   for n in $(seq "$MEMBERS"); do start "$n"; done
+  # In a new supercluster of NATS 2.10, a server occasionally never catches up with the metadata leader.
+  for n in 1 2 3; do WAIT_SECONDS=30 wait_for is_ready $n || restart $n; done
   wait_for all_ready
   stream ORDERS low
   api CONSUMER.CREATE.ORDERS.billing '{"stream_name":"ORDERS","config":{"durable_name":"billing"}}'
