@@ -3,13 +3,17 @@
 export API_PORT=8222 PEER_PORT=6222
 case $DEPLOYMENT in production | five | supercluster) user=shop ;; *) user= ;; esac
 
+# urls PORT FIRST LAST
+urls() { seq -s, -f "nats://10.9.0.%g:$1" "$2" "$3"; }
+
 # start MEMBER [NAME]
 start() {
   local tls='tls { cert_file: server.crt, key_file: server.key, ca_file: ca.crt }' monitor=https_port tags=()
   local cluster=lab first=1 last=$MEMBERS gateway=
   if [ "$DEPLOYMENT" = supercluster ]; then
     if [ "$1" -le 3 ]; then last=3; else cluster=west first=4; fi
-    gateway="gateway { name: $cluster, listen: 10.9.0.$1:7222, gateways: [{name: lab, url: nats://10.9.0.1:7222}, {name: west, url: nats://10.9.0.4:7222}] }"
+    # NATS derives the first quorum from these lists. If they omit servers, each cluster can elect its own leader.
+    gateway="gateway { name: $cluster, listen: 10.9.0.$1:7222, gateways: [{name: lab, urls: [$(urls 7222 1 3)]}, {name: west, urls: [$(urls 7222 4 5)]}] }"
   fi
   [ "$DEPLOYMENT" = production ] || { tls=; monitor=http_port; }
   [ "$1" -gt 3 ] || tags+=("low,")
@@ -20,7 +24,7 @@ server_tags: [${tags[*]}]
 $monitor: 8222
 $tls
 jetstream { store_dir: d$1, max_file_store: ${LIMIT:-1GB} }
-cluster { name: $cluster, listen: 10.9.0.$1:6222, routes: [$(seq -s, -f nats://10.9.0.%g:6222 $first "$last")], $tls }
+cluster { name: $cluster, listen: 10.9.0.$1:6222, routes: [$(urls 6222 $first "$last")], $tls }
 $gateway
 ${EXTRA:-}
 END
@@ -62,8 +66,18 @@ lead_locally() { prints '^[1-3]$' leader || { user=system api META.LEADER.STEPDO
 # No package has the `nats` program. This sends the request that its `server cluster peer-remove ID` sends.
 nats() { [ "${*:1:3}" = 'server cluster peer-remove' ] && user=system api SERVER.REMOVE '{"peer_id":"'"$4"'"}'; }
 
-deploy() {
+all_joined() { all_ready && monitor "$(leader)" jsz | jq -e ".meta_cluster.replicas | length == $MEMBERS - 1"; }
+
+# NATS 2.10 sometimes leaves a server out of a new metadata group. This function then stops and wipes all servers, and fails.
+form_cluster() {
   local n
+  for n in $(seq "$MEMBERS"); do start "$n"; done
+  if (WAIT_SECONDS=30 wait_for all_joined); then return; fi
+  for n in $(seq "$MEMBERS"); do crash "$n"; wipe "$n"; done
+  false
+}
+
+deploy() {
   network
   case $DEPLOYMENT in
     production) certificate server ca; remember FLAGS "${FLAGS/nats/nats+tls} --tls-ca ca.crt" ;;
@@ -71,10 +85,7 @@ deploy() {
     balancer) balance; remember FLAGS '--endpoints nats://10.9.0.9' ;;
     forwarded) forward_all ;;
   esac
-  for n in $(seq "$MEMBERS"); do start "$n"; done
-  # In a new supercluster of NATS 2.10, a server occasionally never catches up with the metadata leader.
-  for n in 1 2 3; do WAIT_SECONDS=30 wait_for is_ready $n || restart $n; done
-  wait_for all_ready
+  wait_for form_cluster
   stream ORDERS low
   api CONSUMER.CREATE.ORDERS.billing '{"stream_name":"ORDERS","config":{"durable_name":"billing"}}'
   [ "$DEPLOYMENT" != five ] || user=other stream ORDERS high
