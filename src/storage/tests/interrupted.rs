@@ -5,7 +5,8 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
+use std::time::Instant;
 use std::{fs, io};
 
 use crate::raft::{Persist, Recovered};
@@ -217,6 +218,12 @@ fn crash_while_clearing_data_loss_flag_keeps_restored_log_intact() {
     }
 }
 
+/// Prevents the periodic sync of the previous acknowledged position, which may overlap any batch.
+fn stopped_clock() -> Instant {
+    static NOW: LazyLock<Instant> = LazyLock::new(Instant::now);
+    *NOW
+}
+
 /// The term, vote and snapshot body must be written before the database batch. The last
 /// acknowledged position must be written after the batch.
 #[test]
@@ -252,7 +259,7 @@ fn store_writes_vote_then_entries_then_acknowledged_position() {
             Ok(())
         })
     };
-    let options = FjallOptions { files: Arc::new(files), ..options() };
+    let options = FjallOptions { files: Arc::new(files), now: stopped_clock, ..options() };
     let mut store = FjallStorage::open(&dir, &identity(), options).unwrap();
     let mut log = Log::default();
     let put = |store: &mut FjallStorage, needle: &[u8], write: Persist| {
@@ -286,7 +293,7 @@ fn write_fails_if_acknowledged_position_cannot_be_synced() {
     let mut store = FjallStorage::open(&root.path().join("node"), &identity(), options).unwrap();
     let mut log = Log::default();
     store.persist(&[log.vote(1, Some(1))]).expect("a vote should not touch the mark");
-    let began = std::time::Instant::now();
+    let began = Instant::now();
     let error = loop {
         assert!(began.elapsed().as_secs() < 60, "the mark was never synced concurrently with a write");
         if let Err(error) = store.persist(&[log.append(1, 1, 10)]) {
