@@ -1,7 +1,7 @@
 //! Implements `arm` and `disarm`, which unlock and lock the operations that change a cluster.
 //!
-//! A node forgets an `Arm` request when it restarts, so the hub repeats the request. A cluster that
-//! the console started is always unlocked.
+//! A node can miss an `Arm` request, and forgets it when it restarts, so the hub repeats the request.
+//! A cluster that the console started is always unlocked.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -56,7 +56,14 @@ impl Hub {
         let request = ControlRequest::Arm { access, duration_ms: duration_us / 1000, reason: reason.clone() };
         let requests = self.nodes.ids().into_iter().map(|node| (node, request.clone(), None)).collect();
         let sent = self.send_until_first_success(requests);
+        let sent_at = self.clock.now();
+        let connected =
+            self.nodes.ids().into_iter().filter_map(|node| Some((node, (self.nodes.epoch(node)?, sent_at))));
+        self.arming.sent = connected.collect();
         self.spawn_then(sent, move |hub, replies: Replies| {
+            // A node that did not reply may still have an earlier arming. `renew_arming` updates it.
+            let has_replied = |node: &NodeId| replies.iter().any(|(from, reply)| from == node && reply.is_ok());
+            hub.arming.sent.retain(|node, (_, at)| *at == sent_at && has_replied(node));
             let refused = refusals(&replies);
             if refused.len() == replies.len() {
                 // An unresponsive node may have accepted the request, but the session stays
@@ -66,11 +73,6 @@ impl Hub {
                 return hub.answer(id, Refused { code, ..refused }.into());
             }
             let now = hub.clock.now();
-            for (node, _) in replies.iter().filter(|(_, answer)| answer.is_ok()) {
-                if let Some(epoch) = hub.nodes.epoch(*node) {
-                    hub.arming.sent.insert(*node, (epoch, now));
-                }
-            }
             let shown = Untrusted::from(reason.as_str()).display_max(200);
             let mut done = format!("armed for {access}, {}: {shown}", units::exact_duration(duration_us));
             if !refused.is_empty() {
@@ -102,9 +104,12 @@ impl Hub {
         Progress::Pending
     }
 
-    /// Sends an `Arm` request, which unlocks changes, to each node that is new, has restarted, or
-    /// is due for a renewal.
+    /// Sends an `Arm` request, which unlocks changes, to each node that is new, has restarted, did
+    /// not reply to the last one, or is due for a renewal.
     pub(super) fn renew_arming(&mut self) {
+        if self.ended {
+            return;
+        }
         let now = self.clock.now();
         if self.arming.current.as_ref().is_some_and(|armed| armed.until <= now) {
             self.arming.current = None;
@@ -135,10 +140,13 @@ impl Hub {
         }
         if !requests.is_empty() {
             let sent = self.send_all(requests, REQUEST_TIMEOUT);
-            tokio::spawn(async move {
-                for (node, refused) in refusals(&sent.await) {
+            self.spawn_then(sent, move |hub, replies: Replies| {
+                for (node, refused) in refusals(&replies) {
                     tracing::warn!(%node, %refused, "not armed");
                 }
+                // Repeat a request that got no reply. A node that refused would refuse again.
+                let is_lost = |node: &NodeId| replies.iter().any(|(to, reply)| to == node && reply.is_err());
+                hub.arming.sent.retain(|node, (_, at)| *at != now || !is_lost(node));
             });
         }
     }

@@ -291,7 +291,6 @@ impl Hub {
         }
         self.resolve_steps(ends_step);
         self.load.take_if(|load| load.is_finished());
-        self.renew_arming();
         self.renew_faults();
         self.request_journals();
         if self.nodes.take_changed() || any || self.publisher.is_stale(self.clock.now()) {
@@ -305,6 +304,8 @@ impl Hub {
     fn poll(&mut self) {
         self.nodes.poll(self.clock.now());
         self.safety.record_reports(&self.nodes, self.clock.cluster_now().0);
+        // A node handles requests in order, so arm a newly connected one before anything can use it.
+        self.renew_arming();
         self.clients.set_nodes(self.nodes.handles());
     }
 

@@ -23,7 +23,7 @@ struct Node {
     received: mpsc::UnboundedReceiver<FromConsole>,
 }
 
-fn node_fixture(id: u64, addresses: &[String], leader: bool) -> (Welcome, NativeReport) {
+pub(super) fn node_fixture(id: u64, addresses: &[String], leader: bool) -> (Welcome, NativeReport) {
     let member = |(at, address): (usize, &String)| Member {
         id: NodeId(at as u64 + 1),
         peer_address: "127.0.0.1:1".into(),
@@ -122,7 +122,7 @@ async fn attach_to_three_nodes(replies: [fn(&ControlRequest) -> ControlReply; 3]
     (session, served)
 }
 
-async fn execute(session: &Session, line: &str) -> Answer {
+pub(super) async fn execute(session: &Session, line: &str) -> Answer {
     with_timeout(session.request(grammar::parse(line).expect("the operation should parse"), None))
         .await
         .expect("the session should be open")
