@@ -31,6 +31,7 @@ IGNORED_TRAITS = {
 }
 # rustdoc reports where a foreign item is defined, which is often a private module.
 FOREIGN_PATHS = {
+    "futures_core::stream::Stream": "futures_util::Stream",
     "serde_core::de::Deserialize": "serde::de::DeserializeOwned",
     "serde_core::ser::Serialize": "serde::Serialize",
     "core::str::traits::FromStr": "std::str::FromStr",
@@ -71,10 +72,11 @@ class Api:
             kind, inner = variant(child["inner"])
             name = inner["name"] if kind == "use" else child["name"]
             item_id = inner["id"] if kind == "use" else child["id"]
-            if kind != "module":
+            target = self.crate["index"].get(str(item_id), child)
+            if "module" not in target["inner"]:
                 self.paths.setdefault(item_id, []).append(f"{path}::{name}")
-            elif not inner["is_stripped"]:
-                self.collect(child, f"{path}::{name}")
+            elif not target["inner"]["module"]["is_stripped"]:
+                self.collect(target, f"{path}::{name}")
 
     def name(self, item_id: int) -> str:
         summary = self.crate["paths"].get(str(item_id))

@@ -79,6 +79,35 @@ fn recordings_from_old_releases_replay_with_same_status() {
     }
 }
 
+/// Parses a sequence of JSON documents into an array.
+fn documents(text: &str) -> Value {
+    let parsed: Result<Vec<Value>, _> = serde_json::Deserializer::from_str(text).into_iter().collect();
+    parsed.expect("the JSON should parse").into()
+}
+
+#[test]
+fn recorder_directory_from_0_3_0_replays_with_same_events_and_status() {
+    let directory = tempfile::tempdir().expect("the temp dir should be created");
+    for (file, flags) in [("recorder-events.jsonl", "--output=jsonl"), ("recorder-at-5s.json", "--output=json --at=5s")]
+    {
+        let recorder = path("89f5bcb1/recorder");
+        let arguments: Vec<_> = ["replay", &recorder].into_iter().chain(flags.split(' ')).collect();
+        let expected = fs::read_to_string(fixture("89f5bcb1").join(file)).expect("the fixture should exist");
+        assert_contains(file, &documents(&expected), &documents(&run_ok(directory.path(), &arguments)));
+    }
+}
+
+#[test]
+fn routes_in_contexts_from_0_3_0_are_kept() {
+    let home = tempfile::tempdir().expect("the temp dir should be created");
+    fs::create_dir(home.path().join("raft-tui")).expect("the directory should be created");
+    fs::copy(fixture("89f5bcb1/contexts-with-routes.toml"), home.path().join("raft-tui/contexts.toml"))
+        .expect("the fixture should exist");
+    run_ok(home.path(), &["config", "check"]);
+    assert!(run_ok(home.path(), &["context", "show", "staging"]).contains("etcd/app=etcd"));
+    assert!(run_ok(home.path(), &["context", "show", "bastion"]).contains("socks5://ann@127.0.0.1:1080"));
+}
+
 #[test]
 fn settings_from_old_releases_take_effect() {
     for release in RELEASES {
@@ -133,8 +162,9 @@ fn themes_from_old_releases_load_without_warnings() {
         assert_eq!(theme.warnings, [""; 0], "{name}");
         theme
     };
-    for name in ["3286fd2/themes/default.toml", "8ee281b/themes/default.toml", "ea9f5ac8/themes/default.toml"] {
-        let theme = parse(name);
+    for release in RELEASES.into_iter().chain(["3286fd2"]) {
+        let name = format!("{release}/themes/default.toml");
+        let theme = parse(&name);
         assert!(theme.slot("node.down").is_some() && theme.slot("hosting.attached").is_some(), "{name}");
     }
     assert!(!parse("8ee281b/themes/nord.toml").palette.is_empty());

@@ -39,6 +39,8 @@ const COMMANDS: &[(&str, &str)] = &[
     ("members", "member list --endpoints lab:1 -o json"),
     ("journal", "journal --data-dir n1 -o json"),
     ("groups", "groups --endpoints NATS -o json"),
+    ("replay", "replay fixtures/89f5bcb1/recorder -o jsonl"),
+    ("logs", "logs fixtures/logs/etcd-3.5.30/n1.log.gz fixtures/logs/etcd-3.5.30/n2.log.gz -o json"),
 ];
 
 /// The JSON fields that hold maps. Their keys are data, such as node IDs, and so do not count as
@@ -105,10 +107,12 @@ fn released_json_fields_still_exist() {
     }
     std::fs::copy(fixture("8ee281b/backup"), directory.path().join("backup")).expect("the fixture should exist");
     unpack(&fixture("ea9f5ac8/nodes-snapshot-closed.tar.gz"), directory.path());
+    std::os::unix::fs::symlink(fixture(""), directory.path().join("fixtures")).expect("the link should be created");
     let nats = RecordedNats::start("follower-killed");
     for (format, command) in COMMANDS {
         let command = command.replace("NATS", &nats.endpoints());
         let output = run(&release.program, directory.path(), &command.split(' ').collect::<Vec<_>>(), "");
+        assert!(!output.stdout.is_empty(), "{command}: {output:?}");
         describe_all(format, &String::from_utf8_lossy(&output.stdout), &mut lines);
     }
     let core_session =
@@ -139,6 +143,8 @@ fn released_json_fields_of_etcd_operations_still_exist() {
         assert!(!output.stdout.is_empty(), "{command}: {output:?}");
         describe_all(format, &String::from_utf8_lossy(&output.stdout), &mut lines);
     }
+    let output = run(&release.program, etcd.directory.path(), &["snapshot", "inspect", "backup.db", "-o", "json"], "");
+    describe_all("inspect", &String::from_utf8_lossy(&output.stdout), &mut lines);
     release.compare("json_fields_etcd.txt", &lines);
 }
 

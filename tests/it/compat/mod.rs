@@ -12,14 +12,17 @@ mod library_api_0_1;
 #[rustfmt::skip]
 #[path = "../../frozen/api_ea9f5ac8.rs"]
 mod library_api_0_2;
+#[rustfmt::skip]
+#[path = "../../frozen/api_89f5bcb1.rs"]
+mod library_api_0_3;
 mod rolling_upgrade;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-/// The commit hashes of releases 0.1.1 and 0.2.0, which name their fixtures. Release 0.1.0 is
-/// omitted, because it did not write every kind of file.
-const RELEASES: [&str; 2] = ["8ee281b", "ea9f5ac8"];
+/// The commit hashes of releases 0.1.1, 0.2.0 and 0.3.0, which name their fixtures. Release 0.1.0
+/// is omitted, because it did not write every kind of file.
+const RELEASES: [&str; 3] = ["8ee281b", "ea9f5ac8", "89f5bcb1"];
 
 /// Returns the path of a file in `tests/fixtures`.
 fn fixture(name: &str) -> PathBuf {

@@ -77,3 +77,36 @@ pub(super) fn write(result: &CheckResult, out: &mut dyn Write) -> io::Result<()>
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::{CheckArguments, CheckDocument};
+    use super::*;
+
+    #[test]
+    fn released_gauges_still_exist() {
+        let mut result = CheckResult::unknown("", &CheckArguments::default());
+        let one = Some(Number(1));
+        result.document = CheckDocument {
+            leader: Some("n1".into()),
+            term: one,
+            members: one,
+            up: one,
+            tolerates: one,
+            lag: one,
+            seen_us: one,
+            sync_us: one,
+            disk_free_bytes: one,
+            clock_offset_us: one,
+            certificate_days: Some(1),
+            ..result.document
+        };
+        result.causes = Causes { kinds: vec!["node"], reason: Some("lag"), nodes: [("n2".into(), "down")].into() };
+        let mut page = Vec::new();
+        write(&result, &mut page).unwrap();
+        let page = String::from_utf8(page).unwrap();
+        let mut gauges: Vec<_> = page.lines().filter_map(|line| line.strip_prefix("# TYPE ")).collect();
+        gauges.sort_unstable();
+        assert_eq!(gauges, Vec::from_iter(include_str!("../../../../tests/frozen/metrics_of_check.txt").lines()));
+    }
+}
