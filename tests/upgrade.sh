@@ -1,21 +1,23 @@
 #!/usr/bin/env bash
 # Upgrades a cluster of an earlier release to this checkout, node by node, while clients write.
 #
-#   tests/upgrade.sh [COMMIT]      default: ea9f5ac8 (release 0.2.0)
+#   tests/upgrade.sh [COMMIT]      default: 89f5bcb1 (release 0.3.0)
 #
 # The earlier release is built from the git history, into target/releases/.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=${1:-ea9f5ac8}
+commit=${1:-89f5bcb1}
 checkout=$PWD/target/releases/$commit
-if [ ! -x "$checkout/target/debug/raft-tui" ]; then
+if [ ! -x "$checkout/raft-tui" ]; then
   git rev-parse --quiet --verify "$commit^{commit}" >/dev/null || {
     echo "commit $commit is not in this clone; if the clone is shallow, run: git fetch --unshallow" >&2
     exit 64
   }
   mkdir -p "$checkout"
-  git archive "$commit" | tar -x -C "$checkout"
-  cargo build --locked --manifest-path "$checkout/Cargo.toml" --target-dir "$checkout/target"
+  git archive "$commit" | tar -xm -C "$checkout"
+  # The releases share most of their dependencies.
+  cargo build --locked --manifest-path "$checkout/Cargo.toml" --target-dir target/releases/build
+  cp target/releases/build/debug/raft-tui "$checkout/"
 fi
-RAFT_TUI_EARLIER=$checkout/target/debug/raft-tui cargo test --locked --test it -- --ignored --nocapture compat::rolling_upgrade
+RAFT_TUI_EARLIER=$checkout/raft-tui cargo test --locked --test it -- --ignored --nocapture compat::nightly::

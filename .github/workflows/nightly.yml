@@ -9,9 +9,23 @@ permissions:
   contents: read
 
 jobs:
-  nightly:
+  stages:
     runs-on: ubuntu-latest
-    timeout-minutes: 360
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        run: echo "names=$(.ci/nightly --list | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
+
+  nightly:
+    needs: stages
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: ${{ fromJSON(needs.stages.outputs.names) }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
     # The scripts install Debian packages, and the tests create network namespaces.
     container:
       image: rust:1-bookworm
@@ -26,4 +40,4 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: .ci/nightly
+      - run: .ci/nightly ${{ matrix.stage }}

@@ -545,9 +545,11 @@ mod tests {
     }
 
     #[cfg(feature = "mutants")]
-    #[test]
-    #[ignore = "slow"]
-    fn unit_tests_detect_their_mutants() {
-        crate::support::mutants::assert_detected(DETECTED_BY_UNIT_TESTS);
+    mod sweeps {
+        #[test]
+        #[ignore = "slow"]
+        fn unit_tests_detect_their_mutants() {
+            crate::support::mutants::assert_detected(super::DETECTED_BY_UNIT_TESTS);
+        }
     }
 }

@@ -78,21 +78,6 @@ fn for_each_parallel<T: Sync>(all: &[T], run: impl Fn(&T) + Sync) {
 
 #[test]
 #[ignore = "slow"]
-fn built_in_drills_pass_for_all_seeds() {
-    let runs: Vec<_> = (1..=seeds()).flat_map(|seed| catalog::DRILLS.iter().map(move |drill| (drill, seed))).collect();
-    for_each_parallel(&runs, |((name, text), seed)| {
-        let report = in_virtual_time(async {
-            let (session, guard) = native::start_simulated(&spec(*seed)).expect("the simulation should start");
-            let report = run_over(session, &read(name, text), *seed).await;
-            assert_eq!(guard.join().await, None, "{name}, seed {seed}");
-            report
-        });
-        assert_eq!(report.verdict, DrillVerdict::Held, "{name}, seed {seed}: {report:#?}");
-    });
-}
-
-#[test]
-#[ignore = "slow"]
 fn ineffective_fault_makes_drill_inconclusive() {
     let faults = [
         "crash follower",
@@ -273,4 +258,24 @@ fn wrong_user_guess_is_marked_failed_but_drill_still_passes() {
         [("elections >= 1", ConditionStatus::Held), ("outage > 30s", ConditionStatus::Failed)],
         "{guess:?}"
     );
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow"]
+    fn built_in_drills_pass_for_all_seeds() {
+        let runs: Vec<_> =
+            (1..=seeds()).flat_map(|seed| catalog::DRILLS.iter().map(move |drill| (drill, seed))).collect();
+        for_each_parallel(&runs, |((name, text), seed)| {
+            let report = in_virtual_time(async {
+                let (session, guard) = native::start_simulated(&spec(*seed)).expect("the simulation should start");
+                let report = run_over(session, &read(name, text), *seed).await;
+                assert_eq!(guard.join().await, None, "{name}, seed {seed}");
+                report
+            });
+            assert_eq!(report.verdict, DrillVerdict::Held, "{name}, seed {seed}: {report:#?}");
+        });
+    }
 }

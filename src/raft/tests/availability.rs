@@ -129,39 +129,6 @@ fn majority_recovers_within_two_timeouts_of_partition() {
     assert!(worst > timeout() / 2, "losing the leader should cause a noticeable gap: {worst}");
 }
 
-/// Each case cuts one link, or all of a node's incoming or outgoing links. One case separates the
-/// leader from a single follower, as in Cloudflare's 2020 etcd outage. A split vote may add a
-/// fourth election timeout.
-#[test]
-#[ignore = "slow"]
-fn cluster_recovers_from_one_way_cuts_within_three_timeouts() {
-    let mut changed = BTreeSet::new();
-    for count in [3, 5] {
-        let mut shapes: Vec<Vec<Cut>> =
-            links(count).filter(|(from, to)| *from <= 3 && *to <= 3).map(|link| vec![link]).collect();
-        for id in [1, 2] {
-            shapes.push(links(count).filter(|(from, _)| *from == id).collect());
-            shapes.push(links(count).filter(|(_, to)| *to == id).collect());
-        }
-        // Cut the link between the leader and one follower. All other nodes can still reach both of
-        // them.
-        shapes.push(both_ways([(1, 2)]));
-        for shape in shapes {
-            for seed in 0..12 {
-                let mut cores = led_by_n1(count, seed);
-                let availability = measure(&mut cores, shape.iter().copied(), 12 * timeout());
-                let max_timeouts = if availability.campaigns > 1 { 4 } else { 3 };
-                assert!(
-                    availability.longest_gap <= max_timeouts * timeout() && availability.leaders <= 1,
-                    "{count} nodes, seed {seed}, {shape:?}: {availability:?}"
-                );
-                changed.insert(availability.leaders);
-            }
-        }
-    }
-    assert_eq!(changed, BTreeSet::from([0, 1]));
-}
-
 /// Shows that availability depends on CheckQuorum. Without it, a leader that can send but not
 /// receive never steps down, and its heartbeats prevent a new election.
 #[test]
@@ -223,4 +190,41 @@ fn node_emits_nothing_during_the_ticks_it_reports_as_idle() {
         }
     }
     assert!(longest.iter().all(|ticks| *ticks >= 4), "{longest:?}");
+}
+
+mod sweeps {
+    use super::*;
+
+    /// Each case cuts one link, or all of a node's incoming or outgoing links. One case separates the
+    /// leader from a single follower, as in Cloudflare's 2020 etcd outage. A split vote may add a
+    /// fourth election timeout.
+    #[test]
+    #[ignore = "slow"]
+    fn cluster_recovers_from_one_way_cuts_within_three_timeouts() {
+        let mut changed = BTreeSet::new();
+        for count in [3, 5] {
+            let mut shapes: Vec<Vec<Cut>> =
+                links(count).filter(|(from, to)| *from <= 3 && *to <= 3).map(|link| vec![link]).collect();
+            for id in [1, 2] {
+                shapes.push(links(count).filter(|(from, _)| *from == id).collect());
+                shapes.push(links(count).filter(|(_, to)| *to == id).collect());
+            }
+            // Cut the link between the leader and one follower. All other nodes can still reach both of
+            // them.
+            shapes.push(both_ways([(1, 2)]));
+            for shape in shapes {
+                for seed in 0..12 {
+                    let mut cores = led_by_n1(count, seed);
+                    let availability = measure(&mut cores, shape.iter().copied(), 12 * timeout());
+                    let max_timeouts = if availability.campaigns > 1 { 4 } else { 3 };
+                    assert!(
+                        availability.longest_gap <= max_timeouts * timeout() && availability.leaders <= 1,
+                        "{count} nodes, seed {seed}, {shape:?}: {availability:?}"
+                    );
+                    changed.insert(availability.leaders);
+                }
+            }
+        }
+        assert_eq!(changed, BTreeSet::from([0, 1]));
+    }
 }

@@ -132,28 +132,6 @@ const BUGS: [(&str, Scenario); 5] = [
 #[cfg(feature = "mutants")]
 const DETECTION_TIMEOUT_US: u64 = 60_000_000;
 
-/// Enabling a mutant affects the whole process, so this test must run in its own process.
-#[cfg(feature = "mutants")]
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a separate process and the name of a mutant"]
-async fn enabled_mutant_violates_a_safety_rule() {
-    let name = std::env::var(crate::support::mutants::VARIANT).expect("the environment should name a mutant");
-    let (_, scenario) = BUGS.into_iter().find(|(bug, _)| *bug == name).expect("the mutant should have a scenario");
-    crate::support::mutants::activate_from_env();
-    let mut cluster = start(u64::from(std::process::id()));
-    let mut number = 0;
-    loop {
-        let view = cluster.view();
-        if let Some(line) = view.safety.violations().next() {
-            println!("{name} after {:.1} s: {}: {}", view.now_us as f64 / 1e6, line.rule.name(), line.verdict);
-            break;
-        }
-        assert!(view.now_us < DETECTION_TIMEOUT_US, "{name} is not seen: {:#?}", view.safety);
-        run_scenario(&mut cluster, scenario, number).await;
-        number += 1;
-    }
-}
-
 /// The environment variable that sets the number of runs per mutant.
 #[cfg(feature = "mutants")]
 const RUNS_VARIABLE: &str = "RAFT_TUI_BOARD_RUNS";
@@ -167,7 +145,11 @@ fn safety_panel_detects_mutants_within_a_minute() {
         for run in 1..=runs {
             let mut child =
                 std::process::Command::new(std::env::current_exe().expect("the test binary should have a path"));
-            child.args(["--exact", "session::tests::safety::enabled_mutant_violates_a_safety_rule", "--ignored"]);
+            child.args([
+                "--exact",
+                "session::tests::safety::helpers::enabled_mutant_violates_a_safety_rule",
+                "--ignored",
+            ]);
             let output = child
                 .arg("--nocapture")
                 .env(crate::support::mutants::VARIANT, name)
@@ -180,6 +162,32 @@ fn safety_panel_detects_mutants_within_a_minute() {
             for line in stdout.lines().filter(|line| line.starts_with(name)) {
                 println!("{line}");
             }
+        }
+    }
+}
+
+#[cfg(feature = "mutants")]
+mod helpers {
+    use super::*;
+
+    /// Enabling a mutant affects the whole process, so this test must run in its own process.
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs a separate process and the name of a mutant"]
+    async fn enabled_mutant_violates_a_safety_rule() {
+        let name = std::env::var(crate::support::mutants::VARIANT).expect("the environment should name a mutant");
+        let (_, scenario) = BUGS.into_iter().find(|(bug, _)| *bug == name).expect("the mutant should have a scenario");
+        crate::support::mutants::activate_from_env();
+        let mut cluster = start(u64::from(std::process::id()));
+        let mut number = 0;
+        loop {
+            let view = cluster.view();
+            if let Some(line) = view.safety.violations().next() {
+                println!("{name} after {:.1} s: {}: {}", view.now_us as f64 / 1e6, line.rule.name(), line.verdict);
+                break;
+            }
+            assert!(view.now_us < DETECTION_TIMEOUT_US, "{name} is not seen: {:#?}", view.safety);
+            run_scenario(&mut cluster, scenario, number).await;
+            number += 1;
         }
     }
 }

@@ -35,23 +35,27 @@ fn each_regression_seed_reaches_its_listed_situation_without_violation() {
 }
 
 #[test]
-#[ignore = "searches for minutes, and only prints the table"]
-#[allow(clippy::print_stdout, reason = "the table is the result")]
-fn find_a_seed_for_each_rare_situation() {
-    let mut missing = Situation::RARE.to_vec();
-    for seed in 1..=200_000 {
-        let coverage = run(seed, Profile::Everything, &Limits::default()).coverage;
-        for situation in missing.extract_if(.., |situation| coverage.count(*situation) > 0) {
-            println!("    (Situation::{situation:?}, {seed}),");
-        }
-        if missing.is_empty() {
-            return;
-        }
-    }
-    panic!("never reached: {missing:?}");
-}
-
-#[test]
 fn checker_lets_data_loss_recovery_end_without_commits_of_later_terms() {
     assert_eq!(run(444_243_070, Profile::Everything, &Limits::default()).violation, None);
+}
+
+mod helpers {
+    use super::*;
+
+    #[test]
+    #[ignore = "searches for minutes, and only prints the table"]
+    #[allow(clippy::print_stdout, reason = "the table is the result")]
+    fn find_a_seed_for_each_rare_situation() {
+        let mut missing = Situation::RARE.to_vec();
+        for seed in 1..=200_000 {
+            let coverage = run(seed, Profile::Everything, &Limits::default()).coverage;
+            for situation in missing.extract_if(.., |situation| coverage.count(*situation) > 0) {
+                println!("    (Situation::{situation:?}, {seed}),");
+            }
+            if missing.is_empty() {
+                return;
+            }
+        }
+        panic!("never reached: {missing:?}");
+    }
 }

@@ -15,7 +15,7 @@ mod library_api_0_2;
 #[rustfmt::skip]
 #[path = "../../frozen/api_89f5bcb1.rs"]
 mod library_api_0_3;
-mod rolling_upgrade;
+mod nightly;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};

@@ -68,17 +68,21 @@ fn drill_verifies_cut_with_etcd_counters() {
 }
 
 #[cfg(feature = "mutants")]
-#[test]
-#[ignore = "takes minutes; runs nightly"]
-fn etcd_drill_with_disabled_injector_is_inconclusive() {
-    for (variant, drills) in [
-        ("skip_crash", "kill-leader kill-follower"),
-        ("skip_pause", "freeze-leader"),
-        ("skip_link_fault", "isolate-leader isolate-follower one-way-link far-leader"),
-        ("skip_overload", "overload"),
-    ] {
-        for ran in drills.split(' ').filter_map(|name| drill(name, &[("RAFT_TUI_VARIANT", variant)])) {
-            assert!(ran.code == 7 && ran.contains_all(&["the fault could not be verified"]), "{}", ran.text);
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes minutes; runs nightly"]
+    fn etcd_drill_with_disabled_injector_is_inconclusive() {
+        for (variant, drills) in [
+            ("skip_crash", "kill-leader kill-follower"),
+            ("skip_pause", "freeze-leader"),
+            ("skip_link_fault", "isolate-leader isolate-follower one-way-link far-leader"),
+            ("skip_overload", "overload"),
+        ] {
+            for ran in drills.split(' ').filter_map(|name| drill(name, &[("RAFT_TUI_VARIANT", variant)])) {
+                assert!(ran.code == 7 && ran.contains_all(&["the fault could not be verified"]), "{}", ran.text);
+            }
         }
     }
 }

@@ -67,35 +67,39 @@ fn killing_console_mid_drill_heals_fault_and_leaves_journal_and_report() {
     }
 }
 
-#[test]
-#[ignore = "takes minutes; runs nightly"]
-fn shipped_drills_pass_with_fault_hooks_on_native_and_etcd_clusters() {
-    for cluster in [HookCluster::native, HookCluster::etcd].into_iter().filter_map(|start| start()) {
-        for drill in ["kill-leader", "rolling-restart"] {
-            holds(&cluster, drill, "has restarted");
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes minutes; runs nightly"]
+    fn shipped_drills_pass_with_fault_hooks_on_native_and_etcd_clusters() {
+        for cluster in [HookCluster::native, HookCluster::etcd].into_iter().filter_map(|start| start()) {
+            for drill in ["kill-leader", "rolling-restart"] {
+                holds(&cluster, drill, "has restarted");
+            }
+            for drill in ["isolate-leader", "cut-one-follower"] {
+                holds(&cluster, drill, "no message arrived");
+            }
+            assert_eq!(cluster.run(&format!("drill run lose-majority {ALLOWED}")).code, 77);
+            let file = cluster.0.path("contexts.toml");
+            fs::write(&file, fs::read_to_string(&file).expect("the file should exist").replace("'undo'", "'typo'"))
+                .expect("writing should succeed");
+            let ran = cluster.run(&format!("drill run kill-follower {ALLOWED}"));
+            assert!(ran.code == 7 && ran.contains_all(&["usage: raft-fault", "drill undo --context lan"]), "{ran:?}");
         }
-        for drill in ["isolate-leader", "cut-one-follower"] {
-            holds(&cluster, drill, "no message arrived");
-        }
-        assert_eq!(cluster.run(&format!("drill run lose-majority {ALLOWED}")).code, 77);
+    }
+
+    #[test]
+    #[ignore = "takes minutes; runs nightly"]
+    fn no_op_hook_makes_drill_inconclusive_and_fault_heals_if_console_freezes() {
+        let Some(cluster) = HookCluster::etcd() else { return };
         let file = cluster.0.path("contexts.toml");
-        fs::write(&file, fs::read_to_string(&file).expect("the file should exist").replace("'undo'", "'typo'"))
+        fs::write(&file, fs::read_to_string(&file).expect("the file should exist").replace("./service", "true"))
             .expect("writing should succeed");
         let ran = cluster.run(&format!("drill run kill-follower {ALLOWED}"));
-        assert!(ran.code == 7 && ran.contains_all(&["usage: raft-fault", "drill undo --context lan"]), "{ran:?}");
+        assert!(ran.code == 7 && ran.contains_all(&["was not reported down"]), "{ran:?}");
+        let drill = begin(&cluster, "isolate follower", "10s");
+        kill_process(Pid::from_child(&drill.0), Signal::STOP).expect("the child should accept the signal");
+        cluster.0.until("the end of the fault", |_| !cluster.has_fault());
     }
-}
-
-#[test]
-#[ignore = "takes minutes; runs nightly"]
-fn no_op_hook_makes_drill_inconclusive_and_fault_heals_if_console_freezes() {
-    let Some(cluster) = HookCluster::etcd() else { return };
-    let file = cluster.0.path("contexts.toml");
-    fs::write(&file, fs::read_to_string(&file).expect("the file should exist").replace("./service", "true"))
-        .expect("writing should succeed");
-    let ran = cluster.run(&format!("drill run kill-follower {ALLOWED}"));
-    assert!(ran.code == 7 && ran.contains_all(&["was not reported down"]), "{ran:?}");
-    let drill = begin(&cluster, "isolate follower", "10s");
-    kill_process(Pid::from_child(&drill.0), Signal::STOP).expect("the child should accept the signal");
-    cluster.0.until("the end of the fault", |_| !cluster.has_fault());
 }

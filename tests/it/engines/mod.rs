@@ -23,8 +23,6 @@ mod hostile;
 #[cfg(target_os = "linux")]
 mod nats;
 #[cfg(target_os = "linux")]
-mod own_clients;
-#[cfg(target_os = "linux")]
-mod read_only_servers;
+mod nightly;
 mod recorded_replies;
 mod settings;

@@ -102,37 +102,49 @@ fn drill_verifies_overload() {
     assert_verified(&["overload 4x"]);
 }
 
-/// `INJECTOR_SEEDS` sets the number of seeds that are tried for each fault.
 #[cfg(feature = "mutants")]
-#[test]
-#[ignore = "slow"]
-fn disabled_injector_makes_simulated_drill_inconclusive() {
-    let seeds = std::env::var("INJECTOR_SEEDS").map_or(1, |seeds| seeds.parse().expect("the number should parse"));
-    let dir = tempfile::tempdir().expect("the temp dir should be created");
-    for (mutant, faults) in INJECTORS.iter().flat_map(|(mutant, all)| all.iter().map(move |faults| (mutant, faults))) {
-        for seed in 1..=seeds {
-            let seed = format!("{seed}");
-            let (verdict, printed) = verdict(dir.path(), faults, &["--simulated", "--seed", &seed], Some(mutant));
-            assert!(
-                verdict == "inconclusive" && printed.contains("could not be verified"),
-                "{mutant} {faults:?}, seed {seed}: {printed}"
-            );
+mod sweeps {
+    use super::*;
+
+    /// `INJECTOR_SEEDS` sets the number of seeds that are tried for each fault.
+    #[test]
+    #[ignore = "slow"]
+    fn disabled_injector_makes_simulated_drill_inconclusive() {
+        let seeds = std::env::var("INJECTOR_SEEDS").map_or(1, |seeds| seeds.parse().expect("the number should parse"));
+        let dir = tempfile::tempdir().expect("the temp dir should be created");
+        for (mutant, faults) in
+            INJECTORS.iter().flat_map(|(mutant, all)| all.iter().map(move |faults| (mutant, faults)))
+        {
+            for seed in 1..=seeds {
+                let seed = format!("{seed}");
+                let (verdict, printed) = verdict(dir.path(), faults, &["--simulated", "--seed", &seed], Some(mutant));
+                assert!(
+                    verdict == "inconclusive" && printed.contains("could not be verified"),
+                    "{mutant} {faults:?}, seed {seed}: {printed}"
+                );
+            }
+            println!("{mutant} {faults:?}: inconclusive, {seeds} of {seeds} simulated");
         }
-        println!("{mutant} {faults:?}: inconclusive, {seeds} of {seeds} simulated");
     }
 }
 
 #[cfg(feature = "mutants")]
-#[test]
-#[ignore = "takes minutes; runs nightly"]
-fn disabled_injector_makes_process_drill_inconclusive() {
-    let dir = tempfile::tempdir().expect("the temp dir should be created");
-    for (mutant, faults) in INJECTORS.iter().flat_map(|(mutant, all)| all.iter().map(move |faults| (mutant, faults))) {
-        let (verdict, printed) = verdict(dir.path(), faults, &["--processes"], Some(mutant));
-        assert!(
-            verdict == "inconclusive" && printed.contains("could not be verified"),
-            "{mutant} {faults:?}: {printed}"
-        );
-        println!("{mutant} {faults:?}: inconclusive on processes");
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes minutes; runs nightly"]
+    fn disabled_injector_makes_process_drill_inconclusive() {
+        let dir = tempfile::tempdir().expect("the temp dir should be created");
+        for (mutant, faults) in
+            INJECTORS.iter().flat_map(|(mutant, all)| all.iter().map(move |faults| (mutant, faults)))
+        {
+            let (verdict, printed) = verdict(dir.path(), faults, &["--processes"], Some(mutant));
+            assert!(
+                verdict == "inconclusive" && printed.contains("could not be verified"),
+                "{mutant} {faults:?}: {printed}"
+            );
+            println!("{mutant} {faults:?}: inconclusive on processes");
+        }
     }
 }

@@ -22,8 +22,6 @@ mod hostile_clients;
 mod hosting_modes;
 mod identity;
 mod idle;
-#[cfg(target_os = "linux")]
-mod incidents;
 mod injectors;
 mod inspection;
 mod kill;
@@ -35,11 +33,11 @@ mod membership_under_load;
 #[cfg(target_os = "linux")]
 mod memory;
 mod monitoring;
-#[cfg(feature = "mutants")]
-mod mutants;
 mod nemesis;
 #[cfg(target_os = "linux")]
 mod netns;
+#[cfg(target_os = "linux")]
+mod nightly;
 mod node;
 mod outages;
 #[cfg(target_os = "linux")]
@@ -53,6 +51,8 @@ mod scripts;
 mod second_cluster;
 mod service_user;
 mod sim;
+#[cfg(feature = "mutants")]
+mod sweeps;
 mod terminal;
 mod three_processes;
 mod token_file;

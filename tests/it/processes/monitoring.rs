@@ -212,58 +212,74 @@ fn prometheus(shell: &Shell, clusters: &[(&str, Nodes)]) -> (ChildGuard, String)
     (ChildGuard(shell.command(&line).spawn().unwrap()), address)
 }
 
-#[test]
-#[ignore = "takes minutes; runs nightly"]
-fn prometheus_raises_exactly_the_right_alerts() {
-    if !require(&[Need::Program("prometheus"), Need::Program("promtool")]) {
-        return;
-    }
-    let shell = Shell::new();
-    shell.ok("raft-tui certs -o . -n 4");
-    let [ca, cert, key] = ["ca.pem", "n{id}.pem", "n{id}.key"].map(|name| shell.path(name).display().to_string());
-    let flags =
-        ["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &key, "--metrics", "0.0.0.0:0", "--election-timeout", "1s"];
-    let mut clusters = ["healthy", "partitioned", "learner", "dead"].map(|name| (name, Nodes::start(3, &flags)));
-    let ctl = |nodes: &Nodes, line: &str| {
-        let mut command = nodes.command("ctl");
-        command.args(["--tls-ca", &ca, "--arm", "test", "--yes", "--timeout", "30s"]).args(line.split(' '));
-        command
-    };
-    let learner = &mut clusters[2].1;
-    learner.join();
-    let added = finish(&mut ctl(learner, &format!("member add n4 {} learner", learner.peer_address(4))));
-    assert_eq!(added.code, 0, "{added:?}");
-    let (_prometheus, server) = prometheus(&shell, &clusters);
-    let wait_for = |query: &str, expected: &[&str]| {
-        let started = Instant::now();
-        loop {
-            let printed = shell
-                .run(&format!("promtool query instant http://{server} '{query}' | cut -d@ -f1 | tr -d '\" ' | sort"))
-                .text;
-            if printed == expected.join(" ") {
-                return;
-            }
-            assert!(started.elapsed() < 4 * TIMEOUT, "{query}: {printed}");
-            std::thread::sleep(Duration::from_secs(1));
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes minutes; runs nightly"]
+    fn prometheus_raises_exactly_the_right_alerts() {
+        if !require(&[Need::Program("prometheus"), Need::Program("promtool")]) {
+            return;
         }
-    };
-    wait_for(
-        "count(raft_tui_disk_free_bytes > 0 and raft_tui_certificate_expiry_timestamp_seconds > time())",
-        &["{}=>13"],
-    );
-    wait_for("sum(raft_tui_tolerated_failures)", &["{}=>4"]);
-    let _partition = ChildGuard(ctl(&clusters[1].1, "isolate n3 --hold 9m").spawn().unwrap());
-    clusters[2].1.kill(3);
-    (1..=3).for_each(|id| clusters[3].1.kill(id));
-    wait_for(
-        "count by (alertname, cluster) (ALERTS{alertstate=\"firing\"})",
-        &[
-            "{alertname=RaftClusterDown,cluster=dead}=>1",
-            "{alertname=RaftNodeDown,cluster=dead}=>3",
-            "{alertname=RaftNodeDown,cluster=learner}=>1",
-            "{alertname=RaftNodePartitioned,cluster=partitioned}=>1",
-            "{alertname=RaftOneFailureFromOutage,cluster=learner}=>1",
-            "{alertname=RaftOneFailureFromOutage,cluster=partitioned}=>1",
-        ],
-    );
+        let shell = Shell::new();
+        shell.ok("raft-tui certs -o . -n 4");
+        let [ca, cert, key] = ["ca.pem", "n{id}.pem", "n{id}.key"].map(|name| shell.path(name).display().to_string());
+        let flags = [
+            "--tls-ca",
+            &ca,
+            "--tls-cert",
+            &cert,
+            "--tls-key",
+            &key,
+            "--metrics",
+            "0.0.0.0:0",
+            "--election-timeout",
+            "1s",
+        ];
+        let mut clusters = ["healthy", "partitioned", "learner", "dead"].map(|name| (name, Nodes::start(3, &flags)));
+        let ctl = |nodes: &Nodes, line: &str| {
+            let mut command = nodes.command("ctl");
+            command.args(["--tls-ca", &ca, "--arm", "test", "--yes", "--timeout", "30s"]).args(line.split(' '));
+            command
+        };
+        let learner = &mut clusters[2].1;
+        learner.join();
+        let added = finish(&mut ctl(learner, &format!("member add n4 {} learner", learner.peer_address(4))));
+        assert_eq!(added.code, 0, "{added:?}");
+        let (_prometheus, server) = prometheus(&shell, &clusters);
+        let wait_for = |query: &str, expected: &[&str]| {
+            let started = Instant::now();
+            loop {
+                let printed = shell
+                    .run(&format!(
+                        "promtool query instant http://{server} '{query}' | cut -d@ -f1 | tr -d '\" ' | sort"
+                    ))
+                    .text;
+                if printed == expected.join(" ") {
+                    return;
+                }
+                assert!(started.elapsed() < 4 * TIMEOUT, "{query}: {printed}");
+                std::thread::sleep(Duration::from_secs(1));
+            }
+        };
+        wait_for(
+            "count(raft_tui_disk_free_bytes > 0 and raft_tui_certificate_expiry_timestamp_seconds > time())",
+            &["{}=>13"],
+        );
+        wait_for("sum(raft_tui_tolerated_failures)", &["{}=>4"]);
+        let _partition = ChildGuard(ctl(&clusters[1].1, "isolate n3 --hold 9m").spawn().unwrap());
+        clusters[2].1.kill(3);
+        (1..=3).for_each(|id| clusters[3].1.kill(id));
+        wait_for(
+            "count by (alertname, cluster) (ALERTS{alertstate=\"firing\"})",
+            &[
+                "{alertname=RaftClusterDown,cluster=dead}=>1",
+                "{alertname=RaftNodeDown,cluster=dead}=>3",
+                "{alertname=RaftNodeDown,cluster=learner}=>1",
+                "{alertname=RaftNodePartitioned,cluster=partitioned}=>1",
+                "{alertname=RaftOneFailureFromOutage,cluster=learner}=>1",
+                "{alertname=RaftOneFailureFromOutage,cluster=partitioned}=>1",
+            ],
+        );
+    }
 }

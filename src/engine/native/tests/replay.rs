@@ -261,30 +261,6 @@ async fn replay_of_simulator_seed_shows_its_writes_and_faults_then_stops() {
     cluster.finish().await;
 }
 
-/// This test enables a mutant, which is a deliberate bug. Mutants are process-wide, so the test
-/// must run in its own process.
-#[cfg(feature = "mutants")]
-#[tokio::test]
-#[ignore = "needs a separate process and the name of a mutant"]
-async fn replay_with_mutant_enabled_stops_at_time_of_safety_violation() {
-    crate::support::mutants::activate_from_env();
-    let failing = (1..).find_map(|seed| {
-        let ran = crate::sim::swarm::run(seed, Profile::Everything, &Limits::default());
-        ran.violation.map(|(violation, at_us)| (seed, violation.to_string(), at_us))
-    });
-    let (seed, violation, at_us) = failing.expect("some seed should find the bug");
-    let plan = SeedPlan { profile: Profile::Everything, limits: Limits::default() };
-    let script = RunScript::from_seed(seed, plan, Pace { cluster: 10, real: 1 });
-    let (session, guard, _) = start_replayable(Spec::new(script.nodes), script).expect("the cluster should start");
-    let mut cluster = TestSession::new((session, guard));
-    cluster.request_ok("break violation").await;
-    let view = cluster.until("the clock is stopped", |view| view.stopped).await;
-    let reported = view.safety.violations().next().map(|rule| rule.verdict.to_string());
-    println!("seed {seed} at {at_us} us: {violation}; on the screen at {} us: {reported:?}", view.now_us);
-    assert!(view.now_us.abs_diff(at_us) < 20_000, "{} {at_us}", view.now_us);
-    assert!(reported.is_some_and(|reported| reported.contains(&violation)), "{violation}: {:#?}", view.safety);
-}
-
 #[cfg(feature = "mutants")]
 #[test]
 #[ignore = "slow"]
@@ -292,7 +268,8 @@ fn failing_seed_of_each_mutant_replays_in_dashboard() {
     for name in ["vote_for_stale_log", "ack_before_sync", "commit_beyond_verified", "read_without_quorum"] {
         let mut child =
             std::process::Command::new(std::env::current_exe().expect("the test binary should have a path"));
-        let test = "engine::native::tests::replay::replay_with_mutant_enabled_stops_at_time_of_safety_violation";
+        let test =
+            "engine::native::tests::replay::helpers::replay_with_mutant_enabled_stops_at_time_of_safety_violation";
         child.args(["--exact", test, "--ignored", "--nocapture"]).env(crate::support::mutants::VARIANT, name);
         let output = child.output().expect("the command should run");
         let stdout = String::from_utf8_lossy(&output.stdout);
@@ -301,5 +278,33 @@ fn failing_seed_of_each_mutant_replays_in_dashboard() {
         for line in stdout.lines().filter(|line| line.starts_with("seed ")) {
             println!("{name}: {line}");
         }
+    }
+}
+
+#[cfg(feature = "mutants")]
+mod helpers {
+    use super::*;
+
+    /// This test enables a mutant, which is a deliberate bug. Mutants are process-wide, so the test
+    /// must run in its own process.
+    #[tokio::test]
+    #[ignore = "needs a separate process and the name of a mutant"]
+    async fn replay_with_mutant_enabled_stops_at_time_of_safety_violation() {
+        crate::support::mutants::activate_from_env();
+        let failing = (1..).find_map(|seed| {
+            let ran = crate::sim::swarm::run(seed, Profile::Everything, &Limits::default());
+            ran.violation.map(|(violation, at_us)| (seed, violation.to_string(), at_us))
+        });
+        let (seed, violation, at_us) = failing.expect("some seed should find the bug");
+        let plan = SeedPlan { profile: Profile::Everything, limits: Limits::default() };
+        let script = RunScript::from_seed(seed, plan, Pace { cluster: 10, real: 1 });
+        let (session, guard, _) = start_replayable(Spec::new(script.nodes), script).expect("the cluster should start");
+        let mut cluster = TestSession::new((session, guard));
+        cluster.request_ok("break violation").await;
+        let view = cluster.until("the clock is stopped", |view| view.stopped).await;
+        let reported = view.safety.violations().next().map(|rule| rule.verdict.to_string());
+        println!("seed {seed} at {at_us} us: {violation}; on the screen at {} us: {reported:?}", view.now_us);
+        assert!(view.now_us.abs_diff(at_us) < 20_000, "{} {at_us}", view.now_us);
+        assert!(reported.is_some_and(|reported| reported.contains(&violation)), "{violation}: {:#?}", view.safety);
     }
 }

@@ -207,8 +207,12 @@ fn three_sample_deployments_get_expected_diagnosis_on_real_servers() {
     run_rows(&["etcd/balancer/follower-killed", "etcd/kubeadm/local-member-killed", "nats/five/name-in-two-accounts"]);
 }
 
-#[test]
-#[ignore = "needs all servers, and takes long"]
-fn all_rows_of_deployment_table_get_expected_diagnosis_on_real_servers() {
-    run_rows(&env::var("ROWS").unwrap_or_default().split(',').collect::<Vec<_>>());
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs all servers, and takes long"]
+    fn all_rows_of_deployment_table_get_expected_diagnosis_on_real_servers() {
+        run_rows(&env::var("ROWS").unwrap_or_default().split(',').collect::<Vec<_>>());
+    }
 }

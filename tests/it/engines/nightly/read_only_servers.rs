@@ -4,7 +4,7 @@ use raft_tui::engine::{consul, nomad, vault};
 use raft_tui::recording::Recording;
 use serde_json::{Value, json};
 
-use super::conformance::servers_conform;
+use crate::engines::conformance::servers_conform;
 use crate::support::command::run_with;
 use crate::support::servers::Servers;
 use crate::support::terminal::Terminal;
@@ -12,7 +12,7 @@ use crate::support::terminal::Terminal;
 const CHECK: &str = "check --expect 3";
 
 fn policy(product: &str) -> &'static str {
-    let guide = include_str!("../../../docs/guide/vault-nomad-consul.md");
+    let guide = include_str!("../../../../docs/guide/vault-nomad-consul.md");
     guide
         .split(&format!("```hcl\n# {product}\n"))
         .nth(1)

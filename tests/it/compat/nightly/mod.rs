@@ -1,0 +1,3 @@
+//! Tests that need a build of an earlier release.
+
+mod rolling_upgrade;

@@ -1,0 +1,3 @@
+//! Tests that take minutes and need root.
+
+mod incidents;

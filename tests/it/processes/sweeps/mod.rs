@@ -1,0 +1,3 @@
+//! Tests that take minutes unless their own code is optimized.
+
+mod mutants;
