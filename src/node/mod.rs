@@ -427,7 +427,7 @@ impl Node {
             }
             NodeInput::Barrier(ticket) => {
                 self.waiting.add_query(now_us, ticket, None);
-                self.raft.step(now_us, Input::Read(ticket));
+                self.raft.step(now_us, mutant!("barrier_by_lease", Input::Read(ticket), Input::LeaseRead(ticket)));
             }
             NodeInput::ReadLocal { ticket, query } => {
                 self.waiting.add_local_read(now_us, ticket);

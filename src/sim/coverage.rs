@@ -2,6 +2,9 @@
 //!
 //! Every situation is counted somewhere in the simulator. The printed names must stay stable.
 
+use crate::machine::sessions::SessionRequest;
+use crate::node::NodeInput;
+
 macro_rules! situations {
     ($($name:ident $text:literal),* $(,)?) => {
         /// A situation that tests should reach.
@@ -191,13 +194,57 @@ situations! {
     DamagedAgain "a disk is damaged again before its node has recovered",
     HaltedWithLog "a node halts, as it must, and keeps its log",
     FirstStartRefused "the first-start check stops a wiped founder",
+    FirstStartAfterRefusal "a founder is wiped again after the members have refused it",
+    FirstStartAfterRecovery "a founder starts beside a cluster that was recovered without it",
+    FirstStartBesideStrangers "a founder starts while another cluster dials it",
     SecondClusterStopped "a refusal stops a second cluster",
     CopyReadmitted "a copy is readmitted after a member that refused it was removed",
     RollbackSurvived "a rolled-back node withholds its vote until its log is restored",
     ForgeryIgnored "a node ignores an impossible message",
+    InputSubmit "a node gets a command without a session",
+    InputOpenSession "a node gets a request to open a session",
+    InputInSession "a node gets a command in a session",
+    InputRead "a node gets a linearizable read",
+    InputLeaseRead "a node gets a read by lease",
+    InputBarrier "a node gets a barrier",
+    InputReadLocal "a node gets a local read through its queue",
+    InputFreeze "a node gets a request for a backup",
+    InputChangeMembers "a node gets a change of members",
+    InputChangeKnownMembers "a node gets a change of members that was decided on one configuration",
+    InputTransferTo "a node gets a transfer to a named node",
+    InputTransferToAny "a node gets a transfer to any node",
 }
 
 impl Situation {
+    /// Returns the situation in which a node gets this kind of request from a client or an operator.
+    /// A new kind of input does not compile until it is listed here, and then shows as missing until
+    /// the simulator sends it.
+    pub(super) const fn of_input(input: &NodeInput) -> Option<Self> {
+        Some(match input {
+            NodeInput::Submit { .. } => Self::InputSubmit,
+            NodeInput::InSession { request: SessionRequest::Open, .. } => Self::InputOpenSession,
+            NodeInput::InSession { request: SessionRequest::Submit { .. }, .. } => Self::InputInSession,
+            NodeInput::Read { by_lease: false, .. } => Self::InputRead,
+            NodeInput::Read { by_lease: true, .. } => Self::InputLeaseRead,
+            NodeInput::Barrier(_) => Self::InputBarrier,
+            NodeInput::ReadLocal { .. } => Self::InputReadLocal,
+            NodeInput::Freeze(_) => Self::InputFreeze,
+            NodeInput::ChangeMembers { decided_on: None, .. } => Self::InputChangeMembers,
+            NodeInput::ChangeMembers { decided_on: Some(_), .. } => Self::InputChangeKnownMembers,
+            NodeInput::Transfer { to: Some(_), .. } => Self::InputTransferTo,
+            NodeInput::Transfer { to: None, .. } => Self::InputTransferToAny,
+            NodeInput::Tick
+            | NodeInput::Receive(_)
+            | NodeInput::Versions(_)
+            | NodeInput::Worked(_)
+            | NodeInput::Persisted(_)
+            | NodeInput::SnapshotWritten(_)
+            | NodeInput::Restored { .. }
+            | NodeInput::ChunkRead { .. }
+            | NodeInput::SnapshotDamaged(_) => return None,
+        })
+    }
+
     /// The situations that are so rare that a batch of runs may miss them.
     /// `sim/tests/regressions.rs` has a seed for each.
     pub(crate) const RARE: [Self; 10] = [

@@ -494,6 +494,38 @@ pub(crate) const CATALOG: &[Mutant] = &[
         "the first-start check ignores members that joined later",
         &[Detection],
     ),
+    mutant(
+        "C06",
+        "long_pause_after_refusal",
+        "members pause for longer after a refusal than a first start listens",
+        &[Detection],
+    ),
+    mutant(
+        "C07",
+        "first_start_window_is_one_pause",
+        "a first start does not allow for jitter and timeouts",
+        &[Detection],
+    ),
+    mutant(
+        "C08",
+        "first_start_ignores_founders",
+        "the first-start check ignores founders that remember the node",
+        &[Detection],
+    ),
+    mutant("C09", "first_start_ignores_recovery", "the first-start check ignores a recovered cluster", &[Detection]),
+    mutant(
+        "C10",
+        "first_start_counts_strangers",
+        "the first-start check takes another cluster for its own",
+        &[Detection],
+    ),
+    mutant(
+        "C11",
+        "first_start_refuses_late_founder",
+        "a later member stops a founder that has never run",
+        &[Detection],
+    ),
+    mutant("C12", "barrier_by_lease", "a barrier relies on the leader's lease", &[Confirmation]),
 ];
 
 #[cfg(test)]

@@ -55,6 +55,7 @@ pub(super) enum Stream {
     MessageFaults = 20,
     Disaster = 21,
     Burst = 22,
+    Barriers = 23,
 }
 
 /// Overrides for parts of a plan. A field that is `None` is determined by the seed.

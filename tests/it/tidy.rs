@@ -76,6 +76,7 @@ const CRATE_USERS: &[(&str, &[&str])] = &[
     ("tokio_serde", &["transport/frame.rs"]),
     ("tokio_util", &["transport/"]),
     ("rustls", &["transport/tls.rs", "engine/polled/certificate.rs", "engine/polled/tls/"]),
+    ("webpki", &["engine/polled/tls/"]),
     ("x509_parser", &["transport/certificate.rs", "engine/polled/tls/"]),
     ("toml_edit", &["cli/toml_file.rs"]),
     ("tokio_rustls", &["transport/tls.rs", "engine/polled/tls/"]),

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::try_join_all;
 use futures_util::stream::FuturesUnordered;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::{HostError, preflight};
 use crate::raft::{Configuration, NodeId};
@@ -18,9 +18,8 @@ use crate::server::NodeConfig;
 use crate::transport::cluster_id;
 use crate::transport::net::{Listener, Net};
 use crate::transport::tcp::first_start::FirstStart;
-use crate::transport::tcp::introduction::{
-    ClusterIdError, LISTEN_FOR_MEMBERS, caller, check_bootstrap, request_cluster_id,
-};
+use crate::transport::tcp::introduction::{ClusterIdError, caller, check_bootstrap, request_cluster_id};
+use crate::transport::tcp::redial::listen_for_members;
 use crate::transport::tls::Tls;
 use crate::util::sync::lock;
 
@@ -94,7 +93,7 @@ async fn check_first_start(
     let listener = net.listen(&config.listen).await;
     let listener =
         listener.map_err(|source| HostError::Listen { address: config.listen.clone(), flag: "--listen", source })?;
-    let deadline = Instant::now() + LISTEN_FOR_MEMBERS;
+    let deadline = Instant::now() + listen_for_members();
     let evidence = Mutex::new(FirstStart::new(&config.cluster, cluster, config.peers.keys().copied().collect()));
     let queries = async {
         let others = config.peers.keys().filter(|id| **id != config.id);
@@ -122,14 +121,15 @@ async fn query_until(
     evidence: &Mutex<FirstStart<'_>>,
     deadline: Instant,
 ) -> Result<(), NodeId> {
-    loop {
-        let is_last = Instant::now() >= deadline;
-        match check_bootstrap(net, tls, config.id, &config.peers[&peer]).await {
-            Some(reply) => return lock(evidence).on_reply(peer, &reply),
-            None if is_last => return Ok(()),
-            None => sleep(QUERY_RETRY_INTERVAL).await,
+    let query = async {
+        loop {
+            match check_bootstrap(net, tls, config.id, &config.peers[&peer]).await {
+                Some(reply) => return lock(evidence).on_reply(peer, &reply),
+                None => sleep(QUERY_RETRY_INTERVAL).await,
+            }
         }
-    }
+    };
+    timeout_at(deadline, query).await.unwrap_or(Ok(()))
 }
 
 /// Accepts incoming connections, and records each connecting node in `evidence`.

@@ -4,6 +4,9 @@
 //! the node is down or paused, or while its state machine is busy. The other local reads, and all
 //! backup requests, go through the input queue. Every answer that bypasses the queue and every
 //! backup is checked immediately.
+//!
+//! In some runs, these clients also wait at barriers, as a program does before it reads its own
+//! state machine.
 
 use super::Clients;
 use crate::check::{Property, violation};
@@ -21,13 +24,16 @@ use crate::sim::plan::{RunPlan, Stream};
 pub(in crate::sim) struct LocalReads {
     rng: Rng,
     interval_us: u64,
+    /// Decides when to send a barrier, if this run has any.
+    barriers: Option<Rng>,
 }
 
 impl LocalReads {
     pub(in crate::sim) fn new(plan: &RunPlan) -> Self {
         let mut rng = plan.rng(Stream::LocalReads);
         let interval_us = 10_000 << rng.below(5);
-        Self { rng, interval_us }
+        let mut barriers = plan.rng(Stream::Barriers);
+        Self { rng, interval_us, barriers: barriers.chance(1, 4).then_some(barriers) }
     }
 
     pub(in crate::sim) fn schedule_next(&mut self, ctx: &mut Context<'_>) {
@@ -48,6 +54,10 @@ impl LocalReads {
         self.schedule_next(ctx);
         let rng = &mut self.rng;
         let target = rng.below(hosts.len() as u64) as usize;
+        if self.barriers.as_mut().is_some_and(|rng| rng.chance(1, 3)) && hosts[target].is_up() {
+            let input = NodeInput::Barrier(hosts[target].new_ticket());
+            return Ok(Some(Action::Input { host: target, input }));
+        }
         let slot = rng.below(ctx.plan.keys);
         let query = match rng.below(8) {
             0 => KvQuery::List { prefix: format!("k{slot}").into(), limit: 1 + rng.below(6) },

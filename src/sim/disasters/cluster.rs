@@ -114,9 +114,9 @@ impl ScriptedCluster<'_> {
         network.handshakes_mut().redial(ctx, hosts, &rules);
     }
 
-    pub(super) fn check_first_start(&self, host: usize) -> Result<(), NodeId> {
+    pub(super) fn check_first_start(&mut self, host: usize) -> Result<(), NodeId> {
         let World { hosts, network, .. } = &self.world;
-        network.handshakes().check_first_start(hosts, network.rules(), host)
+        network.handshakes().check_first_start(&mut self.rng, hosts, network.rules(), host)
     }
 
     pub(super) fn copy_directory(&self, host: usize) -> DataDirectory {

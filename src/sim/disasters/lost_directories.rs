@@ -50,20 +50,6 @@ pub(super) fn wiped_founders(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     require_no_service(cluster, wiped)
 }
 
-/// Checks that a founding member can start for the first time after the cluster has formed. This
-/// must work even if a non-founding member has already joined and dials it.
-pub(super) fn late_founder(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
-    for host in ALL {
-        if host == 2 && cluster.rng.chance(1, 2) {
-            cluster.join(&ALL[..2], SPARE)?;
-        }
-        let check = cluster.check_first_start(host);
-        require(check.is_ok(), || format!("{} has never run, but fails the first-start check", node_id(host)))?;
-        cluster.start(&[host])?;
-    }
-    cluster.converge(&ALL).map(drop)
-}
-
 /// Damages the log of a node that founded its cluster alone. The node forgets any members added
 /// later. If there are such members, it must recover from them. If there are none, it must halt,
 /// because the lost entries exist nowhere else.

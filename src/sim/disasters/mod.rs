@@ -5,6 +5,7 @@
 //! script runs on a new cluster after the main run, with variations drawn from the seed.
 
 mod cluster;
+mod first_starts;
 mod forged_messages;
 mod lost_directories;
 mod rollbacks;
@@ -21,13 +22,17 @@ struct Script {
     run: fn(&mut ScriptedCluster<'_>) -> CheckResult,
 }
 
-const SCRIPTS: [Script; 8] = [
+const SCRIPTS: [Script; 12] = [
     Script { name: "a restored volume elects a leader that lacks writes", founders: 3, run: rollbacks::unnoticed },
     Script { name: "a leader notices a restored volume", founders: 3, run: rollbacks::noticed },
     Script { name: "the sole founder loses its log", founders: 1, run: lost_directories::damaged_founder },
     Script { name: "the sole founder is wiped", founders: 1, run: lost_directories::wiped_founders },
     Script { name: "two of three founders are wiped", founders: 3, run: lost_directories::wiped_founders },
-    Script { name: "a founder starts late", founders: 3, run: lost_directories::late_founder },
+    Script { name: "a founder starts late", founders: 3, run: first_starts::late_founder },
+    Script { name: "the sole founder is wiped beside its members", founders: 1, run: first_starts::wiped_founder },
+    Script { name: "one of three founders is wiped", founders: 3, run: first_starts::wiped_founder },
+    Script { name: "a founder starts after a recovery", founders: 3, run: first_starts::founder_after_recovery },
+    Script { name: "another cluster dials a founder", founders: 1, run: first_starts::founder_at_reused_address },
     Script { name: "an old copy is readmitted", founders: 3, run: lost_directories::readmitted_copy },
     Script { name: "a peer sends impossible messages", founders: 3, run: forged_messages::run },
 ];

@@ -66,11 +66,15 @@ impl Host {
         let uptime_us = self.clock.uptime_us(now_us);
         let timeout_us = ctx.plan.client_timeout_ticks * TICK_US;
         let timing = &mut ctx.timing;
+        let coverage = &mut ctx.coverage;
         let Some(incarnation) = &mut self.running else { return Ok(()) };
         let Incarnation { node, tracer, invariants, stamps, .. } = incarnation;
         node.set_rejected_by_peer(is_excluded);
         let inputs = inputs.into_iter().inspect(|input| {
             invariants.input(uptime_us, timeout_us, input);
+            if let Some(situation) = Situation::of_input(input) {
+                coverage.hit(situation);
+            }
             if let NodeInput::InSession { ticket, request: SessionRequest::Submit { stamp, .. } } = input {
                 stamps.insert(*ticket, *stamp);
             }

@@ -115,9 +115,9 @@ impl Requests {
                 };
                 (ticket, RequestKind::Read(needed))
             }
+            NodeInput::Barrier(ticket) => (ticket, RequestKind::Read(Confirmation::needed(leading))),
             NodeInput::ChangeMembers { ticket, .. }
             | NodeInput::ReadLocal { ticket, .. }
-            | NodeInput::Barrier(ticket)
             | NodeInput::Freeze(ticket) => (ticket, RequestKind::Other),
             _ => return,
         };

@@ -1,17 +1,21 @@
 //! Simulates connection handshakes between nodes, using the TCP transport's logic without sockets.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use crate::raft::rng::Rng;
 use crate::raft::{Epoch, Incarnation, NodeId};
 use crate::sim::context::Context;
 use crate::sim::coverage::Situation;
 use crate::sim::host::{Hosts, node_id};
+use crate::sim::plan::{MS, SECOND, log_uniform};
 use crate::transport::cluster_id;
 use crate::transport::faults::Rules;
 use crate::transport::tcp::PeerStoreRecord;
 use crate::transport::tcp::first_start::FirstStart;
 use crate::transport::tcp::introduction::BootstrapReply;
 use crate::transport::tcp::node_info::MemberIds;
+use crate::transport::tcp::redial::{Attempt, Backoff, CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, listen_for_members};
 use crate::transport::tcp::refusals::Refusals;
 
 const CLUSTER_NAME: &str = "sim";
@@ -25,6 +29,17 @@ pub(in crate::sim) struct PeerRecords {
     /// The last known state of each peer's store, by host.
     met: BTreeMap<usize, PeerStoreRecord>,
     refusals: Refusals,
+    /// Only the first-start check looks at the cluster's ID.
+    cluster: Option<ClusterChange>,
+}
+
+/// How a store's cluster differs from the one that the founders would bootstrap.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::sim) enum ClusterChange {
+    /// It was recovered, and so has the same name but another ID.
+    Recovered,
+    /// It has another name.
+    Unrelated,
 }
 
 pub(in crate::sim) struct Handshakes {
@@ -127,15 +142,36 @@ impl Handshakes {
         }
     }
 
+    /// Gives a host's store another cluster ID, as `recover` does or as another cluster has.
+    pub(in crate::sim) fn change_cluster(&mut self, host: usize, change: ClusterChange) {
+        self.records[host].cluster = Some(change);
+        self.forget_peers(host);
+    }
+
     /// Runs the `--bootstrap-once` check for a host with an empty data directory. On failure,
     /// returns the member that shows that the cluster already exists.
-    pub(in crate::sim) fn check_first_start(&self, hosts: &Hosts, rules: &Rules, host: usize) -> Result<(), NodeId> {
+    pub(in crate::sim) fn check_first_start(
+        &self,
+        rng: &mut Rng,
+        hosts: &Hosts,
+        rules: &Rules,
+        host: usize,
+    ) -> Result<(), NodeId> {
         let founders = &hosts[host].options.configuration;
-        let cluster = cluster_id::derive(CLUSTER_NAME, founders, false);
-        let mut evidence = FirstStart::new(CLUSTER_NAME, cluster, founders.members());
-        for peer in (0..hosts.len()).filter(|peer| dials(hosts, rules, *peer, host)) {
-            evidence.on_call(node_id(peer), cluster);
-            if founders.is_member(node_id(peer)) {
+        let founded = cluster_id::derive(CLUSTER_NAME, founders, false);
+        let mut evidence = FirstStart::new(CLUSTER_NAME, founded, founders.members());
+        let downtime = Duration::from_micros(log_uniform(rng, MS, 120 * SECOND));
+        for peer in (0..hosts.len()).filter(|peer| *peer != host && hosts[*peer].is_up()) {
+            let cluster = match self.records[peer].cluster {
+                None => founded,
+                Some(ClusterChange::Recovered) => cluster_id::successor(founded, 1),
+                Some(ClusterChange::Unrelated) => cluster_id::with_name(founded, "other"),
+            };
+            let was_refused = self.last.get(&(peer, host)).is_some_and(|(_, success)| !success);
+            if dials(hosts, rules, peer, host) && wait_for_dial(rng, was_refused, downtime) <= listen_for_members() {
+                evidence.on_call(node_id(peer), cluster);
+            }
+            if founders.is_member(node_id(peer)) && !rules.is_cut(node_id(host), node_id(peer)) {
                 let remembers = self.records[peer].met.contains_key(&host);
                 let reply = if remembers { BootstrapReply::Remembered } else { BootstrapReply::New { cluster } };
                 evidence.on_reply(node_id(peer), &reply)?;
@@ -143,6 +179,19 @@ impl Handshakes {
         }
         evidence.decide()
     }
+}
+
+/// Returns how long a host that has been down for `downtime` listens until one peer dials it. The
+/// peer pauses as the transport does. While the host is down, its attempts fail at once, or hang
+/// until they time out.
+fn wait_for_dial(rng: &mut Rng, was_refused: bool, downtime: Duration) -> Duration {
+    let failing = [Duration::ZERO, CONNECT_TIMEOUT, CONNECT_TIMEOUT + HANDSHAKE_TIMEOUT][rng.below(3) as usize];
+    let mut backoff = Backoff::new();
+    let mut dials_at = backoff.pause_after(if was_refused { Attempt::Refused } else { Attempt::WasStable }, rng);
+    while dials_at < downtime {
+        dials_at += failing + backoff.pause_after(Attempt::Failed, rng);
+    }
+    dials_at.saturating_sub(downtime)
 }
 
 /// Returns whether `from` is running, has `to` in its configuration and can reach it.

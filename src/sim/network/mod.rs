@@ -7,7 +7,7 @@ mod tap;
 
 use self::addresses::Addresses;
 use self::handshakes::Handshakes;
-pub(super) use self::handshakes::PeerRecords;
+pub(super) use self::handshakes::{ClusterChange, PeerRecords};
 pub(super) use self::message_faults::Hold;
 use self::message_faults::MessageFaults;
 use self::tap::Tap;

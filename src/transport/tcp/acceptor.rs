@@ -12,10 +12,11 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::dialer::{FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT, PeerFrame, Pong, SILENCE_TIMEOUT, WRITE_TIMEOUT};
+use super::dialer::{FRAME_BYTES_MAX, PeerFrame, Pong, SILENCE_TIMEOUT, WRITE_TIMEOUT};
 use super::handshake::{self, HELLO_BYTES_MAX, HandshakeError, Negotiated, NonceProof, PeerHello, PeerRefusal};
 use super::node_info::NodeInfo;
 use super::peer::{Peer, increment};
+use super::redial::HANDSHAKE_TIMEOUT;
 use super::{LocalNode, Shared};
 use crate::raft::{Envelope, NodeId};
 use crate::transport::admission::{Handshake, HandshakeAborted, HandshakeLimits};

@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::handshake::{self, HELLO_BYTES_MAX, HandshakeError, Negotiated, PROBES_SINCE, PeerRefusal};
 use super::peer::{DialError, Peer, increment};
+use super::redial::{Attempt, Backoff, CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, PAUSE_MAX};
 use super::{LocalNode, Shared};
 use crate::raft::rng::Rng;
 use crate::raft::{Envelope, Epoch, MEMBERS_SINCE, NodeId};
@@ -25,8 +26,6 @@ use crate::util::text::sanitize_str;
 /// Longest frame after the handshake, in bytes.
 pub const FRAME_BYTES_MAX: usize = 8 << 20;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A connection is closed if a single write takes longer than this.
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 const PING_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,13 +34,6 @@ const PING_SLACK: Duration = Duration::from_millis(250);
 /// A connection is closed if nothing is received on it for this long.
 pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The delay before the first reconnection attempt. It doubles after each failure.
-const RETRY_FIRST: Duration = Duration::from_millis(100);
-/// The maximum delay between reconnection attempts.
-pub(super) const RETRY_MAX: Duration = Duration::from_secs(5);
-/// The reconnection delay after a refused handshake. It is long because an operator has to fix the
-/// cause.
-const RETRY_REFUSED: Duration = Duration::from_secs(30);
 /// A connection that stays open this long resets the reconnection delay.
 const STABLE_AFTER: Duration = Duration::from_secs(1);
 
@@ -107,21 +99,13 @@ struct Connection {
 /// Keeps a connection to `peer` for as long as the node is attached.
 pub(super) async fn run(shared: Arc<Shared>, local: Arc<LocalNode>, peer: Arc<Peer>) {
     let mut rng = Rng::new(shared.spec.seed).fork(shared.spec.node.0.rotate_left(32) ^ peer.id.0);
-    let mut retry = RETRY_FIRST;
+    let mut backoff = Backoff::new();
     loop {
         let disconnect = connect(&shared, &local, &peer).await;
-        let pause = match &disconnect {
-            Disconnect::WasStable(_) => {
-                retry = RETRY_FIRST;
-                retry
-            }
-            Disconnect::Failed(_) | Disconnect::TlsFailed(_) => {
-                let pause = retry;
-                retry = (retry * 2).min(RETRY_MAX);
-                pause
-            }
-            Disconnect::Refused { is_misdirected: true, .. } if peer.candidates().len() > 1 => RETRY_MAX,
-            Disconnect::Refused { .. } => RETRY_REFUSED,
+        let attempt = match &disconnect {
+            Disconnect::WasStable(_) => Attempt::WasStable,
+            Disconnect::Failed(_) | Disconnect::TlsFailed(_) => Attempt::Failed,
+            Disconnect::Refused { .. } => Attempt::Refused,
         };
         peer.record_dial_error(match disconnect {
             Disconnect::WasStable(reason) | Disconnect::Failed(reason) => DialError::Transient(sanitize_str(&reason)),
@@ -129,10 +113,8 @@ pub(super) async fn run(shared: Arc<Shared>, local: Arc<LocalNode>, peer: Arc<Pe
                 DialError::Alarm(Problem { text: sanitize_str(&problem.text), ..problem })
             }
         });
-        // Add ±25% jitter, so that nodes that were disconnected together do not all dial at once.
-        let pause = pause * u32::try_from(750 + rng.below(500)).unwrap_or(1_000) / 1_000;
         tokio::select! {
-            () = sleep(pause) => {}
+            () = sleep(backoff.pause_after(attempt, &mut rng)) => {}
             () = peer.dial_now.notified() => {}
         }
     }
@@ -255,7 +237,7 @@ async fn dial_configured(shared: &Arc<Shared>, local: &LocalNode, peer: &Peer, f
             }
             Err(_) => {}
         }
-        let _ = timeout(RETRY_MAX, route.changed()).await;
+        let _ = timeout(PAUSE_MAX, route.changed()).await;
     }
 }
 

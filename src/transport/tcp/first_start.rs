@@ -29,14 +29,14 @@ impl<'a> FirstStart<'a> {
     /// the cluster already exists.
     pub(crate) fn on_reply(&mut self, peer: NodeId, reply: &BootstrapReply) -> Result<(), NodeId> {
         match *reply {
-            BootstrapReply::Remembered => Err(peer),
+            BootstrapReply::Remembered => mutant!("first_start_ignores_founders", Err(peer), Ok(())),
             // The peer's cluster has the expected name but a different id. Recovery and restore
             // both assign a new id, so the cluster already exists and was rebuilt without this
             // node.
             BootstrapReply::New { cluster }
                 if cluster >> 1 != self.cluster >> 1 && cluster_id::has_name(cluster, self.name) =>
             {
-                Err(peer)
+                mutant!("first_start_ignores_recovery", Err(peer), Ok(()))
             }
             BootstrapReply::New { .. } => {
                 self.is_expected = true;
@@ -47,7 +47,8 @@ impl<'a> FirstStart<'a> {
 
     /// Records that a node of `cluster` has dialed this one.
     pub(crate) fn on_call(&mut self, caller: NodeId, cluster: u128) {
-        if !self.founders.contains(&caller) && cluster_id::has_name(cluster, self.name) {
+        let has_our_name = mutant!("first_start_counts_strangers", cluster_id::has_name(cluster, self.name), true);
+        if !self.founders.contains(&caller) && has_our_name {
             mutant!("first_start_ignores_later_members", self.later_member = Some(caller));
         }
     }
@@ -63,6 +64,9 @@ impl<'a> FirstStart<'a> {
     /// connections are ignored if an initial member has confirmed that this node is starting for
     /// the first time.
     pub(crate) fn decide(&self) -> Result<(), NodeId> {
-        self.later_member.filter(|_| !self.is_expected).map_or(Ok(()), Err)
+        match self.later_member {
+            Some(member) if mutant!("first_start_refuses_late_founder", !self.is_expected, true) => Err(member),
+            Some(_) | None => Ok(()),
+        }
     }
 }

@@ -7,14 +7,12 @@
 //! A node id that was used before is refused, because its previous holder may have cast votes and
 //! acknowledged entries that the new node knows nothing about.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
-use super::dialer::{HANDSHAKE_TIMEOUT, RETRY_MAX};
 use super::handshake::{HELLO_BYTES_MAX, HandshakeError, HelloReply, MAGIC, PeerHello, PeerRefusal, VERSIONS};
+use super::redial::HANDSHAKE_TIMEOUT;
 use crate::raft::{Epoch, MEMBERS_SINCE, NodeId};
 use crate::transport::frame::{FrameError, frames};
 use crate::transport::net::{Net, Wire};
@@ -107,10 +105,6 @@ async fn exchange(
     });
     answer.await
 }
-
-/// How long a node listens for incoming connections before it bootstraps a new cluster. If the
-/// cluster already exists, each running member will dial this node within that time.
-pub(crate) const LISTEN_FOR_MEMBERS: Duration = RETRY_MAX.saturating_add(Duration::from_secs(1));
 
 /// Before bootstrapping, a node asks the other members whether they have ever seen it. This is a
 /// member's reply.

@@ -16,6 +16,7 @@ mod incarnation;
 pub mod introduction;
 pub mod node_info;
 mod peer;
+pub(crate) mod redial;
 pub(crate) mod refusals;
 mod roster;
 mod send_queue;
