@@ -34,6 +34,7 @@ pub mod request;
 mod safety;
 pub mod sent;
 pub mod simulation;
+pub(crate) mod split;
 #[cfg(test)]
 mod tests;
 pub mod topic;

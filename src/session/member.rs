@@ -16,6 +16,7 @@ use crate::model::exchange::{
     ConnectionState, ControlReply, FaultView, Member, NodeEvent, Precondition, RequestError, SubscriptionLevel,
 };
 use crate::model::request::ControlRequest;
+use crate::model::split::Claim;
 use crate::model::{
     Access, Alarm, Capabilities, LinkState, LogEntry, MemberLabel, NativeReport, NodeEnvironment, NodeReport,
     PeerContact, RefusalCode, RunState, SentMessage, Supported,
@@ -93,6 +94,17 @@ pub struct PolledState {
 }
 
 impl MemberState {
+    /// Returns what this member says about its cluster, once it knows its configuration.
+    pub(crate) fn claim(&self) -> Option<Claim<'_>> {
+        let report = self.report.as_ref()?;
+        let configuration = report.configuration.as_ref()?;
+        let leader = if report.role == Some(Role::Leader) { Some(self.id) } else { report.leader };
+        // Other engines report neither the index of a configuration nor their former members.
+        let is_native = self.polled.is_none();
+        let is_committed = is_native && report.commit >= Some(configuration.index());
+        Some(Claim { id: self.id, configuration, leader, knows_former_members: is_native, is_committed })
+    }
+
     /// Returns what this member reports about its contact with `peer`.
     pub(crate) fn contact_with(&self, peer: NodeId) -> Option<PeerContact> {
         self.polled.as_ref()?.peers.iter().find(|(id, _)| *id == peer).map(|(_, contact)| *contact)

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::availability;
+use super::other_clusters::Witnesses;
 use super::safety::{self, SharedChecker};
 use super::sessions::{Assignment, ClientSessions, Sequence};
 use crate::check::history::EncodedCall;
@@ -29,7 +30,7 @@ use crate::model::request::ControlRequest;
 use crate::model::{Answer, ClientsView, ClusterView, Operation, ReadLevel, RefusalCode, narrate, policy};
 use crate::node::meters::{Rate, Samples};
 use crate::node::{ClientOutcome, FailureReason};
-use crate::raft::{Index, MemberChange, NodeId, SESSIONS_SINCE, Ticks};
+use crate::raft::{Index, MemberChange, NodeId, SESSIONS_SINCE, Term, Ticks};
 use crate::session::clock::SessionClock;
 use crate::session::member::{NodeHandle, ReplyResult};
 use crate::transport::net::BoxFuture;
@@ -49,11 +50,26 @@ struct ClientStats {
     latency: Samples,
 }
 
+/// The nodes that are currently connected.
+#[derive(Default)]
+struct Connected {
+    handles: BTreeMap<NodeId, Arc<dyn NodeHandle>>,
+    witnesses: Arc<Witnesses>,
+    /// The leader that `witnesses` have last accepted, so that not every request has to ask them.
+    accepted: Option<(Term, NodeId)>,
+}
+
+impl Connected {
+    /// Judges the node's newest report, which the hub may not have seen yet.
+    fn is_overruled(&self, node: NodeId) -> bool {
+        self.handles.get(&node).is_some_and(|handle| self.witnesses.overrule(&handle.snapshot()))
+    }
+}
+
 struct Shared {
     clock: Arc<dyn SessionClock>,
     timeout_us: u64,
-    /// The nodes that are currently connected.
-    nodes: Mutex<BTreeMap<NodeId, Arc<dyn NodeHandle>>>,
+    nodes: Mutex<Connected>,
     stats: Mutex<ClientStats>,
     sessions: ClientSessions,
     /// Whether the nodes must encode commands and decode replies, because the console does not know
@@ -148,23 +164,23 @@ impl Clients {
     }
 
     /// Replaces the set of nodes that requests can be sent to.
-    pub(super) fn set_nodes(&self, nodes: BTreeMap<NodeId, Arc<dyn NodeHandle>>) {
-        *lock(&self.shared.nodes) = nodes;
+    pub(super) fn set_nodes(&self, handles: BTreeMap<NodeId, Arc<dyn NodeHandle>>, witnesses: Arc<Witnesses>) {
+        *lock(&self.shared.nodes) = Connected { handles, witnesses, accepted: None };
     }
 
     /// Returns the handle of a connected node.
     pub(super) fn node(&self, node: NodeId) -> Option<Arc<dyn NodeHandle>> {
-        lock(&self.shared.nodes).get(&node).cloned()
+        lock(&self.shared.nodes).handles.get(&node).cloned()
     }
 
     /// Returns whether the engine accepts writes and reads.
     fn can_serve(&self) -> bool {
-        lock(&self.shared.nodes).values().next().is_none_or(|node| node.capabilities().clients)
+        lock(&self.shared.nodes).handles.values().next().is_none_or(|node| node.capabilities().clients)
     }
 
     /// Returns whether the engine can take backups.
     pub(super) fn can_back_up(&self) -> bool {
-        lock(&self.shared.nodes).values().all(|node| node.capabilities().backups)
+        lock(&self.shared.nodes).handles.values().all(|node| node.capabilities().backups)
     }
 
     pub(super) fn clock(&self) -> &dyn SessionClock {
@@ -175,11 +191,13 @@ impl Clients {
         self.shared.clock.cluster_now().0
     }
 
-    /// Returns the node that claims leadership in the highest term.
+    /// Returns the node of this cluster that claims leadership in the highest term.
     pub(super) fn leader(&self) -> Option<NodeId> {
-        let nodes = lock(&self.shared.nodes);
-        let leads = |(id, node): (&NodeId, &Arc<dyn NodeHandle>)| Some((node.leads()?, *id));
-        nodes.iter().filter_map(leads).max().map(|(_, node)| node)
+        let mut nodes = lock(&self.shared.nodes);
+        let claims = nodes.handles.iter().filter_map(|(id, node)| Some((node.leads()?, *id)));
+        let best = claims.filter(|claim| nodes.accepted == Some(*claim) || !nodes.is_overruled(claim.1)).max();
+        nodes.accepted = best;
+        best.map(|(_, node)| node)
     }
 
     /// Submits a command to the leader. If `via` is set, the command is instead sent once to that
@@ -282,8 +300,8 @@ impl Clients {
     /// Returns the node after `last`, in round-robin order.
     fn next_node(&self, last: Option<NodeId>) -> Option<NodeId> {
         let nodes = lock(&self.shared.nodes);
-        let later = nodes.keys().find(|node| last.is_none_or(|last| **node > last));
-        later.or_else(|| nodes.keys().next()).copied()
+        let credible = || nodes.handles.keys().copied().filter(|node| !nodes.is_overruled(*node));
+        credible().find(|node| last.is_none_or(|last| *node > last)).or_else(|| credible().next())
     }
 
     /// Reads from the node `via`, or from the leader by default. A local read can fall back to any
@@ -397,7 +415,7 @@ impl Clients {
                         return answer(ClientOutcome::NotApplied { reason: cause }, Some(node));
                     }
                     Next::Retry { at, cause } => {
-                        hint = at;
+                        hint = at.filter(|leader| !lock(&self.shared.nodes).is_overruled(*leader));
                         state.last_error = cause;
                     }
                 }

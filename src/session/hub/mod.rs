@@ -306,7 +306,7 @@ impl Hub {
         self.safety.record_reports(&self.nodes, self.clock.cluster_now().0);
         // A node handles requests in order, so arm a newly connected one before anything can use it.
         self.renew_arming();
-        self.clients.set_nodes(self.nodes.handles());
+        self.clients.set_nodes(self.nodes.handles(), self.nodes.witnesses());
     }
 
     fn real_us(&self) -> u64 {

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{endpoints, other_clusters};
+use super::endpoints;
+use super::other_clusters::{self, Witnesses};
 use crate::model::exchange::{ConnectionState, Member, NodeEvent, Precondition, SubscriptionLevel};
 use crate::model::{
     Alarm, AlarmKind, ClusterEvent, ClusterEventKind, ConnectionInfo, EngineInfo, MemberLabel, NodeView, RunState,
@@ -86,6 +87,7 @@ pub(super) struct Nodes {
     /// The addresses that belong to other clusters, each with its alarm and the time of the last
     /// check.
     foreign: BTreeMap<String, (Alarm, Instant)>,
+    witnesses: Arc<Witnesses>,
     /// When each member without a connection was first found unreachable.
     unreached_since: BTreeMap<NodeId, Instant>,
     /// The nodes that acknowledged a crash request, each with its epoch and the session time of the
@@ -113,6 +115,7 @@ impl Nodes {
             configuration: None,
             cluster: None,
             foreign: BTreeMap::new(),
+            witnesses: Arc::default(),
             unreached_since: BTreeMap::new(),
             crashed: BTreeMap::new(),
             reporter: None,
@@ -183,13 +186,22 @@ impl Nodes {
         Some(Precondition { epoch: report.epoch, term: report.term?, role: report.role? })
     }
 
-    /// Returns the node that claims leadership in the highest term.
+    pub(super) fn witnesses(&self) -> Arc<Witnesses> {
+        Arc::clone(&self.witnesses)
+    }
+
+    /// Returns the connected nodes that no other node overrules.
+    fn credible(&self) -> impl Iterator<Item = &Node> {
+        self.open.iter().filter(|node| node.is_live() && !self.witnesses.overrule(&node.snapshot))
+    }
+
+    /// Returns the node of this cluster that claims leadership in the highest term.
     pub(super) fn leader(&self) -> Option<NodeId> {
         let leads = |node: &Node| {
             let report = node.snapshot.report().filter(|report| report.role == Some(Role::Leader))?;
             Some((report.term, node.snapshot.state.as_ref()?.id))
         };
-        self.open.iter().filter(|node| node.is_live()).filter_map(leads).max().map(|(_, node)| node)
+        self.credible().filter_map(leads).max().map(|(_, node)| node)
     }
 
     /// Returns the newest reported configuration. Before the first report, all nodes count as
@@ -221,7 +233,7 @@ impl Nodes {
     pub(super) fn poll(&mut self, at: Instant) {
         self.read_snapshots();
         self.close_foreign(at);
-        let live = self.open.iter().filter(|node| node.is_live()).filter_map(Node::configuration);
+        let live = self.credible().filter_map(Node::configuration);
         let known = live.filter(|known| !known.voters().is_empty());
         // Prefer the leader's configuration. A partitioned node may have a configuration with a
         // higher index, but that one will be rolled back.
@@ -285,7 +297,7 @@ impl Nodes {
     /// picks any connected node.
     fn choose_reporter(&mut self) {
         let SubscriptionLevel::Events { interval_ms } = self.detail else { return };
-        let any = || self.open.iter().filter(|node| node.is_live()).find_map(Node::id);
+        let any = || self.credible().find_map(Node::id);
         let before = self.reporter.filter(|node| self.live(*node).is_some());
         self.reporter = self.leader().or(before).or_else(any);
         for node in &self.open {
@@ -311,14 +323,19 @@ impl Nodes {
             self.cluster = other_clusters::most_common(&self.open);
         }
         let Some(cluster) = &self.cluster else { return };
-        let alarms: Vec<_> = self.open.iter().map(|node| other_clusters::alarm(node, &self.open, cluster)).collect();
+        let witnesses = Witnesses::new(&self.open, cluster);
+        let alarms: Vec<_> =
+            self.open.iter().map(|node| other_clusters::alarm(node, &self.open, &witnesses, cluster)).collect();
         for (index, alarm) in alarms.into_iter().enumerate().rev() {
+            let node = &self.open[index];
+            let is_unreported = node.is_live() && node.snapshot.state.is_none();
             if let Some(alarm) = alarm {
                 self.foreign.insert(self.open.remove(index).address, (alarm, now));
-            } else if self.open[index].snapshot.connection != ConnectionState::Connecting {
-                self.foreign.remove(&self.open[index].address);
+            } else if node.snapshot.connection != ConnectionState::Connecting && !is_unreported {
+                self.foreign.remove(&node.address);
             }
         }
+        self.witnesses = Arc::new(witnesses);
         let due = self.foreign.iter().filter(|(_, (_, checked_at))| now - *checked_at > RECHECK_FOREIGN);
         for address in due.map(|(address, _)| address.clone()).collect::<Vec<_>>() {
             self.open(&address);

@@ -1,8 +1,12 @@
 //! Chooses one cluster if the endpoints belong to several, and detects the nodes of the others.
 
+use std::sync::Arc;
+
 use super::nodes::Node;
+use crate::model::split::Claim;
 use crate::model::{Alarm, AlarmKind};
 use crate::raft::{NodeId, Role};
+use crate::session::member::{MemberSnapshot, MemberState};
 use crate::transport::cluster_id;
 
 /// A cluster's id and name.
@@ -26,26 +30,47 @@ pub(super) fn most_common(all: &[Node]) -> Option<Cluster> {
     known.max_by_key(|node| support(node, all)).and_then(cluster_of).cloned()
 }
 
-/// Returns whether a member leads a separate cluster while a majority of its old cluster follows
-/// another leader. Comparing cluster IDs is not enough, because a member that was forced into a new
-/// cluster may keep the old ID.
-fn has_split_off(node: &Node, all: &[Node]) -> bool {
-    let leads = |node: &Node| {
-        let report = node
-            .snapshot
-            .report()
-            .filter(|it| node.is_live() && it.role == Some(Role::Leader) && it.vitals.polling.is_some())?;
-        Some((node.id()?, report.configuration.clone()?))
-    };
-    let Some((id, ours)) = leads(node) else { return false };
-    all.iter().filter_map(leads).any(|(leader, theirs)| {
-        let follows = |voter: NodeId| {
-            let mut reports =
-                all.iter().filter(|it| it.is_live() && it.id() == Some(voter)).filter_map(|it| it.snapshot.report());
-            !ours.is_member(voter) && reports.any(|report| report.leader == Some(leader))
-        };
-        leader != id && theirs.is_member(id) && theirs.is_majority(follows)
-    })
+/// The reports by which a node is judged before anything is sent to it.
+#[derive(Default)]
+pub(super) struct Witnesses(Vec<Arc<MemberState>>);
+
+impl Witnesses {
+    /// Takes the reports of the connected nodes with the cluster's ID, and those of others that are
+    /// still true.
+    pub(super) fn new(all: &[Node], (id, _): &Cluster) -> Self {
+        let mut states: Vec<Arc<MemberState>> = Vec::new();
+        for node in all.iter().filter(|node| cluster_of(node).is_some_and(|(its, _)| its == id)) {
+            if let Some(state) = &node.snapshot.state
+                && state.claim().is_some_and(|claim| node.is_live() || claim.is_committed)
+                && !(node.is_shared() && all.iter().any(|other| other.is_direct() && other.id() == node.id()))
+            {
+                states.push(Arc::clone(state));
+            }
+        }
+        Self(states)
+    }
+
+    fn claims(&self) -> Vec<Claim<'_>> {
+        self.0.iter().filter_map(|state| state.claim()).collect()
+    }
+
+    /// Whether the node with this report must not be picked as the leader, or for a local read.
+    pub(super) fn overrule(&self, snapshot: &MemberSnapshot) -> bool {
+        let claim = snapshot.state.as_ref().and_then(|state| state.claim());
+        claim.is_some_and(|claim| claim.overruled_by(&self.claims()).is_some())
+    }
+
+    /// Returns the leader of the second cluster that an overruled node belongs to. Returns `None`
+    /// if the node may just be out of date, like a former leader that was cut off.
+    fn second_leader(&self, node: &Node) -> Option<NodeId> {
+        let claims = self.claims();
+        let claim = node.snapshot.state.as_ref().filter(|_| node.is_live())?.claim()?;
+        claim.overruled_by(&claims)?;
+        let leader = claims.iter().find(|it| Some(it.id) == claim.leader && it.leader == claim.leader)?;
+        let witness = leader.overruled_by(&claims)?;
+        let term = |id: NodeId| self.0.iter().find(|state| state.id == id)?.report.as_ref()?.term;
+        (leader.leads_majority(&claims) || term(leader.id) > term(witness.id)).then_some(leader.id)
+    }
 }
 
 /// Returns whether `node` lists none of the voters that the nodes in `all` most commonly list. In
@@ -89,7 +114,7 @@ pub(super) fn too_small(all: &[Node], given: &[String]) -> Option<Alarm> {
 }
 
 /// Returns an alarm if the node belongs to a different cluster.
-pub(super) fn alarm(node: &Node, all: &[Node], (cluster, name): &Cluster) -> Option<Alarm> {
+pub(super) fn alarm(node: &Node, all: &[Node], witnesses: &Witnesses, (cluster, name): &Cluster) -> Option<Alarm> {
     let id = node.id()?;
     let address = &node.address;
     let (its_cluster, other) = cluster_of(node)?;
@@ -98,8 +123,8 @@ pub(super) fn alarm(node: &Node, all: &[Node], (cluster, name): &Cluster) -> Opt
             "{address} is {id} of another cluster with the same name ({name}) and is ignored; the two have no member in common"
         )
     } else if its_cluster == cluster {
-        has_split_off(node, all)
-            .then(|| format!("{address} is {id}, which leads another cluster with the id of {name}, and is ignored"))?
+        let verb = if witnesses.second_leader(node)? == id { "leads" } else { "belongs to" };
+        format!("{address} is {id}, which {verb} another cluster with the id of {name}, and is ignored")
     } else if other == name {
         let difference =
             if node.polled().is_some() { "their ids differ" } else { cluster_id::difference(*cluster, *its_cluster) };

@@ -27,12 +27,15 @@ impl GrownCluster {
     }
 
     fn start(&mut self, id: usize) {
-        self.nodes[id] = None;
         let start_flags = if id == 1 { "--bootstrap --peers 1=" } else { "--join " };
-        let [founder, peer, control] = [1, id, id + 5].map(|index| self.address(index));
-        let line = format!(
-            "exec raft-tui node --id {id} -d n{id} --listen {peer} --control {control} {start_flags}{founder} &> out{id}"
-        );
+        self.start_at(id, &self.address(id), &format!("{start_flags}{}", self.address(1)));
+    }
+
+    fn start_at(&mut self, id: usize, peer: &str, flags: &str) {
+        self.nodes[id] = None;
+        let control = self.address(id + 5);
+        let line =
+            format!("exec raft-tui node --id {id} -d n{id} --listen {peer} --control {control} {flags} &> out{id}");
         self.nodes[id] = Some(ChildGuard(self.shell.command(&line).spawn().expect("the node should start")));
     }
 
@@ -77,6 +80,50 @@ fn wiped_bootstrap_node_stops_serving_once_its_former_peers_connect() {
         let output = cluster.shell.run(&format!("raft-tui {request} --timeout 1s --endpoints {}", cluster.address(6)));
         assert!(![0, 64].contains(&output.code), "{request}: {output:?}");
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn clients_of_the_members_ignore_a_second_cluster_with_a_higher_term() {
+    let mut cluster = GrownCluster::new();
+    cluster.nodes[1] = None;
+    cluster.shell.ok("rm -r n1");
+    cluster.expect(&[2, 3], "submit SET k old", 0, "");
+    // The members cannot reach n1 at another peer address. Each start raises its term.
+    let elsewhere = cluster.address(5);
+    let term = |cluster: &GrownCluster, id: usize| {
+        cluster.expect(&[id], "status -o json", 0, "").json()["cluster"]["term"]
+            .as_u64()
+            .expect("there should be a term")
+    };
+    for _ in 0..=term(&cluster, 2) {
+        cluster.start_at(1, &elsewhere, &format!("--bootstrap --peers 1={elsewhere}"));
+        cluster.expect(&[1], "submit SET k second", 0, "");
+    }
+    for number in 0..20 {
+        cluster.expect(&[2, 3], &format!("submit SET key{number} kept"), 0, "");
+    }
+    cluster.nodes[1] = None;
+    for number in 0..20 {
+        cluster.expect(&[2, 3], &format!("read key{number}"), 0, "kept");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn first_start_hears_members_that_have_just_refused_the_node() {
+    let mut cluster = GrownCluster::new();
+    cluster.expect(&[1], "ctl wait converged", 0, "");
+    cluster.nodes[1] = None;
+    cluster.shell.ok("rm -r n1");
+    cluster.start(1);
+    cluster.wait_for_refusals(1, "2 3");
+    cluster.nodes[1] = None;
+    cluster.shell.ok("rm -r n1");
+    let peer = cluster.address(1);
+    cluster.start_at(1, &peer, &format!("--bootstrap-once --peers 1={peer}"));
+    let exit = until("n1 to exit", || cluster.nodes[1].as_mut()?.0.try_wait().ok()?);
+    assert_eq!(exit.code(), Some(76), "{}", cluster.shell.run("cat out1").text);
 }
 
 #[test]
