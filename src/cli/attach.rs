@@ -89,6 +89,7 @@ pub(crate) fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
         arguments: target.arguments(),
         is_production,
         is_unverified: spec.is_unverified,
+        kube_context: spec.route.kube_context().map(str::to_owned),
         contexts,
         notice: None,
     };
@@ -155,6 +156,7 @@ impl AttachArguments {
                         arguments: target.arguments(),
                         is_production: target.cluster.production,
                         is_unverified: spec.is_unverified,
+                        kube_context: spec.route.kube_context().map(str::to_owned),
                         notice: None,
                         ..attachment
                     };

@@ -51,6 +51,7 @@ fn check_contexts(path: &Path) -> anyhow::Result<()> {
             // Checking a file must not run kubectl.
             cluster.endpoints = super::route::endpoints(&cluster);
             cluster.kube = None;
+            cluster.kube_context = None;
             ClusterTarget { cluster, context: Some(name.clone()) }.spec(TokenChoice::Best)
         };
         if let Err(error) = check() {

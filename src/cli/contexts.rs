@@ -16,7 +16,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::{env, io};
+use std::{env, fmt, io};
 
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
@@ -71,10 +71,16 @@ pub struct ClusterContext {
     pub no_discover: bool,
     /// The URL of a SOCKS5 or HTTP proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub proxy: Option<String>,
+    pub proxy: Option<ProxyUrl>,
     /// The pods to reach through `kubectl`, as `NAMESPACE/SELECTOR`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kube: Option<String>,
+    /// The context of `kubectl` that has those pods. Without it, the current one is used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kube_context: Option<String>,
+    /// The API server that `kube_context` had when it was saved, and must still have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kube_server: Option<String>,
     /// The highest access to request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<AccessArg>,
@@ -90,6 +96,23 @@ pub struct ClusterContext {
     pub members: HookMembers,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub hooks: BTreeMap<HookKind, Hook>,
+}
+
+/// The URL of a proxy as the user wrote it, which may include a password.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct ProxyUrl(pub(super) String);
+
+impl fmt::Debug for ProxyUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ProxyUrl(secret)")
+    }
+}
+
+impl From<String> for ProxyUrl {
+    fn from(url: String) -> Self {
+        Self(url)
+    }
 }
 
 impl ClusterContext {
@@ -203,6 +226,8 @@ fn example(name: &str) -> Option<String> {
         "no_discover" => "no_discover = true",
         "proxy" => "proxy = \"socks5://127.0.0.1:1080\"",
         "kube" => "kube = \"prod/app=db\"",
+        "kube_context" => "kube_context = \"staging\"",
+        "kube_server" => "kube_server = \"https://10.0.0.1:6443\"",
         "access" => "access = \"operator\"",
         "name" => "name = \"ann\"",
         "key_prefix" => "key_prefix = \"/raft-tui/\"",

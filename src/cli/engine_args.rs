@@ -12,8 +12,9 @@ use clap::{Args, ValueEnum};
 pub use super::addresses::parse_endpoints;
 use super::contexts::{ClusterContext, TargetError};
 use super::variables::variable;
-use super::{client_port, engine_tls, stdio};
+use super::{client_port, engine_tls, route, stdio};
 use crate::engine::local::{self, LocalSpec};
+use crate::engine::secret::Secret;
 use crate::engine::{Credentials, ENGINES, EngineDescriptor, EngineOptions, LocalLauncher, Preset, Scheme};
 use crate::model::values;
 use crate::session::{Guard, Session};
@@ -80,7 +81,7 @@ pub struct EngineArgs {
     pub no_discover: bool,
 
     #[command(flatten)]
-    pub route: super::route::RouteArgs,
+    pub route: route::RouteArgs,
 }
 
 fn election_timeout(text: &str) -> Result<Duration, String> {
@@ -190,10 +191,12 @@ pub(super) fn check_flags(
     Ok(())
 }
 
-/// Reads a file with a secret, and warns if other users have access to it.
-pub(super) fn read_secret_file(kind: &str, path: &Path) -> Result<String, TargetError> {
-    let bytes = secrets::read_external(path)
-        .map_err(|error| TargetError::Password(format!("cannot read {}: {error}", path.display())))?;
+/// Reads a file with a secret, and warns if other users have access to it. `setting` is the flag,
+/// variable or field that names the file.
+pub(super) fn read_secret_file(kind: &str, setting: &str, path: &Path) -> Result<String, TargetError> {
+    let bytes = secrets::read_external(path).map_err(|error| {
+        TargetError::Password(format!("{setting}: cannot read the file {}: {error}", secrets::shown_path(path)))
+    })?;
     if let Some(warning) = secrets::warning(kind, path) {
         stdio::warn(&warning);
     }
@@ -201,8 +204,8 @@ pub(super) fn read_secret_file(kind: &str, path: &Path) -> Result<String, Target
 }
 
 /// Reads the first line of a file with a secret.
-fn read_secret(kind: &str, path: &Path) -> Result<String, TargetError> {
-    Ok(read_secret_file(kind, path)?.lines().next().unwrap_or_default().to_owned())
+fn read_secret(kind: &str, setting: &str, path: &Path) -> Result<String, TargetError> {
+    Ok(read_secret_file(kind, setting, path)?.lines().next().unwrap_or_default().to_owned())
 }
 
 /// Returns the authentication token for an external engine, if one is needed. If it came from a
@@ -210,7 +213,7 @@ fn read_secret(kind: &str, path: &Path) -> Result<String, TargetError> {
 fn token(
     cluster: &ClusterContext,
     engine: &'static EngineDescriptor,
-) -> Result<(Option<String>, Option<PathBuf>), TargetError> {
+) -> Result<(Option<Secret>, Option<PathBuf>), TargetError> {
     let names = engine.variables;
     if names.token.is_empty() || (!engine.watching_needs_token && cluster.access.is_none()) {
         return Ok((None, None));
@@ -220,11 +223,14 @@ fn token(
             .filter(|file| file.is_file() && variable(names.token).is_none())
     };
     let file = cluster.token_file.clone().or_else(|| variable(names.token_file).map(PathBuf::from)).or_else(in_home);
-    let text = file.as_ref().map(|file| read_secret("token", file)).transpose()?.or_else(|| variable(names.token));
+    let setting =
+        if cluster.token_file.is_some() || names.token_file.is_empty() { "--token-file" } else { names.token_file };
+    let text =
+        file.as_ref().map(|file| read_secret("token", setting, file)).transpose()?.or_else(|| variable(names.token));
     let invalid =
         || TargetError::Password(format!("the token must be a single word: check --token-file and {}", names.token));
     let token = text.as_deref().map(|text| EngineOptions::parse_token(text).ok_or_else(invalid)).transpose()?;
-    Ok((token.map(str::to_owned), file))
+    Ok((token, file))
 }
 
 fn credentials(
@@ -235,7 +241,7 @@ fn credentials(
     let password = cluster
         .password_file
         .as_ref()
-        .map(|path| read_secret("password", path))
+        .map(|path| read_secret("password", "--password-file", path))
         .transpose()?
         .or_else(|| variable(names.password));
     let (user, inline) = match (&cluster.user, variable(names.user)) {
@@ -257,21 +263,24 @@ fn credentials(
         (None, None) => return Ok(None),
     };
     let password = password.or(inline).ok_or_else(|| TargetError::Setting("--user needs --password-file".into()))?;
-    Ok(Some(Credentials { user, password, password_file: cluster.password_file.clone() }))
+    Ok(Some(Credentials { user, password: Secret::new(password), password_file: cluster.password_file.clone() }))
 }
 
 /// Builds the engine options for a cluster, and reads its certificate, token and password files.
+/// The route is that of the engine's own client, which [`route::open`] may replace.
 pub fn options(cluster: &ClusterContext, scheme: Scheme, addresses: Vec<String>) -> anyhow::Result<EngineOptions> {
     let timeout = cluster.election_timeout.as_deref().map(election_timeout).transpose();
     let (token, token_file) = token(cluster, scheme.engine)?;
     let preset = detect_preset(cluster);
-    let profile = client_port::profile(cluster, scheme, &addresses)?;
+    let mut profile = client_port::profile(cluster, scheme, &addresses)?;
+    let by_client = route::of_client(cluster, scheme, profile.proxy.take())?;
     let options = EngineOptions {
         fallback_addresses: preset
             .filter(|_| !cluster.no_discover)
             .map(|preset| (preset.fallback_addresses)())
             .unwrap_or_default(),
         addresses,
+        dialer: by_client,
         tls: engine_tls::for_endpoints(cluster, scheme, &profile).map_err(|error| explain_preset(error, preset))?,
         credentials: credentials(cluster, scheme.engine)?,
         token,

@@ -11,6 +11,7 @@ use super::variables::{named_variable, variable};
 use crate::engine::login::ClientProfile;
 use crate::engine::polled::tls::{ClientTls, Trust};
 use crate::engine::{ClientVariables, Scheme};
+use crate::transport::tls::TlsError;
 use crate::util::secrets;
 
 /// The usual locations of the system's CA bundle.
@@ -97,6 +98,16 @@ pub(super) fn load(
     } else {
         Some(trust(cluster, names, profile)?)
     };
+    if let Some(Err(error)) = key.as_deref().map(secrets::read_external) {
+        let setting = match (&cluster.tls_key, named_variable(names.key)) {
+            (Some(_), _) => "--tls-key".to_owned(),
+            (None, Some((name, _))) => name,
+            (None, None) => format!("`key` in {}", profile.name),
+        };
+        return Err(
+            anyhow::Error::new(TlsError::Read { path: key.unwrap_or_default(), source: error }).context(setting)
+        );
+    }
     let mut tls = ClientTls::new(trust, cert.as_deref().zip(key.as_deref()))?;
     if let Some(warning) = key.and_then(|key| secrets::warning("key", &key)) {
         stdio::warn(&warning);

@@ -237,7 +237,7 @@ impl ClusterTarget {
             .into_iter()
             .filter(|(_, value)| value.is_some())
             .chain(engine_args::flags(&self.cluster))
-            .chain(route::flag(&self.cluster));
+            .chain(route::flags(&self.cluster));
         set.flat_map(|(flag, value)| [Some(flag.to_owned()), value]).flatten().collect()
     }
 
@@ -270,7 +270,9 @@ impl ClusterTarget {
             return Ok(None);
         };
         let mut options = engine_args::options(&self.cluster, scheme, addresses)?;
-        options.dialer = route::open(&self.cluster, Some(scheme), &mut options.addresses, timeout)?;
+        if let Some(dialer) = route::open(self, &mut options.addresses, timeout)? {
+            options.dialer = dialer;
+        }
         Ok(Some(options))
     }
 
@@ -285,7 +287,7 @@ impl ClusterTarget {
             return Ok(engine.attach_spec(EngineOptions { access: Some(access), ..options }));
         }
         let access_limit = access_limit.map(Access::from);
-        let mut spec = AttachSpec::through(route::open(&self.cluster, None, &mut endpoints, timeout)?, endpoints);
+        let mut spec = AttachSpec::through(route::open(self, &mut endpoints, timeout)?.unwrap_or_default(), endpoints);
         if let (TokenChoice::For(needed), Some(access_limit)) = (choice, access_limit)
             && needed > access_limit
         {

@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use super::addressing::Addressing;
 use super::backup::BackupFormat;
+use super::dial::ClientProxy;
 use super::local::LocalServer;
 use super::login::LoginFiles;
 use super::plan::Planner;
+use super::polled::tls::ClientTls;
 use super::{AttachSpec, ClientVariables, ENGINES, EngineOptions, ExternalEngine};
 use crate::model::{Access, EngineInfo, Procedure};
 use crate::session::groups::SurveyGroups;
@@ -35,8 +37,7 @@ pub struct EngineDescriptor {
     /// Returns the repair instructions that `raft-tui why` suggests.
     pub advice: fn(&EngineOptions) -> Vec<Procedure>,
     pub variables: ClientVariables,
-    /// Returns the variables from which the engine's own client reads its proxy, with or without TLS.
-    pub proxy_variables: fn(bool) -> Vec<&'static str>,
+    pub proxy: ClientProxy,
     /// The connection flags that this engine accepts in addition to the common flags.
     pub flags: &'static [&'static str],
     pub presets: &'static [Preset],
@@ -78,7 +79,7 @@ impl EngineDescriptor {
             connect,
             advice: |_| Vec::new(),
             variables: ClientVariables::NONE,
-            proxy_variables: |tls| vec![super::dial::http_proxy_variable(tls)],
+            proxy: ClientProxy::HTTP,
             flags: &[],
             presets: &[],
             login_files: None,
@@ -121,7 +122,7 @@ impl EngineDescriptor {
     pub fn attach_spec(&self, options: EngineOptions) -> AttachSpec {
         let defaults = AttachSpec::through(options.dialer.clone(), options.addresses.clone());
         AttachSpec {
-            is_unverified: options.tls.iter().chain(&options.client_port.tls).any(|tls| tls.is_unverified),
+            is_unverified: options.tls.iter().chain(&options.client_port.tls).any(ClientTls::is_unverified),
             access: options.access.unwrap_or(Access::Viewer),
             fallback_addresses: options.fallback_addresses.clone(),
             engine: Some(self.configure(options)),

@@ -1,9 +1,11 @@
 //! The settings of an engine that is watched on one port, and takes operations on a client port
-//! with its own TLS settings and logins. Types that hold secrets do not implement `Debug`.
+//! with its own TLS settings and logins.
 
 use std::path::PathBuf;
 
+use super::dial::Proxy;
 use super::polled::tls::ClientTls;
+use super::secret::Secret;
 
 /// Looks up an environment variable.
 pub(super) type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -15,6 +17,8 @@ type ReadProfile = fn(Lookup<'_>, &[String]) -> Result<ClientProfile, String>;
 pub struct LoginFiles {
     /// The variables that stand for `--creds`, in order of precedence.
     pub(crate) key_variables: &'static [&'static str],
+    /// The variable with the client's URLs, in which `tls://` asks for TLS.
+    pub(crate) url_variable: &'static str,
     pub(crate) parse_key: fn(&str) -> Result<UserKey, &'static str>,
     /// Returns the saved settings for a cluster at the given addresses, which may be empty.
     pub(crate) profile: ReadProfile,
@@ -23,8 +27,8 @@ pub struct LoginFiles {
 /// A key with which a user signs the server's challenge.
 #[derive(Clone)]
 pub(crate) struct UserKey {
-    pub(super) seed: [u8; 32],
-    pub(super) jwt: Option<String>,
+    pub(super) seed: Secret<[u8; 32]>,
+    pub(super) jwt: Option<Secret>,
 }
 
 /// The settings that the engine's own client has saved. Flags and variables override them.
@@ -33,13 +37,23 @@ pub(crate) struct ClientProfile {
     /// The profile's name in messages.
     pub(crate) name: String,
     pub(crate) user: Option<String>,
-    pub(crate) password: Option<String>,
-    pub(crate) token: Option<String>,
+    pub(crate) password: Option<Secret>,
+    pub(crate) token: Option<Secret>,
+    /// The proxy through which the client connects.
+    pub(crate) proxy: Option<Proxy>,
     pub(crate) creds: Option<PathBuf>,
     pub(crate) ca: Option<PathBuf>,
     pub(crate) cert: Option<PathBuf>,
     pub(crate) key: Option<PathBuf>,
     pub(crate) port: ClientPort,
+}
+
+/// Whether any URL in a list that is separated by commas has a scheme that requires TLS.
+pub(crate) fn any_url_needs_tls(urls: &str) -> bool {
+    let schemes = urls.split(',').filter_map(|url| Some(url.split_once("://")?.0));
+    schemes
+        .map(|scheme| scheme.trim_matches([' ', '"', '\'']).to_ascii_lowercase())
+        .any(|scheme| scheme == "tls" || scheme == "wss")
 }
 
 /// How to connect to the client port.

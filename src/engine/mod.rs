@@ -22,6 +22,7 @@ pub mod plan;
 pub mod polled;
 #[cfg(feature = "engines")]
 mod relay;
+pub mod secret;
 mod supervisor;
 #[cfg(all(test, feature = "console"))]
 mod tests;

@@ -4,10 +4,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::dial::{Dialer, http_proxy_variable};
+use super::dial::{ClientProxy, Dialer};
 use super::login::ClientPort;
 use super::polled::http::Interceptor;
 use super::polled::tls::ClientTls;
+use super::secret::{self, Clearance, Origin, Protection, Secret};
 use crate::model::Access;
 use crate::raft::NodeId;
 use crate::util::text::{absolute_shell_path, shell_word};
@@ -69,8 +70,8 @@ impl ClientVariables {
     }
 
     /// Prefixes the shell `command` with the environment variables that it needs to connect to
-    /// `address`.
-    pub(super) fn command(&self, options: &EngineOptions, address: &str, command: &str) -> String {
+    /// `address`, on the console's own route.
+    pub(super) fn command(&self, options: &EngineOptions, proxy: ClientProxy, address: &str, command: &str) -> String {
         let scheme = if options.tls.is_some() { "https" } else { "http" };
         let mut words = vec![format!("{}={scheme}://{address}", self.endpoints)];
         if let Some(tls) = &options.tls {
@@ -79,22 +80,18 @@ impl ClientVariables {
             words.extend(
                 files.filter_map(|(name, file)| Some(format!("{name}={}", absolute_shell_path(file.as_ref()?)))),
             );
-            words.extend(tls.is_unverified.then(|| format!("{}={}", self.skip_verify.0, self.skip_verify.1)));
+            words.extend(tls.is_unverified().then(|| format!("{}={}", self.skip_verify.0, self.skip_verify.1)));
             words.extend(tls.server_name.iter().map(|name| format!("{}={}", self.server_name, shell_word(name))));
         }
-        options.dialer.client_command(
-            &format!("{} {command}", words.join(" ")),
-            http_proxy_variable(options.tls.is_some()),
-            true,
-        )
+        options.on_route(proxy, &format!("{} {command}", words.join(" ")))
     }
 }
 
-/// A user and a password. The type does not implement `Debug`, so that it cannot be logged.
+/// A user and a password.
 #[derive(Clone)]
 pub struct Credentials {
     pub user: String,
-    pub password: String,
+    pub password: Secret,
     /// The file that the password was read from, if any.
     pub password_file: Option<PathBuf>,
 }
@@ -110,7 +107,7 @@ pub struct EngineOptions {
     pub tls: Option<ClientTls>,
     pub client_port: ClientPort,
     pub credentials: Option<Credentials>,
-    pub token: Option<String>,
+    pub token: Option<Secret>,
     /// The file from which to reload the token after a request is denied.
     pub token_file: Option<PathBuf>,
     /// Lets tests record and replay all calls.
@@ -138,9 +135,32 @@ impl EngineOptions {
     /// Returns the first line of `text` as a token, unless it contains spaces or other invalid
     /// characters. This rejects raft-tui's own token files, whose secrets must not be sent to an
     /// external engine.
-    pub(crate) fn parse_token(text: &str) -> Option<&str> {
+    pub(crate) fn parse_token(text: &str) -> Option<Secret> {
         let token = text.trim_start_matches('\u{feff}').trim().lines().next()?.trim();
-        token.bytes().all(|byte| byte.is_ascii_graphic()).then_some(token)
+        token.bytes().all(|byte| byte.is_ascii_graphic()).then(|| Secret::new(token.to_owned()))
+    }
+
+    /// Returns the endpoint that the user gave for `address`, if any.
+    pub(super) fn given(&self, address: &str) -> Option<&String> {
+        self.addresses.iter().find(|given| *given == address || self.dialer.is_same(given, address))
+    }
+
+    /// Returns the permission to send secrets to the member at `address`, over a connection that
+    /// uses `tls`.
+    pub(super) fn clearance(&self, address: &str, tls: Option<&ClientTls>) -> Option<Clearance> {
+        // With `--kube`, every address leads to a pod that the user has selected, or nowhere.
+        let is_given = self.dialer.kube().is_some() || self.given(address).is_some();
+        let protection = match tls {
+            None => Protection::Plain,
+            Some(tls) if tls.is_unverified() => Protection::UnverifiedTls,
+            Some(_) => Protection::VerifiedTls,
+        };
+        secret::clearance(if is_given { Origin::Given } else { Origin::Discovered }, protection)
+    }
+
+    /// Makes a shell command of the engine's own client take the console's route.
+    pub(super) fn on_route(&self, client: ClientProxy, command: &str) -> String {
+        client.command(command, &self.dialer, self.tls.is_some(), &self.addresses)
     }
 
     /// Returns how often to poll a member's Raft state.

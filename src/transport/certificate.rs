@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use x509_parser::oid_registry::{OID_EC_P256, OID_KEY_TYPE_EC_PUBLIC_KEY, OID_NIST_EC_P384};
 use x509_parser::parse_x509_certificate;
-use x509_parser::prelude::{GeneralName, X509Version};
+use x509_parser::prelude::{GeneralName, X509Certificate, X509Version};
 use x509_parser::public_key::PublicKey;
 
 use crate::util::text::{sanitize_str, utc};
@@ -88,7 +88,10 @@ impl fmt::Display for Expiry {
 impl Expiry {
     /// Reads the expiry time of a DER certificate. Returns `None` if the bytes cannot be parsed.
     pub(crate) fn from_der(certificate: &[u8]) -> Option<Self> {
-        let (_, certificate) = parse_x509_certificate(certificate).ok()?;
+        Self::of(&parse_x509_certificate(certificate).ok()?.1)
+    }
+
+    pub(crate) fn of(certificate: &X509Certificate<'_>) -> Option<Self> {
         let start = certificate.validity().not_before.timestamp();
         let end = certificate.validity().not_after.timestamp();
         Some(Self { last_second: end.try_into().ok()?, lifetime_seconds: end.abs_diff(start) })

@@ -44,7 +44,7 @@ pub(crate) const SERVER_NAME: &str = "node.raft-tui";
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read.
-    #[error("reading {path}: {source}")]
+    #[error("reading {}: {source}", secrets::shown_path(.path))]
     Read {
         path: PathBuf,
         /// The operating system's error.

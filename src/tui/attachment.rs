@@ -14,6 +14,8 @@ pub struct Attachment {
     pub is_production: bool,
     /// Whether server certificates are accepted without verification.
     pub is_unverified: bool,
+    /// The context of `kubectl` through which the cluster is reached, if any.
+    pub kube_context: Option<String>,
     /// The contexts that `:ctx` can switch to.
     pub contexts: Vec<String>,
     /// A message to show when the dashboard opens, such as why `:ctx` failed to switch clusters.

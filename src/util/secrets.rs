@@ -109,3 +109,25 @@ pub(crate) fn warning(kind: &str, path: &Path) -> Option<String> {
     };
     Some(format!("the {kind} file {} {problem} (mode {:04o})", path.display(), meta.mode() & 0o777))
 }
+
+/// Returns the name of a secret file for a message. People put the secret itself where its path
+/// belongs, so the name is shown only if it is clearly a path.
+pub(crate) fn shown_path(path: &Path) -> String {
+    if path.exists() || looks_like_path(path) { path.display().to_string() } else { NOT_A_PATH.to_owned() }
+}
+
+const NOT_A_PATH: &str = "(not shown, because it may be the secret instead of its path)";
+
+fn looks_like_path(path: &Path) -> bool {
+    const EXTENSIONS: [&str; 8] = ["creds", "crt", "key", "nk", "pem", "token", "tokens", "txt"];
+    let text = path.to_string_lossy();
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    // Keys and tokens have long runs of letters and digits, or the punctuation of Base64 and PEM.
+    let has_long_run = name.split(|c: char| !c.is_ascii_alphanumeric()).any(|run| run.len() >= 24);
+    if has_long_run || text.contains(['\n', '=', ';', '+']) {
+        return false;
+    }
+    ["/", "./", "../", "~/"].iter().any(|start| text.starts_with(start))
+        || path.parent().is_some_and(Path::is_dir)
+        || path.extension().is_some_and(|extension| EXTENSIONS.iter().any(|known| extension == *known))
+}

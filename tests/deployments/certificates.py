@@ -3,7 +3,8 @@
 
 Usage: certificates.py RAFT_TUI [etcd|vault|nomad|consul|nats]...
 
-In each row, raft-tui must connect or print the expected reason. The NATS rows run only raft-tui.
+In each row, raft-tui must connect or print the expected reason, and must not be the only one that
+connects. The NATS rows run only raft-tui.
 Everything runs in a network namespace that has only a loopback interface.
 """
 
@@ -12,7 +13,9 @@ import binascii
 import json
 import os
 import re
+import signal
 import socket
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -47,12 +50,12 @@ def wait(condition: Callable[[], bool]) -> None:
 
 
 @contextmanager
-def server(command: str, ready: str) -> Iterator[None]:
+def server(command: str, ready: str) -> Iterator["subprocess.Popen[bytes]"]:
     with open("log", "a") as log, subprocess.Popen(command.split(), stdout=log, stderr=log) as process:
         try:
             wait(lambda: process.poll() is not None or run(ready)[0])
             assert process.poll() is None, Path("log").read_text()[-2000:]
-            yield
+            yield process
         finally:
             process.kill()
 
@@ -73,6 +76,73 @@ def row(label: str, variables: str, theirs: str, ours: str, reason: str = "", sh
     if not passed:
         print(output, flush=True)
         failures.append(label)
+
+
+CA = "basicConstraints=critical,CA:TRUE"
+SERVER = "subjectAltName=IP:127.0.0.1"
+UNKNOWN = "1.2.3=critical,ASN1:NULL"
+
+# Each chain has a root, an intermediate CA and a server certificate. A row changes one of them, by
+# extensions or by a flag of `openssl x509`. The last column is our reason to refuse the chain.
+CHAINS = [
+    ("root", CA, ""),
+    ("root", f"{CA} -days=-1", "`root` expired"),
+    ("middle", f"{CA} -days=-1", "`middle` has expired"),
+    ("served", f"{SERVER} -days=-1", "expired"),
+    ("root", "basicConstraints=CA:FALSE", "`root` is not marked as a CA"),
+    ("root", SERVER, "`root` is not marked as a CA"),
+    ("middle", "basicConstraints=CA:FALSE", "not marked as a CA"),
+    ("middle", SERVER, "not marked as a CA"),
+    ("root", f"{CA},pathlen:1", ""),
+    ("root", f"{CA},pathlen:0", "pathlen"),
+    ("root", f"{CA} keyUsage=keyCertSign", ""),
+    ("root", f"{CA} keyUsage=digitalSignature", "keyCertSign"),
+    ("middle", f"{CA} keyUsage=digitalSignature", "keyCertSign"),
+    ("root", f"{CA} extendedKeyUsage=serverAuth", ""),
+    ("root", f"{CA} extendedKeyUsage=clientAuth", "serverAuth"),
+    ("middle", f"{CA} extendedKeyUsage=clientAuth", "serverAuth"),
+    ("served", f"{SERVER} extendedKeyUsage=clientAuth", "serverAuth"),
+    ("root", f"{CA} {UNKNOWN}", "critical extension"),
+    ("middle", f"{CA} {UNKNOWN}", "critical extension"),
+    ("served", f"{SERVER} {UNKNOWN}", "critical extension"),
+    ("root", f"{CA} nameConstraints=critical,permitted;IP:127.0.0.0/255.0.0.0", ""),
+    ("root", f"{CA} nameConstraints=critical,permitted;IP:10.0.0.0/255.0.0.0", "name constraint"),
+    ("middle", f"{CA} nameConstraints=critical,excluded;IP:127.0.0.0/255.0.0.0", "name constraint"),
+    ("middle", f"{CA} policyConstraints=requireExplicitPolicy:0", "certificate policies"),
+    ("middle", f"{CA} -set_serial=-5", "negative serial"),
+    ("middle", f"{CA} -sha1", "SHA-1"),
+    ("served", "subjectAltName=IP:127.0.0.2", "not valid for 127.0.0.1"),
+]
+
+
+def issue_chain(changed: str, change: str) -> None:
+    """Writes root.crt, and the rest of the chain to served.crt."""
+    for name, issuer in [("root", ""), ("middle", "root"), ("served", "middle")]:
+        words = (change if name == changed else SERVER if name == "served" else CA).split()
+        Path("extensions").write_text("\n".join(word for word in words if not word.startswith("-")))
+        flags = " ".join(word for word in words if word.startswith("-"))
+        signer = f"-CA {issuer}.crt -CAkey {issuer}.key" if issuer else f"-key {name}.key"
+        must(f"openssl req -new -nodes -subj /CN={name} -newkey ec -pkeyopt ec_paramgen_curve:P-256 -keyout {name}.key -out request")
+        must(f"openssl x509 -req -in request -days 800 -extfile extensions {signer} {flags} -out {name}.crt")
+    must("cat middle.crt >>served.crt")
+
+
+def chain_rows(variable: str, theirs: str, ours: str, reload: Callable[[], None]) -> None:
+    """The server must serve served.crt once `reload` returns."""
+    for changed, change, reason in CHAINS:
+        issue_chain(changed, change)
+        reload()
+        row(f"{changed}: {change}", f"{variable}=root.crt", theirs, ours, reason)
+    for changed, change, trusted, reason in [
+        ("root", f"{CA} -days=-1", "middle", ""),
+        ("root", f"{CA} -days=-1", "served", ""),
+        ("served", f"{SERVER} extendedKeyUsage=clientAuth", "served", "serverAuth"),
+        ("served", f"{SERVER} {UNKNOWN}", "served", "critical extension"),
+    ]:
+        issue_chain(changed, change)
+        reload()
+        must(f"openssl x509 -in {trusted}.crt -out pinned.crt")
+        row(f"{trusted} is pinned, {changed}: {change}", f"{variable}=pinned.crt", theirs, ours, reason)
 
 
 def etcd() -> None:
@@ -105,6 +175,9 @@ def etcd() -> None:
         with member(name):
             row(name, f"ETCDCTL_CACERT={ca or name}.crt", theirs, ours, reason)
             row(name, skip, theirs, ours, shows="not verified")
+    issue_chain("root", CA)
+    with member("served"):
+        chain_rows("ETCDCTL_CACERT", theirs, ours, lambda: None)
     with member(""):
         row("auto-tls", "ETCDCTL_CACERT=data/fixtures/client/cert.pem", theirs, ours)
         row("auto-tls", "", "", f"{ours} --tls-skip-verify", shows="not verified")
@@ -144,13 +217,25 @@ def vault() -> None:
     Path("vault.hcl").write_text("""disable_mlock = true
         api_addr = "https://127.0.0.1:8200", cluster_addr = "https://127.0.0.1:8201"
         storage "raft" { path = "." }
-        listener "tcp" { address = "127.0.0.1:8200", tls_cert_file = "good.crt", tls_key_file = "good.key" }""")
-    with server("vault server -config vault.hcl", f"{skip} vault status | grep Sealed"):
+        listener "tcp" { address = "127.0.0.1:8200", tls_cert_file = "served.crt", tls_key_file = "served.key" }""")
+    must("cp good.crt served.crt && cp good.key served.key")
+    with server("vault server -config vault.hcl", f"{skip} vault status | grep Sealed") as process:
         keys = json.loads(must(f"{skip} vault operator init -key-shares 1 -key-threshold 1 -format json 2>/dev/null"))
         must(f"{skip} vault operator unseal {keys['unseal_keys_hex'][0]}")
         os.environ["VAULT_TOKEN"] = keys["root_token"]
         wait(lambda: run(f"{skip} vault operator raft list-peers")[0])
         variable_rows("vault", "vault status", skip, 'VAULT_CACERT_BYTES="$(cat ca.crt)"')
+
+        def reload() -> None:
+            process.send_signal(signal.SIGHUP)
+            wait(lambda: Path("served.crt").read_text().startswith(ssl.get_server_certificate(("127.0.0.1", 8200))))
+
+        ours = "status --endpoints vault://"
+        chain_rows("VAULT_CACERT", "vault status", ours, reload)
+        issue_chain("served", "subjectAltName=DNS:*.vault-internal")
+        reload()
+        for name, reason in [("vault-0.vault-internal", ""), ("a.vault-0.vault-internal", "not valid for")]:
+            row("wildcard", f"VAULT_CACERT=root.crt VAULT_TLS_SERVER_NAME={name}", "vault status", ours, reason)
 
 
 def nomad() -> None:

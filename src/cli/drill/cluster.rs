@@ -10,6 +10,7 @@ use crate::cli::contexts::ClusterContext;
 use crate::cli::engine_args::parse_endpoints;
 use crate::cli::errors::NotAllowed;
 use crate::cli::headless::{self, SessionOptions};
+use crate::cli::route;
 use crate::drill::command::CommandEnvironment;
 use crate::drill::{Drill, DrillSettings, needed_access};
 use crate::engine::EngineDescriptor;
@@ -44,10 +45,12 @@ pub(crate) fn simulated(spec: Spec) -> Spec {
 pub(super) fn describe(arguments: &RunArguments) -> anyhow::Result<String> {
     if arguments.uses_existing_cluster() {
         let target = arguments.endpoints.resolve()?;
+        let kube_cluster = route::kube_cluster(&target, arguments.endpoints.timeout)?;
+        let place = kube_cluster.map(|cluster| format!(" in {cluster}")).unwrap_or_default();
         let context = target.context.map(|name| format!(" (context {name})")).unwrap_or_default();
         let kind = if target.cluster.production { "production" } else { "existing" };
         return Ok(sanitize_str(&format!(
-            "running on the {kind} cluster at {}{context}",
+            "running on the {kind} cluster at {}{place}{context}",
             target.cluster.endpoints.join(",")
         )));
     }
@@ -152,8 +155,8 @@ fn variables(cluster: &ClusterContext, context: Option<String>, is_attached: boo
         ("RAFT_TUI_TOKEN_FILE", path(&cluster.token_file)),
         ("RAFT_TUI_TLS_CA", path(&cluster.tls_ca)),
     ];
-    all.extend(crate::cli::route::variables(cluster));
-    if let Ok(Some((scheme, addresses))) = parse_endpoints(&crate::cli::route::endpoints(cluster))
+    all.extend(route::variables(cluster));
+    if let Ok(Some((scheme, addresses))) = parse_endpoints(&route::endpoints(cluster))
         && scheme.engine.supports_hook_drills
     {
         let urls: Vec<_> = addresses

@@ -125,21 +125,28 @@ pub(crate) fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write
             let mut engine = engine.clone();
             // Store absolute paths, because a relative path would later be resolved against the
             // contexts file.
-            let given =
-                [&mut token_file, &mut tls_ca, &mut engine.tls_cert, &mut engine.tls_key, &mut engine.password_file];
+            let given = [
+                &mut token_file,
+                &mut tls_ca,
+                &mut engine.tls_cert,
+                &mut engine.tls_key,
+                &mut engine.password_file,
+                &mut engine.creds,
+            ];
             for path in given.into_iter().flatten().filter(|path| !path.starts_with("~")) {
                 *path = std::path::absolute(&path)?;
             }
             cluster.token_file = token_file.or(cluster.token_file);
             engine.apply(tls_ca.as_ref(), &mut cluster);
             check_cluster(&cluster)?;
+            let place = engine.route.pin(&mut cluster).map(|found| format!(" for {found}")).unwrap_or_default();
             cluster.access = access.or(cluster.access);
             cluster.name = console.clone().or(cluster.name);
             cluster.production = production.unwrap_or(cluster.production);
             settings.contexts.insert(name.clone(), cluster);
             settings.current.get_or_insert_with(|| name.clone());
             settings.save(path)?;
-            writeln!(out, "saved context {name}")?;
+            writeln!(out, "saved context {name}{place}")?;
         }
         ContextCommand::Delete { name } => {
             settings.get(name, path)?;
@@ -166,9 +173,12 @@ fn show(name: &str, cluster: &ClusterContext, out: &mut dyn Write) -> std::io::R
     for (label, value) in rows {
         writeln!(out, "{label:<12}{}", sanitize_str(&value.unwrap_or_else(|| "none".into())))?;
     }
-    for (flag, value) in engine_args::flags(cluster).into_iter().chain(crate::cli::route::flag(cluster)) {
+    for (flag, value) in engine_args::flags(cluster).into_iter().chain(crate::cli::route::flags(cluster)) {
         let label = flag.trim_start_matches('-').replace('-', " ");
         writeln!(out, "{label:<11} {}", sanitize_str(value.as_deref().unwrap_or("yes")))?;
+    }
+    if let Some(server) = &cluster.kube_server {
+        writeln!(out, "kube server {}", sanitize_str(server))?;
     }
     for (kind, hook) in &cluster.hooks {
         writeln!(out, "hook        {}: {}", format!("{kind:?}").to_lowercase(), crate::drill::hooks::print(&hook.run))?;

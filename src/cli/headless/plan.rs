@@ -11,12 +11,13 @@ use clap::Args;
 use serde::Serialize;
 
 use super::{Endpoints, Output, OutputArguments, SIGNAL_GRACE};
-use crate::cli::Exit;
 use crate::cli::contexts::TargetError;
 use crate::cli::errors::{NotAllowed, UnreachableError, with_causes};
 use crate::cli::shutdown::shutdown_on_signal;
 use crate::cli::target::{ClusterTarget, TokenChoice};
+use crate::cli::{Exit, route};
 use crate::engine::EngineDescriptor;
+use crate::engine::dial::KubeCluster;
 use crate::engine::plan::{Effect, Plan, PlanError, PlanRequest, PlannedOperation, Planner, StepOutcome};
 use crate::model::Access;
 use crate::util::text::sanitize_str;
@@ -97,6 +98,7 @@ struct Document<'a> {
     reason: Option<&'a str>,
     #[serde(flatten)]
     plan: &'a Plan,
+    kube_context: Option<&'a str>,
     results: &'a [StepOutcome],
 }
 
@@ -147,12 +149,13 @@ pub(super) async fn run(
     let target = endpoints.resolve()?;
     let options = target.engine_options(endpoints.timeout)?.ok_or_else(unsupported)?;
     options.dialer.prepare(&options.addresses).await;
+    let kube_cluster = route::kube_cluster(&target, endpoints.timeout)?;
     let (mut plan, mut runner) = operation.plan(options).await.map_err(with_exit_code)?;
     if target.cluster.production {
         plan.notes.push("this cluster is in production".to_owned());
     }
     if output == Output::Table {
-        print(&plan, approval.arm, out)?;
+        print(&plan, kube_cluster.as_ref(), approval.arm, out)?;
     }
     if !approval.dry_run {
         approval.check(&plan, &target)?;
@@ -183,8 +186,15 @@ pub(super) async fn run(
     }
 
     let ok = results.iter().all(|outcome| outcome.ok);
-    let document =
-        Document { version: 1, ok, dry_run: approval.dry_run, reason: approval.arm, plan: &plan, results: &results };
+    let document = Document {
+        version: 1,
+        ok,
+        dry_run: approval.dry_run,
+        reason: approval.arm,
+        plan: &plan,
+        kube_context: kube_cluster.as_ref().and_then(KubeCluster::context),
+        results: &results,
+    };
     match output {
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&document)?)?,
         Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&document)?)?,
@@ -197,9 +207,20 @@ pub(super) async fn run(
     failure.map_or(Ok(if ok { Exit::Success } else { Exit::Failed }), Err)
 }
 
-fn print(plan: &Plan, reason: Option<&str>, out: &mut dyn Write) -> std::io::Result<()> {
+fn print(
+    plan: &Plan,
+    kube_cluster: Option<&KubeCluster>,
+    reason: Option<&str>,
+    out: &mut dyn Write,
+) -> std::io::Result<()> {
     let reason = reason.map(|reason| format!(" ({})", sanitize_str(reason))).unwrap_or_default();
-    writeln!(out, "Plan for {}{reason}:{}", plan.cluster, if plan.steps.is_empty() { " nothing to do" } else { "" })?;
+    let place = kube_cluster.map(|cluster| format!(" in {cluster}")).unwrap_or_default();
+    writeln!(
+        out,
+        "Plan for {}{place}{reason}:{}",
+        plan.cluster,
+        if plan.steps.is_empty() { " nothing to do" } else { "" }
+    )?;
     for (number, step) in (1..).zip(&plan.steps) {
         writeln!(out, "  {number}. {}\n     {}", step.text, step.command)?;
     }

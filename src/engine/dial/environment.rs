@@ -1,4 +1,4 @@
-//! The proxy that variables such as `HTTPS_PROXY` name.
+//! The proxy that `HTTP_PROXY` or `HTTPS_PROXY` names.
 //!
 //! These variables are often set for the internet, on machines that reach their cluster directly.
 //! The proxy is therefore used only if no direct connection works.
@@ -20,31 +20,26 @@ use crate::transport::net::{Net as _, Tcp, Wire};
 const HEAD_START: Duration = Duration::from_millis(300);
 
 pub struct EnvironmentProxy {
-    variable: String,
+    variable: &'static str,
     /// An invalid value is reported only if the proxy is needed.
-    proxy: Result<Proxy, &'static str>,
-    /// The value of `NO_PROXY`, or `None` for an engine's own variable, which has no exceptions.
-    exceptions: Option<String>,
+    proxy: Result<Proxy, String>,
+    /// The value of `NO_PROXY`.
+    exceptions: String,
     direct_has_worked: AtomicBool,
     proxy_has_worked: AtomicBool,
     pub(super) attempts: Attempts,
 }
 
 impl EnvironmentProxy {
-    /// Reads the first of `names` that is set, in upper or lower case.
-    pub fn read(names: &[&str], environment: &dyn Fn(&str) -> Option<String>) -> Option<Self> {
-        let get = |name: &str| environment(name).or_else(|| environment(&name.to_lowercase()));
-        let (name, value) = names.iter().find_map(|name| Some((*name, get(name)?)))?;
-        let scheme = if name.contains("SOCKS") { "socks5" } else { "http" };
-        let url = if value.contains("://") { value } else { format!("{scheme}://{value}") };
-        Some(Self {
-            variable: name.to_owned(),
-            proxy: url.parse(),
-            exceptions: name.starts_with("HTTP").then(|| get("NO_PROXY").unwrap_or_default()),
+    pub(super) fn new(variable: &'static str, proxy: Result<Proxy, String>, exceptions: String) -> Self {
+        Self {
+            variable,
+            proxy,
+            exceptions,
             direct_has_worked: AtomicBool::new(false),
             proxy_has_worked: AtomicBool::new(false),
             attempts: Attempts::default(),
-        })
+        }
     }
 
     pub(super) fn is_in_use(&self) -> bool {
@@ -60,7 +55,7 @@ impl EnvironmentProxy {
     }
 
     pub(super) async fn connect(&self, address: &str) -> Result<Wire, DialError> {
-        if self.is_unneeded() || self.exceptions.as_ref().is_some_and(|list| is_exempt(list, address)) {
+        if self.is_unneeded() || is_exempt(&self.exceptions, address) {
             return Ok(Tcp.dial(address).await?);
         }
         let direct = pin!(async {
@@ -70,7 +65,7 @@ impl EnvironmentProxy {
             if !self.is_in_use() || self.direct_has_worked.load(Relaxed) {
                 sleep(HEAD_START).await;
             }
-            let proxy = self.proxy.as_ref().map_err(|usage| DialError::route(format!("invalid proxy: {usage}")))?;
+            let proxy = self.proxy.as_ref().map_err(|message| DialError::route(message.clone()))?;
             proxy.connect(address).await.inspect(|_| self.proxy_has_worked.store(true, Relaxed))
         });
         let (direct, proxied) = match select(direct, proxied).await {
@@ -82,9 +77,7 @@ impl EnvironmentProxy {
         match (direct, proxied) {
             (Ok(wire), _) | (_, Ok(wire)) => Ok(wire),
             (_, Err(error)) if self.is_in_use() => Err(error),
-            (Err(direct), Err(proxied)) => {
-                Err(DialError { message: format!("{direct}; with {}, {proxied}", self.variable), ..direct })
-            }
+            (Err(direct), Err(proxied)) => Err(DialError { message: format!("{direct}; {proxied}"), ..direct }),
         }
     }
 }

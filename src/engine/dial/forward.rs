@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{DialError, kubectl};
+use super::{DialError, KubeCluster, kubectl};
 use crate::model::ConnectFailure;
 use crate::util::sync::lock;
 
@@ -44,10 +44,11 @@ pub(super) struct Forward {
 }
 
 impl Forward {
-    pub(super) fn start(namespace: &str, pod: &str, port: u16) -> Self {
+    pub(super) fn start(cluster: KubeCluster, namespace: &str, pod: &str, port: u16) -> Self {
         let (sender, state) = watch::channel(None);
         let used_at = Arc::new(Mutex::new(Instant::now()));
-        let supervisor = Supervisor { namespace: namespace.to_owned(), pod: pod.to_owned(), port, state: sender };
+        let supervisor =
+            Supervisor { cluster, namespace: namespace.to_owned(), pod: pod.to_owned(), port, state: sender };
         let mut task = JoinSet::new();
         task.spawn(supervisor.run(Arc::clone(&used_at)));
         Self { state, used_at, _task: task }
@@ -71,6 +72,7 @@ pub(super) fn restarting() -> DialError {
 }
 
 struct Supervisor {
+    cluster: KubeCluster,
     namespace: String,
     pod: String,
     port: u16,
@@ -116,7 +118,7 @@ impl Supervisor {
         let pod = format!("pod/{}", self.pod);
         let ports = format!(":{}", self.port);
         let (mut child, _pipe) =
-            kubectl::spawn(&[SUBCOMMAND, "-n", &self.namespace, "--address", "127.0.0.1", &pod, &ports])?;
+            self.cluster.spawn(&[SUBCOMMAND, "-n", &self.namespace, "--address", "127.0.0.1", &pod, &ports]).await?;
         let (stdout, stderr) = child.stdout.take().zip(child.stderr.take()).ok_or_else(restarting)?;
         let mut stdout = BufReader::new(stdout).lines();
         let mut stderr = BufReader::new(stderr).lines();

@@ -6,12 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Once, Weak};
 use std::time::Duration;
 
-use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
 use super::forward::{self, Forward};
 use super::pod::Pod;
-use super::{DialError, ROUTE_TIMEOUT, bare_host, kubectl, port};
+use super::{DialError, KubeCluster, ROUTE_TIMEOUT, bare_host, kubectl, port};
 use crate::model::cluster_view::MEMBERS_MAX;
 use crate::transport::net::{Net as _, Tcp, Wire};
 use crate::util::sync::lock;
@@ -45,20 +44,10 @@ impl FromStr for PodSelector {
 }
 
 impl PodSelector {
-    async fn list(&self, limit: Duration) -> Result<Vec<Pod>, DialError> {
+    async fn list(&self, cluster: &KubeCluster, limit: Duration) -> Result<Vec<Pod>, DialError> {
         let Self { namespace, labels } = self;
-        let failed = |cause: &str| kubectl::failed("get pods", cause);
-        let (child, _pipe) = kubectl::spawn(&["get", "pods", "-n", namespace, "-l", labels, "-o", "json"])?;
-        let output =
-            timeout(limit, child.wait_with_output()).await.map_err(|_| kubectl::timed_out("get pods", limit))?;
-        let output = output.map_err(|error| failed(&error.to_string()))?;
-        if !output.status.success() {
-            let error = failed(&String::from_utf8_lossy(&output.stderr));
-            return Err(DialError::route(format!(
-                "{error}; check KUBECONFIG and its context; without a working kubectl, use ssh"
-            )));
-        }
-        let list: Value = serde_json::from_slice(&output.stdout).map_err(|_| failed("its output is not JSON"))?;
+        let started = cluster.spawn(&["get", "pods", "-n", namespace, "-l", labels, "-o", "json"]).await?;
+        let list = kubectl::read_json("get pods", started, limit).await?;
         let pods: Vec<_> =
             list["items"].as_array().into_iter().flatten().filter_map(|item| Pod::parse(item, namespace)).collect();
         let found = match pods.len() {
@@ -67,13 +56,14 @@ impl PodSelector {
             _ => "too many",
         };
         Err(DialError::route(format!(
-            "{found} pods match {labels}: see `kubectl get pods -n {namespace} --show-labels`"
+            "{found} pods match {labels} in {cluster}: see `kubectl get pods -n {namespace} --show-labels`"
         )))
     }
 }
 
 /// The selected pods and their port forwards, which end when this is dropped.
 pub struct Kube {
+    cluster: KubeCluster,
     selector: PodSelector,
     pods: Mutex<Vec<Pod>>,
     is_list_stale: AtomicBool,
@@ -85,20 +75,17 @@ pub struct Kube {
 }
 
 impl Kube {
-    /// Lists the pods, and blocks for at most `limit`. If the selector is already in use, its
+    /// Lists the pods, and blocks for at most `limit`. If these pods are already in use, their
     /// forwards are shared.
-    pub fn open(selector: PodSelector, limit: Duration) -> Result<Arc<Self>, DialError> {
+    pub fn open(cluster: KubeCluster, selector: PodSelector, limit: Duration) -> Result<Arc<Self>, DialError> {
         static LAST: Mutex<Weak<Kube>> = Mutex::new(Weak::new());
         let mut last = lock(&LAST);
-        if let Some(open) = last.upgrade().filter(|open| open.selector == selector) {
+        if let Some(open) = last.upgrade().filter(|open| open.cluster == cluster && open.selector == selector) {
             return Ok(open);
         }
-        // The caller may or may not be inside a runtime, and runtimes cannot be nested.
-        let list =
-            || tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(selector.list(limit));
-        let pods = std::thread::scope(|scope| scope.spawn(list).join())
-            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+        let pods = kubectl::block_on(selector.list(&cluster, limit))?;
         let kube = Arc::new(Self {
+            cluster,
             selector,
             pods: Mutex::new(pods),
             is_list_stale: AtomicBool::new(false),
@@ -110,12 +97,16 @@ impl Kube {
         Ok(kube)
     }
 
+    pub(super) const fn cluster(&self) -> &KubeCluster {
+        &self.cluster
+    }
+
     async fn refresh(this: Weak<Self>) {
         loop {
             sleep(LIST_INTERVAL).await;
             let Some(kube) = this.upgrade() else { return };
             if kube.is_list_stale.swap(false, Relaxed)
-                && let Ok(mut pods) = kube.selector.list(LIST_TIMEOUT).await
+                && let Ok(mut pods) = kube.selector.list(&kube.cluster, LIST_TIMEOUT).await
             {
                 // Remember a deleted pod, so that its member is reported as not running.
                 let mut known = lock(&kube.pods);
@@ -176,7 +167,7 @@ impl Kube {
         let (pod, port) = self.pod(address).zip(port(address)).ok_or_else(unknown)?;
         let mut forwards = lock(&self.forwards);
         forwards.retain(|_, forward| !forward.has_ended());
-        let start = || Arc::new(Forward::start(&self.selector.namespace, &pod.name, port));
+        let start = || Arc::new(Forward::start(self.cluster.clone(), &self.selector.namespace, &pod.name, port));
         Ok(Arc::clone(forwards.entry((pod.name.clone(), port)).or_insert_with(start)))
     }
 

@@ -5,9 +5,11 @@
 //! apart.
 
 mod attempts;
+mod client_proxy;
 mod environment;
 mod forward;
 mod kube;
+mod kube_cluster;
 mod kubectl;
 mod member;
 mod pod;
@@ -23,9 +25,10 @@ use tokio::time::{Instant, timeout};
 use crate::model::ConnectFailure;
 use crate::transport::address;
 use crate::transport::net::{BoxFuture, Listener, Net, Tcp, Wire};
-use crate::util::text::shell_word;
+pub use client_proxy::ClientProxy;
 pub use environment::EnvironmentProxy;
 pub use kube::{Kube, PodSelector};
+pub use kube_cluster::KubeCluster;
 pub use proxy::Proxy;
 
 /// How long a connection waits for the route itself. Every API call has a longer time limit, so a
@@ -140,7 +143,7 @@ impl Dialer {
     pub fn timeout_suffix(&self) -> String {
         match self {
             Self::Direct => String::new(),
-            Self::Proxy(proxy) => format!(" through the proxy {proxy}"),
+            Self::Proxy(proxy) => format!(" through {}", proxy.describe()),
             Self::Environment(proxy) => proxy.timeout_suffix(),
             Self::Kube(_) => format!(" through kubectl ({})", kubectl::USE_SSH),
         }
@@ -150,6 +153,12 @@ impl Dialer {
     #[must_use]
     pub fn kube(&self) -> Option<&Kube> {
         if let Self::Kube(kube) = self { Some(kube) } else { None }
+    }
+
+    /// Returns the name of the Kubernetes context, if the route is `--kube`.
+    #[must_use]
+    pub fn kube_context(&self) -> Option<&str> {
+        self.kube()?.cluster().context()
     }
 
     /// Whether two addresses lead to one port of one host, without resolving names.
@@ -165,20 +174,6 @@ impl Dialer {
         self.kube()
             .and_then(|kube| kube.server_name(address))
             .unwrap_or_else(|| address::host(authority(address)).to_owned())
-    }
-
-    /// Adds the route to a shell command of an engine's own client, which reads its proxy from
-    /// `variable`. If the client cannot take the route, a comment says where to run the command.
-    #[must_use]
-    pub fn client_command(&self, command: &str, variable: &str, supports_socks: bool) -> String {
-        match self {
-            Self::Direct | Self::Environment(_) => command.to_owned(),
-            Self::Proxy(proxy) if supports_socks || !proxy.is_socks() => {
-                format!("{variable}={} {command}", shell_word(&proxy.to_string()))
-            }
-            Self::Proxy(_) => format!("{command} # on a host behind the proxy"),
-            Self::Kube(_) => format!("{command} # inside the Kubernetes cluster"),
-        }
     }
 }
 
@@ -228,10 +223,4 @@ impl Net for Dialer {
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
         Tcp.listen(address)
     }
-}
-
-/// Returns the variable from which Go's HTTP client reads its proxy.
-#[must_use]
-pub const fn http_proxy_variable(uses_tls: bool) -> &'static str {
-    if uses_tls { "HTTPS_PROXY" } else { "HTTP_PROXY" }
 }

@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use super::attempts::Attempts;
 use super::{DialError, ROUTE_TIMEOUT, bare_host, port};
+use crate::engine::secret::{self, Origin, Protection, Secret};
 use crate::model::ConnectFailure;
 use crate::transport::address::{self, Purpose};
 use crate::transport::net::{Net as _, Tcp, Wire};
@@ -36,7 +37,9 @@ pub struct Proxy {
     pub(super) address: String,
     /// The user name, percent-encoded as in the URL.
     user: Option<String>,
-    password: Option<Vec<u8>>,
+    password: Option<Secret<Vec<u8>>>,
+    /// The setting that names the proxy, unless that is `--proxy`.
+    source: Option<String>,
     pub(super) attempts: Attempts,
 }
 
@@ -61,7 +64,8 @@ impl FromStr for Proxy {
             scheme,
             address,
             user: (!login.is_empty()).then(|| user.to_owned()),
-            password: password.map(percent_decode),
+            password: password.map(percent_decode).map(Secret::new),
+            source: None,
             attempts: Attempts::default(),
         })
     }
@@ -96,7 +100,27 @@ impl Proxy {
     /// Sets the password, unless the URL had one.
     #[must_use]
     pub fn or_password(self, password: Option<String>) -> Self {
-        Self { password: self.password.or_else(|| password.map(String::into_bytes)), ..self }
+        Self { password: self.password.or_else(|| password.map(String::into_bytes).map(Secret::new)), ..self }
+    }
+
+    pub(super) fn set_by(self, source: &str) -> Self {
+        Self { source: Some(source.to_owned()), ..self }
+    }
+
+    pub(super) fn source(&self) -> Option<&str> {
+        self.source.as_deref()
+    }
+
+    pub(super) const fn has_password(&self) -> bool {
+        self.password.is_some()
+    }
+
+    /// Names the proxy in a message.
+    pub(super) fn describe(&self) -> String {
+        match &self.source {
+            Some(source) => format!("the proxy {self} in {source}"),
+            None => format!("the proxy {self}"),
+        }
     }
 
     pub(super) fn is_socks(&self) -> bool {
@@ -104,7 +128,9 @@ impl Proxy {
     }
 
     fn login(&self) -> Option<[Vec<u8>; 2]> {
-        Some([percent_decode(self.user.as_ref()?), self.password.clone().unwrap_or_default()])
+        let clearance = secret::clearance(Origin::Given, Protection::Plain)?;
+        let password = self.password.as_ref().map(|password| password.reveal(clearance).clone());
+        Some([percent_decode(self.user.as_ref()?), password.unwrap_or_default()])
     }
 
     pub(super) async fn connect(&self, target: &str) -> Result<Wire, DialError> {
@@ -118,7 +144,7 @@ impl Proxy {
                 io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => "it closed the connection".to_owned(),
                 _ => DialError::from(error).message,
             };
-            DialError::route(format!("the proxy {self} failed: {cause}"))
+            DialError::route(format!("{} failed: {cause}", self.describe()))
         })?
     }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use prost::Message;
 
 use super::calls::{Cluster, INVALID_ARGUMENT, Member, PERMISSION_DENIED, UNAUTHENTICATED};
-use super::messages::AnyResponse;
-use crate::engine::polled::http::{Channel, GrpcStatus};
+use super::messages::{AnyResponse, MemberListResponse, RangeLength};
+use crate::engine::polled::http::{Channel, GrpcCall, GrpcStatus};
 use crate::engine::polled::reading::SourceError;
 use crate::engine::polled::track::cluster_name;
 use crate::model::ConnectFailure;
@@ -101,6 +101,9 @@ impl Api {
             _ => status.into(),
         })?;
         self.check_sender(method, message)?;
+        if method == "KV/Range" {
+            RangeLength::check(message)?;
+        }
         Ok(Reply::decode(message).map_err(SourceError::malformed)?)
     }
 
@@ -119,6 +122,12 @@ impl Api {
         reply
     }
 
+    pub(super) async fn member_list(&self, timeout: Duration) -> Result<MemberListResponse, RequestError> {
+        let list: MemberListResponse = self.call("Cluster/MemberList", &(), timeout).await?;
+        list.check_size()?;
+        Ok(list)
+    }
+
     /// Calls a streaming method with an empty request, and passes each message to `each`. `timeout`
     /// limits each wait for more data, not the whole call.
     pub(super) async fn stream(
@@ -129,7 +138,8 @@ impl Api {
     ) -> Result<(), RequestError> {
         let mut channel = self.channel(method).await?;
         let token = self.member.token(&mut channel, None).await?;
-        let metadata: Vec<_> = token.iter().map(|token| ("token", token.as_str())).collect();
-        Ok(channel.stream(&format!("/etcdserverpb.{method}"), &metadata, timeout, each).await??)
+        let call =
+            GrpcCall { method: &format!("/etcdserverpb.{method}"), token: token.as_ref(), ..GrpcCall::default() };
+        Ok(channel.stream(call, timeout, each).await??)
     }
 }

@@ -16,9 +16,11 @@ use super::peer_port::PeerPort;
 use super::read;
 use super::symptoms::Symptoms;
 use crate::engine::polled::Source;
-use crate::engine::polled::http::{Channel, GrpcStatus, Protocol, Reply};
+use crate::engine::polled::http::{Channel, GrpcCall, GrpcStatus, Protocol, Reply};
+use crate::engine::polled::limits;
 use crate::engine::polled::reading::{ListedMember, SourceError, SourceReading};
 use crate::engine::polled::track::{SourceRole, SourceSpec, is_older};
+use crate::engine::secret::{self, Secret};
 use crate::engine::{Credentials, EngineOptions};
 use crate::model::{Access, Cause, ConnectFailure, PeerContact};
 use crate::transport::address::{self, Purpose};
@@ -83,7 +85,7 @@ pub(super) struct Cluster {
 enum Login {
     Needed,
     /// The login is complete. The token is `None` if the cluster has authentication turned off.
-    Done(Option<String>),
+    Done(Option<Secret>),
     Rejected(SourceError, Instant),
 }
 
@@ -153,22 +155,29 @@ impl Cluster {
         Channel::new(&self.options, address, Protocol::Grpc, "")
     }
 
-    async fn authenticate(&self, channel: &mut Channel, request: &[u8]) -> Result<Reply, SourceError> {
-        // With `hasleader`, a member without a leader refuses at once instead of waiting.
-        let metadata = [("hasleader", "true")];
-        let method = "/etcdserverpb.Auth/Authenticate";
-        let mut reply = channel.unary(method, request, &metadata, CALL_TIMEOUT).await?;
+    async fn authenticate(&self, channel: &mut Channel, credentials: &Credentials) -> Result<Reply, SourceError> {
+        let mut reply = log_in(channel, credentials).await?;
         for address in &self.login_addresses {
             if reply.message()?.is_err_and(|status| status.code != INVALID_ARGUMENT) {
-                reply = self.channel(address).unary(method, request, &metadata, CALL_TIMEOUT).await.unwrap_or(reply);
+                reply = log_in(&mut self.channel(address), credentials).await.unwrap_or(reply);
             }
         }
         Ok(reply)
     }
+}
 
-    fn given(&self, address: &str) -> Option<&String> {
-        self.options.addresses.iter().find(|given| self.options.dialer.is_same(given, address))
-    }
+async fn log_in(channel: &mut Channel, Credentials { user, password, .. }: &Credentials) -> Result<Reply, SourceError> {
+    let clearance =
+        channel.clearance().ok_or_else(|| SourceError::new(ConnectFailure::Denied, secret::withheld("password")))?;
+    let request = AuthenticateRequest { name: user.clone(), password: password.reveal(clearance).clone() };
+    let call = GrpcCall {
+        method: "/etcdserverpb.Auth/Authenticate",
+        message: &request.encode_to_vec(),
+        // With `hasleader`, a member without a leader refuses at once instead of waiting.
+        metadata: &[("hasleader", "true")],
+        token: None,
+    };
+    channel.unary(call, limits::STATE, CALL_TIMEOUT).await
 }
 
 pub(super) fn position_interval(options: &EngineOptions) -> Duration {
@@ -252,24 +261,26 @@ impl Member {
         self.responded_at.borrow().is_none_or(|at| at.elapsed() > CALL_TIMEOUT * 3 / 4)
     }
 
-    /// Returns the auth token. Logs in first if there is no token, or if it equals `expired`.
+    /// Returns the auth token. Logs in first if there has been no login, or if the last one had
+    /// the result `outdated`.
     pub(super) async fn token(
         &self,
         channel: &mut Channel,
-        expired: Option<&str>,
-    ) -> Result<Option<String>, SourceError> {
-        let Some(Credentials { user, password, .. }) = self.credentials() else { return Ok(None) };
+        outdated: Option<&Option<Secret>>,
+    ) -> Result<Option<Secret>, SourceError> {
+        let Some(credentials) = self.credentials() else { return Ok(None) };
         let waiting = || SourceError::new(ConnectFailure::Other, "the login has not completed");
         let mut login = timeout(CALL_TIMEOUT, self.cluster.login.lock()).await.map_err(|_| waiting())?;
         match &*login {
-            Login::Done(token) if expired != Some(token.as_deref().unwrap_or_default()) => return Ok(token.clone()),
+            Login::Done(token) if outdated != Some(token) => return Ok(token.clone()),
             Login::Rejected(error, at) if at.elapsed() < LOGIN_RETRY_DELAY => return Err(error.clone()),
             Login::Needed | Login::Done(_) | Login::Rejected(..) => {}
         }
-        let request = AuthenticateRequest { name: user.clone(), password: password.clone() }.encode_to_vec();
-        let reply = self.cluster.authenticate(channel, &request).await?;
+        let reply = self.cluster.authenticate(channel, credentials).await?;
         let token = match reply.message()? {
-            Ok(message) => Some(AuthenticateResponse::decode(message).map_err(SourceError::malformed)?.token),
+            Ok(message) => {
+                Some(Secret::new(AuthenticateResponse::decode(message).map_err(SourceError::malformed)?.token))
+            }
             // Authentication is turned off. Check the message as well as the code, because since
             // etcd 3.6 a learner also refuses logins with `FAILED_PRECONDITION`.
             Err(status) if status.code == FAILED_PRECONDITION && status.message.contains("not enabled") => None,
@@ -297,13 +308,14 @@ impl Member {
             Err(error) if error.is_unreachable => return Err(error),
             token => token,
         };
+        let limit = if method.starts_with("/etcdserverpb.KV/") { limits::DATA } else { limits::STATE };
         let mut is_renewed = false;
         loop {
             // If the login failed, try the call without a token, because many clusters need none.
             // The login error is reported only if the call is refused too.
-            let present = token.as_ref().ok().and_then(Option::as_deref);
-            let metadata: Vec<_> = present.iter().map(|token| ("token", *token)).collect();
-            let reply = channel.unary(method, request, &metadata, time_limit).await?;
+            let present = token.clone().unwrap_or_default();
+            let call = GrpcCall { method, message: request, metadata: &[], token: present.as_ref() };
+            let reply = channel.unary(call, limit, time_limit).await?;
             let status = reply.message()?.err();
             let wants_login =
                 token.is_ok() && status.as_ref().is_some_and(|it| it.message.contains("user name is empty"));
@@ -312,15 +324,15 @@ impl Member {
             let is_outdated = status
                 .as_ref()
                 .is_some_and(|it| it.code == UNAUTHENTICATED || it.message.contains("revision of auth store is old"));
-            match (status.map(|status| status.code), present.map(str::to_owned)) {
+            match (status.map(|status| status.code), &present) {
                 // This member requires a token, but the earlier login found authentication turned
                 // off. That login may have reached a different cluster, so log in again.
                 (_, None) if wants_login && !is_renewed && self.credentials().is_some() => {
-                    token = self.token(channel, Some("")).await;
+                    token = self.token(channel, Some(&present)).await;
                     is_renewed = true;
                 }
-                (_, Some(expired)) if is_outdated && !is_renewed => {
-                    token = self.token(channel, Some(&expired)).await;
+                (_, Some(_)) if is_outdated && !is_renewed => {
+                    token = self.token(channel, Some(&present)).await;
                     is_renewed = true;
                 }
                 (Some(UNAUTHENTICATED | PERMISSION_DENIED | INVALID_ARGUMENT | FAILED_PRECONDITION | UNKNOWN), _) => {
@@ -337,7 +349,7 @@ impl Member {
         let scheme = if options.tls.is_some() { "https://" } else { "http://" };
         let addresses = urls.iter().filter_map(|url| Some(url.strip_prefix(scheme)?.trim_end_matches('/')));
         let mut valid: Vec<_> = addresses.filter(|it| address::check(it, Purpose::Advertise).is_ok()).collect();
-        if let Some(given) = valid.iter().find_map(|it| self.cluster.given(it)) {
+        if let Some(given) = valid.iter().find_map(|it| options.given(it)) {
             return Some(given.clone());
         }
         if let Some(pod) = options
@@ -354,18 +366,18 @@ impl Member {
         valid.into_iter().min_by_key(|it| address::is_loopback(it)).map(str::to_owned)
     }
 
-    /// Returns the credentials if it is safe to send them to this member: either TLS is in use, or
-    /// the user gave the address explicitly.
+    /// Returns the credentials if they may be sent to this member.
     fn credentials(&self) -> Option<&Credentials> {
         let options = &self.cluster.options;
-        options.credentials.as_ref().filter(|_| options.tls.is_some() || self.cluster.given(&self.address).is_some())
+        options.clearance(&self.address, options.tls.as_ref())?;
+        options.credentials.as_ref()
     }
 
     pub(super) fn refusal(&self, status: &GrpcStatus) -> SourceError {
         let message = &status.message;
         let advice = match (&self.cluster.options.credentials, self.credentials()) {
             _ if status.code == PERMISSION_DENIED => "this call needs a user with the role root",
-            (Some(_), None) => "without TLS, the password goes only to addresses in --endpoints",
+            (Some(_), None) => &secret::withheld("password"),
             (Some(_), Some(_)) => "check --user and its password",
             (None, _) => "pass --user and --password-file",
         };
@@ -480,7 +492,7 @@ impl Call {
     }
 
     async fn metrics(&mut self) -> Result<SourceReading, SourceError> {
-        let reply = self.channel.get("/metrics", METRICS_TIMEOUT).await?;
+        let reply = self.channel.get_within("/metrics", limits::DATA, METRICS_TIMEOUT).await?;
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
         let mut reading = read::metrics(reply.content()?, now_ms)?;
         if reply.is_new_connection {
@@ -553,7 +565,8 @@ impl Call {
             Kind::Status => self.status().await,
             Kind::MemberList => {
                 let member = Arc::clone(&self.member);
-                let parse = |message: &[u8]| read::member_list(message, |urls| member.address_among(urls));
+                let uses_tls = member.cluster.options.tls.is_some();
+                let parse = |message: &[u8]| read::member_list(message, uses_tls, |urls| member.address_among(urls));
                 self.rpc("/etcdserverpb.Cluster/MemberList", parse).await
             }
             Kind::Metrics => self.metrics().await,

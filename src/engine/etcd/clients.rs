@@ -70,9 +70,9 @@ impl Api {
                     success: vec![RequestOp { range: None, put: Some(put(&key, new)) }],
                     failure: vec![RequestOp { range: Some(only(&key)), put: None }],
                 };
-                let TxnResponse { header, succeeded, responses } =
+                let TxnResponse { header, succeeded, response } =
                     self.call("KV/Txn", &request, REQUEST_TIMEOUT).await?;
-                let found = responses.into_iter().find_map(|response| response.range?.kvs.pop()).map(|pair| pair.value);
+                let found = response.and_then(|response| response.range?.found).map(|pair| pair.value);
                 (header, KvReply::Swapped { swapped: succeeded, current: found })
             }
             KvCommand::Incr { .. } => return Ok(ClientOutcome::NotApplied { reason: COMMANDS.into() }),

@@ -3,14 +3,17 @@
 use std::path::Path;
 
 use super::VARIABLES;
-use crate::engine::EngineOptions;
+use crate::engine::polled::tls::ClientTls;
+use crate::engine::secret::Secret;
+use crate::engine::{Credentials, EngineOptions};
 use crate::model::{Cause, Procedure, Repair};
 use crate::util::text::{absolute_shell_path, shell_word};
 
 /// The timeout flag for commands that are slow on large databases. The default is five seconds.
 pub(super) const LONG_TIMEOUT: &str = "--command-timeout 15m";
 
-const RENEW: &str = "renew the certificate of {node}; etcd reads the new files without a restart";
+const RENEW: &str =
+    "renew the certificate of {node} that expires; etcd reads new files without a restart, except those of a CA";
 
 const FIXES: [(Cause, &str); 10] = [
     (
@@ -49,6 +52,13 @@ const FIXES: [(Cause, &str); 10] = [
     ),
 ];
 
+/// Whether `etcdctl` finds both the user and the password in its variable for the user.
+fn is_in_user_variable(login: &Credentials) -> bool {
+    let both = std::env::var(VARIABLES.user).unwrap_or_default();
+    both.split_once(':')
+        .is_some_and(|(user, password)| user == login.user && Secret::new(password.to_owned()) == login.password)
+}
+
 /// Builds an `etcdctl` command with this console's certificates and user. `address` and `arguments`
 /// must already be quoted.
 pub(super) fn etcdctl(options: &EngineOptions, address: &str, arguments: &str) -> String {
@@ -64,7 +74,7 @@ pub(super) fn etcdctl(options: &EngineOptions, address: &str, arguments: &str) -
             None => {}
         }
     }
-    if options.tls.as_ref().is_some_and(|tls| tls.is_unverified) {
+    if options.tls.as_ref().is_some_and(ClientTls::is_unverified) {
         variables.push(format!("{}=true", VARIABLES.skip_verify.0));
     }
     let mut words = vec!["etcdctl".to_owned()];
@@ -73,9 +83,7 @@ pub(super) fn etcdctl(options: &EngineOptions, address: &str, arguments: &str) -
         // appears neither in the printed command nor in the process list.
         let from_file = |file: &Path| format!("{}=\"$(head -n 1 {})\"", VARIABLES.password, absolute_shell_path(file));
         variables.extend(login.password_file.as_deref().map(from_file));
-        if std::env::var(VARIABLES.user) != Ok(format!("{}:{}", login.user, login.password))
-            || login.password_file.is_some()
-        {
+        if login.password_file.is_some() || !is_in_user_variable(login) {
             settings.push(("--user", VARIABLES.user, shell_word(&login.user)));
         }
     }
@@ -88,11 +96,8 @@ pub(super) fn etcdctl(options: &EngineOptions, address: &str, arguments: &str) -
             words.push(format!("{flag} {value}"));
         }
     }
-    options.dialer.client_command(
-        &format!("{} {arguments}", [variables, words].concat().join(" ")),
-        "HTTPS_PROXY",
-        false,
-    )
+    let command = format!("{} {arguments}", [variables, words].concat().join(" "));
+    options.on_route(super::PROXY, &command)
 }
 
 pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {

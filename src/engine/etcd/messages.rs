@@ -5,6 +5,11 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::check::revisions::RevisionSample;
+use crate::engine::polled::limits::{check_count, check_member_count};
+use crate::engine::polled::reading::SourceError;
+
+const URLS_PER_MEMBER_MAX: usize = 32;
+const KEYS_MAX: usize = 500_000;
 
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(super) struct ResponseHeader {
@@ -87,6 +92,16 @@ pub(super) struct MemberListResponse {
     pub(super) members: Vec<Member>,
 }
 
+impl MemberListResponse {
+    pub(super) fn check_size(&self) -> Result<(), SourceError> {
+        check_member_count(self.members.len())?;
+        for member in &self.members {
+            check_count(member.peer_urls.len() + member.client_urls.len(), URLS_PER_MEMBER_MAX, "URLs for one member")?;
+        }
+        Ok(())
+    }
+}
+
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Member {
     #[prost(uint64, tag = "1")]
@@ -146,6 +161,26 @@ pub(super) struct RangeResponse {
     pub(super) more: bool,
 }
 
+/// A `RangeResponse` whose keys are only counted, which takes no memory.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct RangeLength {
+    #[prost(message, repeated, tag = "2")]
+    kvs: Vec<()>,
+}
+
+impl RangeLength {
+    pub(super) fn check(message: &[u8]) -> Result<(), SourceError> {
+        check_count(Self::decode(message).map_err(SourceError::malformed)?.kvs.len(), KEYS_MAX, "keys")
+    }
+}
+
+/// The `RangeResponse` for a single key.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct KeyResponse {
+    #[prost(message, optional, tag = "2")]
+    pub(super) found: Option<KeyValue>,
+}
+
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct PutRequest {
     #[prost(bytes = "bytes", tag = "1")]
@@ -192,7 +227,7 @@ pub(super) struct RequestOp {
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct ResponseOp {
     #[prost(message, optional, tag = "1")]
-    pub(super) range: Option<RangeResponse>,
+    pub(super) range: Option<KeyResponse>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -211,8 +246,9 @@ pub(super) struct TxnResponse {
     pub(super) header: Option<ResponseHeader>,
     #[prost(bool, tag = "2")]
     pub(super) succeeded: bool,
-    #[prost(message, repeated, tag = "3")]
-    pub(super) responses: Vec<ResponseOp>,
+    /// etcd sends a list, but the console's transactions have only one operation.
+    #[prost(message, optional, tag = "3")]
+    pub(super) response: Option<ResponseOp>,
 }
 
 #[derive(Clone, PartialEq, Message)]

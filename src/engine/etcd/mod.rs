@@ -20,6 +20,7 @@ mod usage;
 use std::sync::Arc;
 
 use super::addressing::Addressing;
+use super::dial::ClientProxy;
 use super::polled::directory::Directory;
 use super::polled::operable::operable;
 use super::polled::track::TrackerConfig;
@@ -50,10 +51,13 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
         ],
         ..Addressing::NONE
     },
-    // gRPC reads this variable even without TLS.
-    proxy_variables: |_| vec!["HTTPS_PROXY"],
+    proxy: PROXY,
     ..EngineDescriptor::new("etcd", "etcd", 2379, connect)
 };
+
+/// gRPC reads `HTTPS_PROXY` even without TLS.
+const PROXY: ClientProxy =
+    ClientProxy { shared_variable: Some(["HTTPS_PROXY"; 2]), supports_socks: false, ..ClientProxy::HTTP };
 
 const VARIABLES: ClientVariables = ClientVariables {
     endpoints: "ETCDCTL_ENDPOINTS",

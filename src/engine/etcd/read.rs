@@ -11,6 +11,7 @@ use serde::Deserialize;
 use super::figures::Totals;
 use super::messages::{MemberListResponse, ResponseHeader, StatusResponse};
 use crate::check::revisions::RevisionSample;
+use crate::engine::polled::limits::{self, check_count, check_member_count};
 use crate::engine::polled::prometheus;
 use crate::engine::polled::reading::{
     ClusterAlarm, CounterSample, ListedFollower, ListedMember, RaftPosition, SourceError, SourceReading, SyncHistogram,
@@ -24,7 +25,10 @@ use crate::raft::event::ProgressMode;
 const ELECTION_TIMEOUT_MS: std::ops::RangeInclusive<u64> = 5..=50_000;
 
 /// The maximum number of peers in a metrics page, including removed peers.
-const PEERS_MAX: usize = 4_096;
+pub(super) const PEERS_MAX: usize = 4_096;
+
+/// A member has at most one alarm of each kind.
+pub(super) const ALARMS_MAX: usize = 2 * MEMBERS_MAX;
 
 /// An etcd member closes its Raft stream from a peer after receiving nothing for this long.
 const STREAM_TIMEOUT_US: u64 = 5_000_000;
@@ -80,10 +84,6 @@ fn hex_id(text: &str) -> Option<String> {
     id(u64::from_str_radix(text, 16).ok()?)
 }
 
-fn check_member_count(count: usize) -> Result<(), SourceError> {
-    if count > MEMBERS_MAX { Err(SourceError::malformed(format!("it lists {count} members"))) } else { Ok(()) }
-}
-
 /// The value of a flag on a Go command line: `--name=value`, `--name value`, or the same with one
 /// dash.
 fn flag<'a>(cmdline: &'a [String], name: &str) -> Option<&'a str> {
@@ -95,6 +95,7 @@ fn flag<'a>(cmdline: &'a [String], name: &str) -> Option<&'a str> {
 
 /// Parses the reply to `GET /debug/vars`.
 pub fn vars(body: &[u8]) -> Result<SourceReading, SourceError> {
+    limits::STATE.check_json(body)?;
     let Vars { status, cmdline } = serde_json::from_slice(body).map_err(|error| {
         // Report only the line and column. serde's message could quote part of the server's command
         // line, which may contain secrets.
@@ -195,7 +196,7 @@ pub fn status(message: &[u8]) -> Result<SourceReading, SourceError> {
         applied: Some(status.raft_applied_index).filter(|index| *index > 0),
         database: size(status.db_size).map(|bytes| (bytes, size(status.db_size_in_use))),
         quota_bytes: size(status.db_size_quota),
-        alarms: Some(status.errors.iter().filter_map(raised).take(2 * MEMBERS_MAX).collect()),
+        alarms: Some(status.errors.iter().filter_map(raised).take(ALARMS_MAX).collect()),
         ..reading
     })
 }
@@ -208,10 +209,11 @@ pub(super) fn revision(message: &[u8], applied_before: u64) -> Option<RevisionSa
 /// Parses a `Cluster/MemberList` reply. `address` chooses among a member's client URLs.
 pub fn member_list(
     message: &[u8],
+    uses_tls: bool,
     address: impl Fn(&[String]) -> Option<String>,
 ) -> Result<SourceReading, SourceError> {
     let list = MemberListResponse::decode(message).map_err(SourceError::malformed)?;
-    check_member_count(list.members.len())?;
+    list.check_size()?;
     if list.members.iter().any(|member| member.id == 0) {
         return Err(SourceError::reported(
             Cause::Proxy,
@@ -229,6 +231,7 @@ pub fn member_list(
         Some(ListedMember {
             id: id(member.id)?,
             has_never_started: member.name.is_empty(),
+            needs_tls: !uses_tls && member.client_urls.iter().any(|url| url.starts_with("https:")),
             name: member.name,
             address,
             peer_address,
@@ -291,9 +294,7 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
     if has_leader.is_none() || !page.ends_with('\n') {
         return Err(SourceError::malformed("it is truncated, or has none of etcd's metrics"));
     }
-    if traffic.len().max(reading.peers.len()) > PEERS_MAX {
-        return Err(SourceError::malformed(format!("it lists {} peers", traffic.len())));
-    }
+    check_count(traffic.len().max(reading.peers.len()), PEERS_MAX, "peers")?;
     counters.uptime_us = counters.started_unix_ms.and_then(|ms| now_unix_ms.checked_sub(ms)?.checked_mul(1_000));
     counters.syncs = Some(syncs).filter(|syncs| syncs.buckets.last().is_some_and(|(bound, _)| bound.is_infinite()));
     counters.traffic = Some(traffic);
@@ -306,6 +307,7 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
 
 /// Parses the reply to `GET /health`, regardless of its status code.
 pub fn health(body: &[u8]) -> Result<SourceReading, SourceError> {
+    limits::STATE.check_json(body)?;
     let Health { health, reason } =
         serde_json::from_slice(body).map_err(|_| SourceError::malformed("it is not a health report"))?;
     let (probe, alarms) = match reason.strip_prefix("ALARM ") {

@@ -4,8 +4,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use super::read::PEERS_MAX;
 use crate::engine::polled::prometheus;
 use crate::model::Cause;
+use crate::model::cluster_view::MEMBERS_MAX;
 use crate::util::units::{duration, size};
 
 /// A counter must rise across this many consecutive metrics pages to indicate a problem. A single
@@ -55,6 +57,11 @@ impl Page {
         for sample in prometheus::samples(text) {
             let peer = |label| sample.label(label).unwrap_or_default().to_owned();
             let value = sample.value;
+            if sample.name.starts_with("etcd_network_peer_")
+                && page.send_failures.len().max(page.round_trips.len()) > PEERS_MAX
+            {
+                continue;
+            }
             match sample.name {
                 "process_open_fds" => page.open_descriptors = value,
                 "process_max_fds" => page.descriptor_limit = Some(value),
@@ -72,7 +79,9 @@ impl Page {
                 "etcd_network_peer_round_trip_time_seconds_count" => {
                     page.round_trips.entry(peer("To")).or_default().count = value;
                 }
-                "etcd_network_active_peers" if value > 0.0 => page.active.push(peer("Remote")),
+                "etcd_network_active_peers" if value > 0.0 && page.active.len() < MEMBERS_MAX => {
+                    page.active.push(peer("Remote"));
+                }
                 _ => {}
             }
         }

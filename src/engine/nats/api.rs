@@ -75,14 +75,14 @@ impl Api {
             return Ok(connection);
         }
         let options = &self.cluster.options;
-        let port = Monitor::new(options, &self.address)
-            .settings()
-            .await
-            .map_err(|error| failed(false, error.message))?
-            .client_port;
+        let mut monitor = Monitor::new(options, &self.address);
+        let settings = monitor.settings().await.map_err(|error| failed(false, error.message))?;
+        let (routez, _) = monitor.routes().await.map_err(|error| failed(false, error.message))?;
+        let server_ids: Vec<_> = routez.routes.into_iter().map(|route| route.remote_id).chain([settings.id]).collect();
+        let port = settings.client_port;
         let address = format!("{}:{port}", address::host(&self.address));
         options.dialer.prepare(&[&address]).await;
-        let opened = timeout(REQUEST_TIMEOUT, Connection::open(options, &address))
+        let opened = timeout(REQUEST_TIMEOUT, Connection::open(options, &self.address, &address, &server_ids))
             .await
             .unwrap_or_else(|_| Err(std::io::Error::other(NO_GREETING)));
         let unused = options.client_port.unused.as_ref().map(|it| format!("; {it}")).unwrap_or_default();

@@ -7,11 +7,14 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 
 use crate::engine::EngineOptions;
 use crate::engine::polled::reading::SourceError;
+use crate::engine::polled::tls::ClientTls;
+use crate::engine::polled::{json, limits};
+use crate::engine::secret;
 use crate::transport::net::Wire;
 use crate::util::random;
 
 /// The maximum size of a protocol line or a reply.
-const BYTES_MAX: usize = 1 << 20;
+const BYTES_MAX: usize = limits::STATE.bytes;
 
 pub(super) struct Connection {
     wire: BufReader<Wire>,
@@ -21,9 +24,21 @@ pub(super) struct Connection {
     rejection: Option<&'static str>,
 }
 
+fn parse(text: &[u8]) -> io::Result<Value> {
+    json::parse(text).map_err(|error| io::Error::other(error.message))
+}
+
 impl Connection {
-    /// Connects and logs in.
-    pub(super) async fn open(options: &EngineOptions, address: &str) -> io::Result<Self> {
+    /// Connects to the client port at `address`, and logs in.
+    ///
+    /// The server at the `monitoring` address has named that port, but behind a tunnel or a mapped
+    /// port another program may have it. So the greeting must carry one of `server_ids`.
+    pub(super) async fn open(
+        options: &EngineOptions,
+        monitoring: &str,
+        address: &str,
+        server_ids: &[String],
+    ) -> io::Result<Self> {
         let mut this = Self {
             wire: BufReader::new(options.dialer.connect(address).await?),
             inbox: format!("{}.{:x}", options.client_port.inbox_prefix.as_deref().unwrap_or("_INBOX"), random::id()),
@@ -31,21 +46,33 @@ impl Connection {
             rejection: None,
         };
         let port = &options.client_port;
+        let tls = options.tls.as_ref().or(port.tls.as_ref());
         if port.tls_first {
-            this = this.secure(options, address).await?;
+            this = this.secure(tls, options, address).await?;
         }
-        let info: Value = serde_json::from_str(this.line().await?.strip_prefix("INFO ").unwrap_or_default())?;
-        if !port.tls_first && (options.tls.is_some() || port.requires_tls || info["tls_required"] == true) {
+        let info = parse(this.line().await?.strip_prefix("INFO ").unwrap_or_default().as_bytes())?;
+        if !server_ids.iter().any(|id| info["server_id"] == **id) {
+            return Err(io::Error::other(format!(
+                "it is not a server of the cluster at {monitoring}, so no login was sent; a tunnel must also forward this port"
+            )));
+        }
+        let upgrades = !port.tls_first && (options.tls.is_some() || port.requires_tls || info["tls_required"] == true);
+        if upgrades {
             if info["tls_required"] != true && info["tls_available"] != true {
-                return Err(io::Error::other("the client port does not use TLS: leave out the TLS settings"));
+                return Err(io::Error::other(
+                    "the client port does not use TLS: leave out the TLS settings and variables",
+                ));
             }
-            this = this.secure(options, address).await?;
+            this = this.secure(tls, options, address).await?;
         }
+        let clearance = options.clearance(monitoring, tls.filter(|_| port.tls_first || upgrades));
+        let clearance = clearance.ok_or_else(|| io::Error::other(secret::withheld("login")))?;
         let login = options.credentials.as_ref();
         let mut connect = json!({"verbose": false, "headers": true, "no_responders": true, "name": "raft-tui",
-            "user": login.map(|it| &it.user), "pass": login.map(|it| &it.password), "auth_token": options.token});
+            "user": login.map(|it| &it.user), "pass": login.map(|it| it.password.reveal(clearance)),
+            "auth_token": options.token.as_ref().map(|token| token.reveal(clearance))});
         if let Some((key, nonce)) = port.key.as_ref().zip(info["nonce"].as_str()) {
-            super::login::sign(key, nonce, &mut connect)?;
+            super::login::sign(key, clearance, nonce, &mut connect)?;
         }
         this.send(format!("CONNECT {connect}\r\nSUB {}.* 1\r\nPING\r\n", this.inbox).as_bytes()).await?;
         let rejection = this.rejection;
@@ -56,8 +83,7 @@ impl Connection {
         Ok(this)
     }
 
-    async fn secure(self, options: &EngineOptions, address: &str) -> io::Result<Self> {
-        let tls = options.tls.as_ref().or(options.client_port.tls.as_ref());
+    async fn secure(self, tls: Option<&ClientTls>, options: &EngineOptions, address: &str) -> io::Result<Self> {
         let tls = tls.ok_or_else(|| io::Error::other("the client port requires TLS: pass --tls-ca"))?;
         let secured = tls.connect(self.wire.into_inner(), &options.dialer.server_name(address), b"nats").await;
         let secured = secured.map_err(|SourceError { message, .. }| io::Error::other(message))?;
@@ -118,7 +144,7 @@ impl Connection {
                 return Ok(if message.starts_with(b"NATS/1.0 503") {
                     None
                 } else {
-                    Some(serde_json::from_slice(&message[start..end])?)
+                    Some(parse(&message[start..end])?)
                 });
             }
         }

@@ -43,10 +43,7 @@ impl Server {
         self.id = Some(peer_id(&routez.server_name));
         let settings = self.monitor.settings().await?;
         let routes = Routes::new(&routez, settings.has_only_routes);
-        let mut groups = BTreeMap::new();
-        for account in self.monitor.accounts().await? {
-            groups.extend(self.monitor.raft(&account, None).await?.into_values().flatten());
-        }
+        let groups = self.monitor.raft_groups().await?;
         if !groups.contains_key(META) {
             self.monitor.check_enabled().await?;
         }

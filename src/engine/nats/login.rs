@@ -7,10 +7,12 @@ use data_encoding::{BASE32_NOPAD, BASE64URL_NOPAD};
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::Value;
 
-use crate::engine::login::{ClientPort, ClientProfile, LoginFiles, Lookup, UserKey};
+use crate::engine::login::{ClientPort, ClientProfile, LoginFiles, Lookup, UserKey, any_url_needs_tls};
+use crate::engine::secret::{Clearance, Secret};
 use crate::util::input;
 
-pub(super) const FILES: LoginFiles = LoginFiles { key_variables: &["NATS_CREDS", "NATS_NKEY"], parse_key, profile };
+pub(super) const FILES: LoginFiles =
+    LoginFiles { key_variables: &["NATS_CREDS", "NATS_NKEY"], url_variable: "NATS_URL", parse_key, profile };
 
 /// The first byte of a user's public key, which base32 shows as `U`.
 const USER_PREFIX: u8 = 20 << 3;
@@ -28,19 +30,21 @@ fn parse_key(text: &str) -> Result<UserKey, &'static str> {
     let bytes = BASE32_NOPAD.decode(encoded.as_bytes()).unwrap_or_default();
     let checked = bytes.split_last_chunk::<2>().filter(|(body, sum)| checksum(body) == **sum);
     let seed = checked.and_then(|(body, _)| <[u8; 32]>::try_from(body.get(2..)?).ok());
-    Ok(UserKey { seed: seed.ok_or("has a damaged seed: copy the file again")?, jwt: line("eyJ").map(str::to_owned) })
+    let seed = seed.ok_or("has a damaged seed: copy the file again")?;
+    Ok(UserKey { seed: Secret::new(seed), jwt: line("eyJ").map(|jwt| Secret::new(jwt.to_owned())) })
 }
 
 /// Adds the user's identity and the signature of `nonce` to a `CONNECT` message.
-pub(super) fn sign(key: &UserKey, nonce: &str, connect: &mut Value) -> io::Result<()> {
+pub(super) fn sign(key: &UserKey, clearance: Clearance, nonce: &str, connect: &mut Value) -> io::Result<()> {
     // NATS reserves nonces that start with a brace, so that a server cannot get a document signed.
     if nonce.starts_with('{') {
         return Err(io::Error::other("the server sent an invalid login challenge"));
     }
-    let pair = Ed25519KeyPair::from_seed_unchecked(&key.seed).map_err(|_| io::Error::other("the seed is invalid"))?;
+    let pair = Ed25519KeyPair::from_seed_unchecked(key.seed.reveal(clearance))
+        .map_err(|_| io::Error::other("the seed is invalid"))?;
     connect["sig"] = BASE64URL_NOPAD.encode(pair.sign(nonce.as_bytes()).as_ref()).into();
     if let Some(jwt) = &key.jwt {
-        connect["jwt"] = jwt.as_str().into();
+        connect["jwt"] = jwt.reveal(clearance).as_str().into();
     } else {
         let mut public = vec![USER_PREFIX];
         public.extend_from_slice(pair.public_key().as_ref());
@@ -87,18 +91,19 @@ fn profile(variable: Lookup<'_>, addresses: &[String]) -> Result<ClientProfile, 
         return Ok(unused(format!("{title} is for other hosts: set NATS_CONTEXT to use it")));
     }
     let inline = urls.split(',').find_map(|url| split_url(url).0).map(|it| it.split_once(':').unwrap_or((it, "")));
-    let unsupported = [("nsc", "--creds"), ("user_jwt", "--creds"), ("socks_proxy", "--proxy")];
+    let unsupported = [("nsc", "--creds"), ("user_jwt", "--creds")];
     let unsupported = unsupported.into_iter().find(|(key, _)| text(key).is_some());
     Ok(ClientProfile {
         user: text("user").or_else(|| Some(inline?.0.to_owned())),
-        password: text("password").or_else(|| Some(inline?.1.to_owned())).filter(|it| !it.is_empty()),
-        token: text("token"),
+        password: text("password").or_else(|| Some(inline?.1.to_owned())).filter(|it| !it.is_empty()).map(Secret::new),
+        token: text("token").map(Secret::new),
+        proxy: text("socks_proxy").map(|url| super::PROXY.parse(&title, &url)).transpose()?,
         creds: path("creds").or_else(|| path("nkey")),
         ca: path("ca"),
         cert: path("cert"),
         key: path("key"),
         port: ClientPort {
-            requires_tls: urls.starts_with("tls://") || text("ca").is_some() || text("cert").is_some(),
+            requires_tls: any_url_needs_tls(&urls),
             tls_first: context["tls_first"] == true,
             inbox_prefix: text("inbox_prefix").filter(|it| !it.contains(char::is_whitespace)),
             unused: unsupported.map(|(key, flag)| format!("`{key}` in {title} is not supported: pass {flag}")),
@@ -111,6 +116,7 @@ fn profile(variable: Lookup<'_>, addresses: &[String]) -> Result<ClientProfile, 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::engine::secret::{Origin, Protection, clearance};
 
     /// The bytes 0 to 31. The expected values are from Python's `cryptography`.
     const SEED: &str = "SUAAAAICAMCAKBQHBAEQUCYMBUHA6EARCIJRIFIWC4MBSGQ3DQOR4H776Y";
@@ -118,10 +124,14 @@ mod tests {
     #[test]
     fn seed_signs_the_nonce_and_damage_is_detected() {
         let mut connect = Value::Null;
-        sign(&parse_key(SEED).unwrap(), "nonce", &mut connect).unwrap();
+        let clearance = clearance(Origin::Given, Protection::Plain).unwrap();
+        sign(&parse_key(SEED).unwrap(), clearance, "nonce", &mut connect).unwrap();
         assert_eq!(connect["nkey"], "UAB2CB576PHBBPQ5ODORRZ2LYCMWPZGWGCN2KDK7DXOIMZASKUY3RLKK");
         assert!(connect["sig"].as_str().unwrap().starts_with("-HTq4d6DDHVNb8MsTRAZtSIa0vXA_yuZ"));
-        assert_eq!(parse_key(&format!("---\r\neyJ.a.b\r\n---\r\n{SEED}\r\n")).unwrap().jwt.unwrap(), "eyJ.a.b");
+        assert_eq!(
+            parse_key(&format!("---\r\neyJ.a.b\r\n---\r\n{SEED}\r\n")).unwrap().jwt.unwrap().reveal(clearance),
+            "eyJ.a.b"
+        );
         assert!(parse_key(&SEED.replace('K', "L")).is_err());
     }
 

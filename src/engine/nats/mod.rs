@@ -17,6 +17,7 @@ mod source;
 use std::sync::Arc;
 
 use super::addressing::Addressing;
+use super::dial::ClientProxy;
 use super::polled::directory::Directory;
 use super::polled::operable::operable;
 use super::polled::track::TrackerConfig;
@@ -34,8 +35,15 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
     launcher: Some(LocalLauncher { server: &local::NatsServer, noun: "NATS servers" }),
     is_read_only: false,
     addressing: Addressing { other_ports: &[4222, 6222], ..Addressing::NONE },
-    proxy_variables: |_| vec!["NATS_SOCKS_PROXY"],
+    proxy: PROXY,
     ..EngineDescriptor::new("nats", "NATS", 8222, connect)
+};
+
+const PROXY: ClientProxy = ClientProxy {
+    own_variables: &["NATS_SOCKS_PROXY"],
+    shared_variable: None,
+    supports_socks: true,
+    supports_http: false,
 };
 
 /// The environment variables of the NATS client. `NATS_URL` is left out, because it lists client
@@ -65,20 +73,20 @@ fn track_spec(options: &EngineOptions) -> TrackerConfig {
     TrackerConfig::new(ENGINE.name, options, ELECTION_TIMEOUT_US, OLDEST_VERSION)
 }
 
-fn procedures(_: &EngineOptions) -> Vec<Procedure> {
+fn procedures(options: &EngineOptions) -> Vec<Procedure> {
     vec![
         Procedure::new(Repair::MoveLeader, "make {node} the leader", Some("raft-tui ctl transfer {node}")),
         Procedure::new(
             Repair::Retire,
             "as after a rename, remove it with a user of the system account; streams that had no other replica are lost",
-            Some("nats server cluster peer-remove {id}"),
+            Some(&options.on_route(PROXY, "nats server cluster peer-remove {id}")),
         ),
         Procedure::new(
             Repair::Expose,
             "check that --endpoints lists the monitoring port of {node}, and that it is reachable from here",
             None,
         ),
-        Procedure::new(Repair::Renew, "renew the certificate of {node}, and reload the server", None),
+        Procedure::new(Repair::Renew, "renew the certificate of {node} that expires, and reload the server", None),
         Procedure::fix(
             Cause::StorageOff,
             "read the log of {node}. NATS turns JetStream off when its disk is full or fails: free space or repair the disk, then restart {node}",

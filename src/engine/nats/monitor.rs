@@ -1,6 +1,7 @@
 //! A client for the monitoring port of one NATS server. That port needs no login, so no credentials
 //! are sent.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -10,18 +11,23 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use super::META;
-use super::read::{Raftz, Routez};
+use super::read::{Raftz, RaftzGroup, Routez};
 use crate::engine::EngineOptions;
 use crate::engine::polled::http::{Channel, Reply};
 use crate::engine::polled::json::{self, TIMEOUT};
+use crate::engine::polled::limits::{self, ReplyLimit, check_count, check_member_count};
 use crate::engine::polled::reading::{Measurement, SourceError, gauges};
 use crate::model::{Cause, ConnectFailure, Figure};
 use crate::util::units::{exact_duration, percent, size};
 
-/// The time and size limits for listing all Raft groups of an account. Each group adds about 1.3 kB
-/// to the reply.
+/// The time limit for listing all Raft groups of an account.
 const LIST_TIMEOUT: Duration = Duration::from_secs(15);
-const LIST_BYTES_MAX: usize = 64 << 20;
+
+/// The maximum number of accounts, and of Raft groups, on one server.
+const GROUPS_MAX: usize = 50_000;
+
+/// NATS limits the names of streams and consumers to 255 bytes.
+const NAME_BYTES_MAX: usize = 512;
 
 /// The default account, used if a server has no accounts configured.
 const GLOBAL_ACCOUNT: &str = "$G";
@@ -32,6 +38,8 @@ const FULL_PERCENT: u64 = 90;
 /// The reply of `/varz`.
 #[derive(Clone, Debug)]
 pub(super) struct Settings {
+    /// Identifies the server until it restarts.
+    pub(super) id: String,
     pub(super) name: String,
     pub(super) problems: Vec<(Cause, String)>,
     pub(super) cluster: String,
@@ -129,6 +137,13 @@ fn escaped(text: &str) -> String {
     })
 }
 
+fn parse_routes(reply: &Reply) -> Result<Routez, SourceError> {
+    let routez: Routez = reply.json_within(limits::DATA)?;
+    let peers: BTreeSet<_> = routez.routes.iter().map(|route| &route.remote_name).collect();
+    check_member_count(peers.len())?;
+    Ok(routez)
+}
+
 pub(super) struct Monitor {
     channel: Channel,
     /// Whether a valid reply has ever confirmed that the address is a NATS monitoring port.
@@ -137,7 +152,7 @@ pub(super) struct Monitor {
 
 impl Monitor {
     pub(super) fn new(options: &EngineOptions, address: &str) -> Self {
-        Self { channel: json::channel(options, address).with_limit(LIST_BYTES_MAX), has_worked: false }
+        Self { channel: json::channel(options, address), has_worked: false }
     }
 
     pub(super) fn disconnect(&mut self) {
@@ -147,7 +162,8 @@ impl Monitor {
     /// Reads `/routez`. This is the first call of every poll, so it is the one that fails if the
     /// port is wrong. Its errors therefore suggest checking the port.
     pub(super) async fn routes(&mut self) -> Result<(Routez, Reply), SourceError> {
-        let called = self.channel.get("/routez", TIMEOUT).await.and_then(|reply| Ok((reply.json()?, reply)));
+        let called = self.channel.get_within("/routez", limits::DATA, TIMEOUT).await;
+        let called = called.and_then(|reply| Ok((parse_routes(&reply)?, reply)));
         if called.as_ref().is_ok_and(|(routez, _): &(Routez, _)| routez.server_name.is_empty()) {
             // Only unsupported NATS releases omit the server name. Call `settings` to get its error
             // about the version.
@@ -184,6 +200,7 @@ impl Monitor {
         };
         Ok(Settings {
             measurements: measurements(&varz),
+            id: text(&varz["server_id"]),
             name: text(&varz["server_name"]),
             problems: [("storage", "max_file_store"), ("memory", "max_memory_store")].into_iter().filter_map(nearly_full).collect(),
             cluster: text(&varz["cluster"]["name"]),
@@ -215,49 +232,87 @@ impl Monitor {
         }
     }
 
-    pub(super) async fn accounts(&mut self) -> Result<Vec<String>, SourceError> {
+    async fn accounts(&mut self) -> Result<Vec<String>, SourceError> {
         #[derive(Deserialize)]
         struct Accountz {
             accounts: Vec<String>,
         }
-        Ok(self.channel.get("/accountz", LIST_TIMEOUT).await?.json::<Accountz>()?.accounts)
+        let reply = self.channel.get_within("/accountz", limits::DATA, LIST_TIMEOUT).await?;
+        let Accountz { accounts } = reply.json_within(limits::DATA)?;
+        check_count(accounts.len(), GROUPS_MAX, "accounts")?;
+        Ok(accounts)
     }
 
-    /// Reads the Raft state of one group or all groups of an account. An empty account means the
-    /// system account.
-    pub(super) async fn raft(&mut self, account: &str, group: Option<&str>) -> Result<Raftz, SourceError> {
-        let path = format!("/raftz?acc={}&group={}", escaped(account), escaped(group.unwrap_or_default()));
-        let reply = self.channel.get(&path, if group.is_some() { TIMEOUT } else { LIST_TIMEOUT }).await?;
-        // Before NATS 2.10.26, an account without groups causes a 404.
-        if reply.status.as_u16() == 404 {
-            return Ok(Raftz::new());
+    /// Reads the Raft state of one group. An empty account means the system account.
+    pub(super) async fn raft_group(&mut self, account: &str, group: &str) -> Result<Option<RaftzGroup>, SourceError> {
+        let reply = self.channel.get(&raftz_path(account, group), TIMEOUT).await?;
+        Ok(parse_raftz(&reply, limits::STATE)?.remove(group))
+    }
+
+    /// Reads the Raft state of all groups, by their internal names. The limits apply to all
+    /// accounts together.
+    pub(super) async fn raft_groups(&mut self) -> Result<BTreeMap<String, RaftzGroup>, SourceError> {
+        let mut groups = BTreeMap::new();
+        let mut bytes = 0;
+        let mut replicas = 0;
+        for account in self.accounts().await? {
+            let reply = self.channel.get_within(&raftz_path(&account, ""), limits::GROUPS, LIST_TIMEOUT).await?;
+            bytes += reply.body.len();
+            limits::GROUPS.check_size(bytes)?;
+            let found = parse_raftz(&reply, limits::GROUPS)?;
+            replicas += found.values().map(|group| group.peer_ids().count()).sum::<usize>();
+            groups.extend(found);
+            check_count(groups.len(), GROUPS_MAX, "groups")?;
+            check_count(replicas, 5 * GROUPS_MAX, "replicas")?;
         }
-        reply.json()
+        Ok(groups)
     }
 
     /// The replicated streams and consumers on this server.
     pub(super) async fn groups(&mut self) -> Result<Vec<Group>, SourceError> {
-        let jsz: Detail = self
-            .channel
-            .get("/jsz?accounts=1&streams=1&consumers=1&raft=1&limit=1000000", LIST_TIMEOUT)
-            .await?
-            .json()?;
+        let path = "/jsz?accounts=1&streams=1&consumers=1&raft=1&limit=1000000";
+        let jsz: Detail =
+            self.channel.get_within(path, limits::GROUPS, LIST_TIMEOUT).await?.json_within(limits::GROUPS)?;
+        let mut accounts_by_name = BTreeMap::<_, usize>::new();
+        for account in &jsz.parts {
+            *accounts_by_name.entry(&account.name).or_default() += 1;
+        }
         let mut groups = Vec::new();
-        for (account, stream) in
-            jsz.parts.iter().flat_map(|account| account.parts.iter().map(move |stream| (account, stream)))
-        {
-            let has_own_name =
-                !account.name.is_empty() && jsz.parts.iter().filter(|it| it.name == account.name).count() == 1;
-            let group = |of: &Detail, consumer| Group {
-                account: account.id.clone(),
-                account_name: if has_own_name { &account.name } else { &account.id }.clone(),
-                stream: stream.name.clone(),
-                consumer,
-                raft_name: of.raft_group.clone(),
-            };
-            groups.push(group(stream, None));
-            groups.extend(stream.parts.iter().map(|consumer| group(consumer, Some(consumer.name.clone()))));
+        for account in &jsz.parts {
+            let has_own_name = !account.name.is_empty() && accounts_by_name[&account.name] == 1;
+            for stream in &account.parts {
+                // Each group gets a copy of these names.
+                let longest = account.id.len().max(account.name.len()).max(stream.name.len());
+                check_count(longest, NAME_BYTES_MAX, "bytes in a name")?;
+                let consumers = stream.parts.iter().map(|consumer| (consumer, Some(consumer.name.clone())));
+                for (detail, consumer) in [(stream, None)].into_iter().chain(consumers) {
+                    groups.push(Group {
+                        account: account.id.clone(),
+                        account_name: if has_own_name { &account.name } else { &account.id }.clone(),
+                        stream: stream.name.clone(),
+                        consumer,
+                        raft_name: detail.raft_group.clone(),
+                    });
+                    check_count(groups.len(), 2 * GROUPS_MAX, "streams and consumers")?;
+                }
+            }
         }
         Ok(groups)
     }
+}
+
+fn raftz_path(account: &str, group: &str) -> String {
+    format!("/raftz?acc={}&group={}", escaped(account), escaped(group))
+}
+
+fn parse_raftz(reply: &Reply, limit: ReplyLimit) -> Result<BTreeMap<String, RaftzGroup>, SourceError> {
+    // Before NATS 2.10.26, an account without groups causes a 404.
+    if reply.status.as_u16() == 404 {
+        return Ok(BTreeMap::new());
+    }
+    let groups: BTreeMap<_, _> = reply.json_within::<Raftz>(limit)?.into_values().flatten().collect();
+    for group in groups.values() {
+        check_member_count(group.peer_ids().count())?;
+    }
+    Ok(groups)
 }

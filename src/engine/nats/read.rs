@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ring::digest::{SHA256, digest};
 use serde::Deserialize;
+use serde_json::value::RawValue;
 
 use super::ELECTION_TIMEOUT_US;
-use crate::engine::polled::json::go_duration;
+use crate::engine::polled::json::{self, go_duration};
 use crate::engine::polled::reading::{ClusterAlarm, ListedFollower, ListedMember, RaftPosition, SourceReading};
 use crate::model::{AlarmKind, Cause, PeerContact};
 use crate::raft::Role;
+use crate::util::text::clip;
 
 /// The reply of `/raftz`: groups by account and by their internal name.
 pub(crate) type Raftz = BTreeMap<String, BTreeMap<String, RaftzGroup>>;
@@ -32,7 +34,7 @@ pub(crate) struct RaftzGroup {
     /// Whether the replica has paused applying entries to copy messages from the leader.
     #[serde(default)]
     paused: bool,
-    wal_error: Option<serde_json::Value>,
+    wal_error: Option<Box<RawValue>>,
     #[serde(default)]
     peers: BTreeMap<String, Peer>,
 }
@@ -57,6 +59,7 @@ pub(crate) struct Routez {
 #[serde(default)]
 pub(super) struct Route {
     pub(super) rid: u64,
+    pub(super) remote_id: String,
     pub(super) remote_name: String,
     pub(super) rtt: String,
     pub(super) in_bytes: u64,
@@ -98,8 +101,10 @@ impl RaftzGroup {
     }
 
     fn problems(&self, routes: &Routes) -> Vec<(Cause, String)> {
-        let log_error =
-            self.wal_error.as_ref().map(|error| (Cause::LogError, format!("its log has the error {error}")));
+        let log_error = self.wal_error.as_ref().map(|error| {
+            let error: serde_json::Value = json::parse(error.get().as_bytes()).unwrap_or_default();
+            (Cause::LogError, format!("its log has the error {}", clip(&error.to_string(), 200)))
+        });
         let catching_up = (self.catching_up || self.paused)
             .then(|| (Cause::CatchingUp, "it is copying missed messages from the leader".to_owned()));
         let is_alone = self.quorum_needed > 1 && routes.is_complete && routes.peers.is_empty();

@@ -146,8 +146,8 @@ impl Server {
     /// `None` if this server does not run the group.
     pub(super) async fn state(&mut self) -> Result<Option<(String, RaftzGroup)>, SourceError> {
         let Some(group) = lock(&self.cluster.group).clone() else { return Ok(None) };
-        let raftz = self.monitor.raft(&group.account, Some(&group.raft_name)).await?;
-        Ok(raftz.into_values().find_map(|mut groups| groups.remove_entry(&group.raft_name)))
+        let state = self.monitor.raft_group(&group.account, &group.raft_name).await?;
+        Ok(state.map(|state| (group.raft_name, state)))
     }
 
     /// Looks up the Raft group named `wanted` again, because this server did not list it. If the

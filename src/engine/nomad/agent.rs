@@ -14,9 +14,11 @@ use crate::engine::EngineOptions;
 use crate::engine::polled::Source;
 use crate::engine::polled::http::Channel;
 use crate::engine::polled::json::{self, TIMEOUT};
+use crate::engine::polled::limits::check_member_count;
 use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
 use crate::engine::polled::token::BearerToken;
 use crate::engine::polled::track::{SourceRole, SourceSpec};
+use crate::engine::secret;
 use crate::model::{Cause, ConnectFailure, PeerContact};
 use crate::raft::Role;
 use crate::transport::address;
@@ -114,7 +116,7 @@ impl Agent {
         let token = self.cluster.token.get();
         let reply = self
             .channel
-            .get_with_token("/v1/operator/autopilot/health", token.as_deref(), AUTOPILOT_TIMEOUT)
+            .get_with_token("/v1/operator/autopilot/health", token.as_ref(), AUTOPILOT_TIMEOUT)
             .await
             .unwrap_or_default();
         self.autopilot_denied_at = reply.content().is_err_and(|error| error.is_persistent).then(Instant::now);
@@ -122,6 +124,7 @@ impl Agent {
         // report with status 429.
         let health: Value = json::parse(&reply.body).unwrap_or_default();
         let servers = health["Servers"].as_array().map_or(&[][..], Vec::as_slice);
+        check_member_count(servers.len()).ok()?;
         let named = |server: &Value| {
             Some((server["ID"].as_str()?.to_owned(), server["Name"].as_str().filter(|it| !it.is_empty())?.to_owned()))
         };
@@ -144,6 +147,7 @@ impl Agent {
             return None;
         }
         let peers: Vec<String> = self.channel.get("/v1/status/peers?stale", TIMEOUT).await.ok()?.json().ok()?;
+        check_member_count(peers.len()).ok()?;
         let mut members = lock(&self.cluster.known).members.clone();
         if members.is_empty() {
             // Use the Raft addresses as member IDs until a server reports the real ones.
@@ -173,7 +177,7 @@ impl Agent {
     }
 
     async fn read_self(&mut self) -> Result<SourceReading, SourceError> {
-        let reply = self.channel.get_with_token("/v1/agent/self", self.cluster.token.get().as_deref(), TIMEOUT).await?;
+        let reply = self.channel.get_with_token("/v1/agent/self", self.cluster.token.get().as_ref(), TIMEOUT).await?;
         let body = reply.json()?;
         read::check_product(&body, self.cluster.product.name)?;
         if let Some(cluster_name) = client_agent::cluster_name(&body) {
@@ -182,7 +186,7 @@ impl Agent {
                 options: &self.cluster.options,
                 address: &self.address,
                 channel: &mut self.channel,
-                token: token.as_deref(),
+                token: token.as_ref(),
                 cluster_name,
             };
             return agent.read(&mut self.upstream).await;
@@ -213,6 +217,9 @@ impl Agent {
         }
         if error.failure != ConnectFailure::Denied {
             return Err(error);
+        }
+        if self.channel.clearance().is_none() && self.cluster.token.get().is_some() {
+            return Err(SourceError { message: secret::withheld("token"), ..error });
         }
         self.denials = if self.cluster.token.reload() { 0 } else { self.denials.saturating_add(1) };
         let variable = self.cluster.product.variables.token;

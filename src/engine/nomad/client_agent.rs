@@ -11,13 +11,15 @@ use serde_json::Value;
 
 use super::read;
 use crate::engine::EngineOptions;
+use crate::engine::polled::addresses::is_discoverable;
 use crate::engine::polled::http::Channel;
 use crate::engine::polled::json;
 use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
+use crate::engine::secret::Secret;
 use crate::model::cluster_view::MEMBERS_MAX;
 use crate::model::{Cause, ConnectFailure};
 use crate::raft::Role;
-use crate::transport::address::{self, Purpose};
+use crate::transport::address;
 
 /// The timeout of each call. It is short, because one poll may make several calls that hang.
 const TIMEOUT: Duration = Duration::from_millis(800);
@@ -45,11 +47,11 @@ pub(super) struct ClientAgent<'a> {
     pub(super) options: &'a EngineOptions,
     pub(super) address: &'a str,
     pub(super) channel: &'a mut Channel,
-    pub(super) token: Option<&'a str>,
+    pub(super) token: Option<&'a Secret>,
     pub(super) cluster_name: String,
 }
 
-async fn read_server(channel: &mut Channel, token: Option<&str>) -> Option<SourceReading> {
+async fn read_server(channel: &mut Channel, token: Option<&Secret>) -> Option<SourceReading> {
     let reply = channel.get_with_token("/v1/agent/self", token, TIMEOUT).await.ok()?;
     Some(reply.annotate(read::agent(&reply.json().ok()?).ok()?))
 }
@@ -86,7 +88,7 @@ impl ClientAgent<'_> {
         let mut calls = FuturesUnordered::new();
         for peer in reply.json::<Vec<String>>().ok()?.iter().take(MEMBERS_MAX) {
             let server = format!("{}:{port}", address::host(peer));
-            if address::check(&server, Purpose::Connect).is_ok() {
+            if is_discoverable(&server, &self.options.addresses) {
                 let mut channel = json::channel(self.options, &server);
                 calls.push(async move { read_server(&mut channel, token).await.map(|reading| (channel, reading)) });
             }

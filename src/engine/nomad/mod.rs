@@ -11,6 +11,7 @@ mod read;
 use std::sync::Arc;
 
 use super::addressing::{Addressing, BYPASS_REVERSE_PROXY};
+use super::dial::ClientProxy;
 use super::polled::directory::Directory;
 use super::polled::track::TrackerConfig;
 use super::{ClientVariables, EngineDescriptor, EngineOptions, polled};
@@ -77,7 +78,7 @@ pub(super) fn procedures(product: &Product, options: &EngineOptions) -> Vec<Proc
         Procedure::new(
             Repair::Replace,
             "remove {node}, and start a new server with an empty data directory",
-            Some(&product.variables.command(options, "{leader_address}", product.remove_peer)),
+            Some(&product.variables.command(options, ClientProxy::HTTP, "{leader_address}", product.remove_peer)),
         ),
         Procedure::new(
             Repair::Recover,
@@ -99,7 +100,7 @@ pub(super) fn procedures(product: &Product, options: &EngineOptions) -> Vec<Proc
             "wait for autopilot to promote {node}, and stop no voter meanwhile. If it does not, check its server stabilization time",
             None,
         ),
-        Procedure::new(Repair::Renew, "renew the certificate of {node}, and reload the agent", None),
+        Procedure::new(Repair::Renew, "renew the certificate of {node} that expires, and reload the agent", None),
         Procedure::fix(
             Cause::PeerAddress,
             &format!(

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use serde_json::Value;
 
 use crate::engine::polled::json::go_duration;
+use crate::engine::polled::limits::check_member_count;
 use crate::engine::polled::reading::{ListedMember, Measurement, RaftPosition, SourceError, SourceReading, gauges};
 use crate::model::{Cause, ConnectFailure, Figure};
 use crate::raft::Role;
@@ -88,6 +89,7 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
         None => return Err(SourceError::reported(Cause::NoRaft, "it is a client agent: name a server").persistent()),
     };
     let members = members(raft["latest_configuration"].as_str().unwrap_or_default());
+    check_member_count(members.len())?;
     // `leader_addr` may match no entry in `members`, for example if the leader's address has
     // changed.
     let leader_address = stats[product]["leader_addr"].as_str();

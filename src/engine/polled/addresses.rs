@@ -34,6 +34,14 @@ impl Location {
     }
 }
 
+/// Whether an address that was not `given` may be dialed. The loopback address of a remote member
+/// would lead to this machine instead.
+pub(in crate::engine) fn is_discoverable(address: &str, given: &[String]) -> bool {
+    let is_local = |address: &String| address::is_loopback(address) || address.starts_with("unix:");
+    address::check(address, address::Purpose::Connect).is_ok()
+        && (!address::is_loopback(address) || given.iter().any(is_local))
+}
+
 impl MemberAddresses {
     pub(super) fn new(options: &EngineOptions) -> Self {
         let port =
@@ -103,8 +111,8 @@ impl MemberAddresses {
             return Some(Location::known(given));
         }
         let guess = format!("{host}:{}", self.guessed_port.as_ref()?);
-        (is_free(&guess) && address::check(&guess, address::Purpose::Connect).is_ok())
-            .then_some(Location { address: guess, is_guess: true })
+        let is_usable = !member.needs_tls && is_free(&guess) && is_discoverable(&guess, &self.given);
+        is_usable.then_some(Location { address: guess, is_guess: true })
     }
 
     /// Returns the address of each member.

@@ -4,28 +4,41 @@ use std::sync::OnceLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_name;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{DigitallySignedStruct, Error, SignatureScheme};
 use serde::{Deserialize, Serialize};
 
+use super::tls::lists_name;
 use crate::transport::certificate::{Expiry, issuer_hash};
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct ServerCertificate {
     ends: Expiry,
+    /// The CAs of its chain, if that was verified.
+    cas: Vec<CaExpiry>,
     lists_host: bool,
     issuer: u64,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct CaExpiry {
+    /// The certificate's description in messages.
+    pub(super) name: String,
+    pub(super) ends: Expiry,
 }
 
 /// The state of a certificate at the time of a reply.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CertificateStatus {
-    /// The days until the certificate expires, or a negative number if it has expired.
+    /// The days until the first certificate of the chain expires, or a negative number if it has.
     pub days_left: i64,
+    /// The date of the first certificate that is due for renewal, or else of the first to expire.
     pub expiry_date: String,
     pub is_renewal_due: bool,
+    /// The CA that has that date, or `None` if the server's own certificate has it.
+    #[serde(default)]
+    pub ca: Option<String>,
     /// Whether the certificate is valid for the host that was dialed.
     pub lists_host: bool,
     /// A hash of the issuer's name and key ID.
@@ -34,16 +47,28 @@ pub struct CertificateStatus {
 }
 
 impl ServerCertificate {
-    pub(super) fn parse(der: &[u8], lists_host: bool) -> Option<Self> {
-        Some(Self { ends: Expiry::from_der(der)?, lists_host, issuer: issuer_hash(der)? })
+    pub(super) fn parse(der: &[u8], cas: Vec<CaExpiry>, lists_host: bool) -> Option<Self> {
+        Some(Self { ends: Expiry::from_der(der)?, cas, lists_host, issuer: issuer_hash(der)? })
     }
 
-    pub(super) fn status(self) -> CertificateStatus {
+    pub(super) fn status(&self) -> CertificateStatus {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let mut earliest = self.ends;
+        let mut reported = self.ends;
+        let mut reported_ca = None;
+        for ca in &self.cas {
+            earliest = earliest.min(ca.ends);
+            // A short-lived certificate that is renewed in time must not hide a CA that is not.
+            if (now <= ca.ends.renew_at(), ca.ends) < (now <= reported.renew_at(), reported) {
+                reported = ca.ends;
+                reported_ca = Some(ca.name.clone());
+            }
+        }
         CertificateStatus {
-            days_left: self.ends.days_left(now),
-            expiry_date: self.ends.to_string(),
-            is_renewal_due: now > self.ends.renew_at(),
+            days_left: earliest.days_left(now),
+            expiry_date: reported.to_string(),
+            is_renewal_due: now > reported.renew_at(),
+            ca: reported_ca,
             lists_host: self.lists_host,
             issuer: self.issuer,
         }
@@ -55,7 +80,8 @@ impl CertificateStatus {
     /// `server`.
     pub(in crate::engine) fn warning(&self, purpose: &str) -> Option<String> {
         let verb = if self.days_left < 0 { "expired" } else { "expires" };
-        self.is_renewal_due.then(|| format!("its {purpose} certificate {verb} on {}", self.expiry_date))
+        let certificate = self.ca.clone().unwrap_or_else(|| format!("{purpose} certificate"));
+        self.is_renewal_due.then(|| format!("its {certificate} {verb} on {}", self.expiry_date))
     }
 }
 
@@ -70,10 +96,7 @@ pub(super) struct Inspector {
 impl Inspector {
     /// Whether the recorded certificate lists `host`.
     pub(super) fn lists(&self, host: &str) -> bool {
-        let certificate = self.der.get().and_then(|der| ParsedCertificate::try_from(der).ok());
-        certificate
-            .zip(ServerName::try_from(host).ok())
-            .is_some_and(|(certificate, name)| verify_server_name(&certificate, &name).is_ok())
+        self.der.get().zip(ServerName::try_from(host).ok()).is_some_and(|(der, name)| lists_name(der, &name))
     }
 }
 
@@ -87,9 +110,9 @@ impl ServerCertVerifier for Inspector {
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         self.der.get_or_init(|| certificate.clone().into_owned());
-        let lists_host =
-            !ParsedCertificate::try_from(certificate).is_ok_and(|parsed| verify_server_name(&parsed, name).is_err());
-        if let Some(certificate) = ServerCertificate::parse(certificate, lists_host) {
+        // Nothing is known about the names of a certificate that cannot be parsed.
+        let lists_host = ParsedCertificate::try_from(certificate).is_err() || lists_name(certificate, name);
+        if let Some(certificate) = ServerCertificate::parse(certificate, Vec::new(), lists_host) {
             self.seen.get_or_init(|| certificate);
         }
         Ok(ServerCertVerified::assertion())

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::{http1, http2};
 use hyper::header::{ACCEPT_ENCODING, AUTHORIZATION, HOST, HeaderMap, HeaderValue};
 use hyper::{Request, Response, StatusCode};
@@ -16,17 +16,15 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::certificate::{CertificateStatus, ServerCertificate};
 use super::gzip;
+use super::limits::{self, ReplyLimit};
 use super::reading::{SourceError, SourceReading};
 use super::tls::{self, ClientTls};
 use crate::engine::EngineOptions;
 use crate::engine::dial::{Dialer, authority};
+use crate::engine::secret::{Clearance, Secret};
 use crate::model::ConnectFailure;
 use crate::transport::address;
 use crate::transport::net::{BoxFuture, Wire};
-
-/// The default size limit for a reply, before and after decompression. A metrics page has a few
-/// hundred kilobytes.
-const REPLY_BYTES_MAX: usize = 8 << 20;
 
 /// The size of the prefix of a gRPC message: a one-byte compression flag and a four-byte length.
 const PREFIX_BYTES: usize = 5;
@@ -64,7 +62,7 @@ pub(in crate::engine) struct Channel {
     open: Option<Connection>,
     /// Whether any call has had a reply, which shows that the port and the protocol are right.
     has_worked: bool,
-    limit: usize,
+    clearance: Option<Clearance>,
     interceptor: Option<Arc<dyn Interceptor>>,
     /// If true, calls fail when the connection is lost. Reconnecting could reach a different
     /// server.
@@ -90,6 +88,17 @@ pub type PendingCall<'a> = BoxFuture<'a, Result<Reply, SourceError>>;
 /// Wraps or replaces every call, so that tests can record replies and serve them again.
 pub trait Interceptor: Send + Sync {
     fn intercept<'a>(&'a self, address: &'a str, path: &'a str, call: PendingCall<'a>) -> PendingCall<'a>;
+}
+
+/// The request of a gRPC call.
+#[derive(Clone, Copy, Default)]
+pub(in crate::engine) struct GrpcCall<'a> {
+    /// A path such as `/etcdserverpb.Maintenance/Status`.
+    pub(in crate::engine) method: &'a str,
+    pub(in crate::engine) message: &'a [u8],
+    pub(in crate::engine) metadata: &'a [(&'static str, &'static str)],
+    /// It is sent as the metadata `token`, if secrets may go to the address.
+    pub(in crate::engine) token: Option<&'a Secret>,
 }
 
 /// The error status of a gRPC call.
@@ -162,14 +171,27 @@ impl Channel {
             timeout_hint,
             open: None,
             has_worked: false,
-            limit: REPLY_BYTES_MAX,
+            clearance: options.clearance(address, options.tls.as_ref()),
             interceptor: options.interceptor.clone(),
             is_pinned: false,
         }
     }
 
     pub(in crate::engine) fn without_tls(self) -> Self {
-        Self { tls: None, ..self }
+        Self { tls: None, clearance: None, ..self }
+    }
+
+    /// Returns the permission to send secrets on this channel, if it has one.
+    pub(in crate::engine) const fn clearance(&self) -> Option<Clearance> {
+        self.clearance
+    }
+
+    /// Returns a header value that ends with `secret`, unless secrets may not go to this address.
+    fn secret_header(&self, prefix: &str, secret: Option<&Secret>) -> Result<Option<HeaderValue>, SourceError> {
+        let (Some(secret), Some(clearance)) = (secret, self.clearance) else { return Ok(None) };
+        let mut value = HeaderValue::from_str(&format!("{prefix}{}", secret.reveal(clearance))).map_err(invalid)?;
+        value.set_sensitive(true);
+        Ok(Some(value))
     }
 
     /// Makes the next call use a new connection, which a load balancer may pass to another member.
@@ -177,60 +199,65 @@ impl Channel {
         self.open = None;
     }
 
-    /// Accepts replies of up to `limit` bytes.
-    pub(in crate::engine) fn with_limit(self, limit: usize) -> Self {
-        Self { limit, ..self }
-    }
-
     pub(in crate::engine) async fn get(&mut self, path: &str, time_limit: Duration) -> Result<Reply, SourceError> {
         self.get_with_token(path, None, time_limit).await
     }
 
-    /// Sends a GET request with an optional bearer token.
+    /// Sends a GET request whose reply may be larger than usual.
+    pub(in crate::engine) async fn get_within(
+        &mut self,
+        path: &str,
+        limit: ReplyLimit,
+        time_limit: Duration,
+    ) -> Result<Reply, SourceError> {
+        self.call(self.get_request(path, None)?, limit, time_limit).await
+    }
+
+    /// Sends a GET request. It has the bearer token only if secrets may go to this address.
     pub(in crate::engine) async fn get_with_token(
         &mut self,
         path: &str,
-        token: Option<&str>,
+        token: Option<&Secret>,
         time_limit: Duration,
     ) -> Result<Reply, SourceError> {
-        let mut request = Request::get(path).header(HOST, authority(&self.address)).header(ACCEPT_ENCODING, "gzip");
-        if let Some(token) = token {
-            request = request.header(AUTHORIZATION, format!("Bearer {token}"));
-        }
-        let request = request.body(Full::default());
-        self.call(request.map_err(|error| SourceError::new(ConnectFailure::Other, error.to_string()))?, time_limit)
-            .await
+        self.call(self.get_request(path, token)?, limits::STATE, time_limit).await
     }
 
-    /// Calls a gRPC method, such as `/etcdserverpb.Maintenance/Status`.
+    fn get_request(&self, path: &str, token: Option<&Secret>) -> Result<Request<Full<Bytes>>, SourceError> {
+        let mut request = Request::get(path).header(HOST, authority(&self.address)).header(ACCEPT_ENCODING, "gzip");
+        if let Some(value) = self.secret_header("Bearer ", token)? {
+            request = request.header(AUTHORIZATION, value);
+        }
+        request.body(Full::default()).map_err(invalid)
+    }
+
+    /// Calls a gRPC method that has one reply.
     pub(in crate::engine) async fn unary(
         &mut self,
-        method: &str,
-        message: &[u8],
-        metadata: &[(&'static str, &str)],
+        call: GrpcCall<'_>,
+        limit: ReplyLimit,
         time_limit: Duration,
     ) -> Result<Reply, SourceError> {
-        self.call(self.grpc_request(method, message, metadata)?, time_limit).await
+        self.call(self.grpc_request(call)?, limit, time_limit).await
     }
 
-    /// Calls a streaming gRPC method with an empty request, and passes each message to `each`.
+    /// Calls a streaming gRPC method, and passes each message to `each`.
     /// `time_limit` applies to each wait for more data, not to the whole call.
     pub(in crate::engine) async fn stream(
         &mut self,
-        method: &str,
-        metadata: &[(&'static str, &str)],
+        call: GrpcCall<'_>,
         time_limit: Duration,
         mut each: impl FnMut(&[u8]) -> Result<(), String>,
     ) -> Result<Result<(), GrpcStatus>, SourceError> {
         let silent = SourceError::new(ConnectFailure::NoAnswer, format!("no data for {} s", time_limit.as_secs()));
         let broken = |error: hyper::Error| SourceError::new(ConnectFailure::Other, root_cause(&error));
         let mut open = self.take_connection(Instant::now() + time_limit, time_limit, &silent).await?;
-        let sent = timeout(time_limit, open.sender.send(self.grpc_request(method, &[], metadata)?)).await;
+        let sent = timeout(time_limit, open.sender.send(self.grpc_request(call)?)).await;
         let (mut head, mut body) = sent.map_err(|_| silent.clone())?.map_err(broken)?.into_parts();
         let mut buffer = BytesMut::new();
         while let Some(frame) = timeout(time_limit, body.frame()).await.map_err(|_| silent.clone())? {
             match frame.map_err(broken)?.into_data() {
-                Ok(data) if buffer.len() <= REPLY_BYTES_MAX => buffer.extend_from_slice(&data),
+                Ok(data) if buffer.len() <= limits::DATA.bytes => buffer.extend_from_slice(&data),
                 Ok(_) => return Err(SourceError::malformed("a gRPC message is too large, or compressed")),
                 Err(frame) => head.headers.extend(frame.into_trailers().unwrap_or_default()),
             }
@@ -242,24 +269,19 @@ impl Channel {
         grpc_status(&head.headers)
     }
 
-    fn grpc_request(
-        &self,
-        method: &str,
-        message: &[u8],
-        metadata: &[(&'static str, &str)],
-    ) -> Result<Request<Full<Bytes>>, SourceError> {
-        let invalid = |error: &dyn Error| SourceError::new(ConnectFailure::Other, error.to_string());
-        let body = [&[0], &(message.len() as u32).to_be_bytes()[..], message].concat();
+    fn grpc_request(&self, call: GrpcCall<'_>) -> Result<Request<Full<Bytes>>, SourceError> {
+        let body = [&[0], &(call.message.len() as u32).to_be_bytes()[..], call.message].concat();
         let scheme = if self.tls.is_some() { "https" } else { "http" };
-        let mut request = Request::post(format!("{scheme}://{}{method}", authority(&self.address)))
+        let mut request = Request::post(format!("{scheme}://{}{}", authority(&self.address), call.method))
             .header("content-type", "application/grpc")
             .header("te", "trailers");
-        for (name, value) in metadata {
-            let mut value = HeaderValue::from_str(value).map_err(|error| invalid(&error))?;
-            value.set_sensitive(true);
-            request = request.header(*name, value);
+        for (name, value) in call.metadata {
+            request = request.header(*name, *value);
         }
-        request.body(Full::from(body)).map_err(|error| invalid(&error))
+        if let Some(value) = self.secret_header("", call.token)? {
+            request = request.header("token", value);
+        }
+        request.body(Full::from(body)).map_err(invalid)
     }
 
     /// Reads the server's certificate without trusting it, and sends no request.
@@ -271,7 +293,7 @@ impl Channel {
             let certificate = handshake
                 .await
                 .ok()
-                .and_then(|inspector| inspector?.seen.get().copied())
+                .and_then(|inspector| inspector?.seen.get().cloned())
                 .ok_or_else(|| SourceError::new(ConnectFailure::NoAnswer, "it sent no certificate"))?;
             Ok(Reply { certificate: Some(certificate.status()), ..Reply::default() })
         });
@@ -281,14 +303,26 @@ impl Channel {
         }
     }
 
-    async fn call(&mut self, request: Request<Full<Bytes>>, time_limit: Duration) -> Result<Reply, SourceError> {
-        let Some(interceptor) = self.interceptor.clone() else { return self.exchange(request, time_limit).await };
+    async fn call(
+        &mut self,
+        request: Request<Full<Bytes>>,
+        limit: ReplyLimit,
+        time_limit: Duration,
+    ) -> Result<Reply, SourceError> {
+        let Some(interceptor) = self.interceptor.clone() else {
+            return self.exchange(request, limit, time_limit).await;
+        };
         let address = self.address.clone();
         let path = request.uri().path_and_query().map(ToString::to_string).unwrap_or_default();
-        interceptor.intercept(&address, &path, Box::pin(self.exchange(request, time_limit))).await
+        interceptor.intercept(&address, &path, Box::pin(self.exchange(request, limit, time_limit))).await
     }
 
-    async fn exchange(&mut self, request: Request<Full<Bytes>>, time_limit: Duration) -> Result<Reply, SourceError> {
+    async fn exchange(
+        &mut self,
+        request: Request<Full<Bytes>>,
+        limit: ReplyLimit,
+        time_limit: Duration,
+    ) -> Result<Reply, SourceError> {
         let deadline = Instant::now() + time_limit;
         let silent = SourceError::new(
             ConnectFailure::NoAnswer,
@@ -296,29 +330,35 @@ impl Channel {
         );
         // After any failure the connection is dropped, because it may be in the middle of a reply.
         let mut open = self.take_connection(deadline, time_limit, &silent).await?;
-        let mut has_replied = false;
-        let exchange = async {
-            let (head, body) = open.sender.send(request).await?.into_parts();
-            has_replied = true;
-            let collected = Limited::new(body, self.limit).collect().await?;
-            let mut headers = head.headers;
-            headers.extend(collected.trailers().cloned().unwrap_or_default());
-            Ok::<_, Box<dyn Error + Send + Sync>>((head.status, headers, collected.to_bytes()))
-        };
-        let (status, mut headers, body) = match timeout_at(deadline, exchange).await.map_err(|_| silent)? {
-            Ok(reply) => reply,
-            Err(error) if has_replied => return Err(self.explain(&*error, &open)),
-            // A tunnel accepts the connection before it finds that the member is down.
-            Err(error) => return Err(self.explain(&*error, &open).unreachable()),
-        };
+        let response = timeout_at(deadline, open.sender.send(request)).await.map_err(|_| silent.clone())?;
+        // A tunnel accepts the connection before it finds that the member is down.
+        let (head, mut incoming) = response.map_err(|error| self.explain(&error, &open).unreachable())?.into_parts();
+        let (status, mut headers) = (head.status, head.headers);
+        let mut body = Vec::new();
+        let mut turn = None;
+        while let Some(frame) = timeout_at(deadline, incoming.frame()).await.map_err(|_| silent.clone())? {
+            match frame.map_err(|error| self.explain(&error, &open))?.into_data() {
+                Ok(data) => {
+                    limit.check_size(body.len() + data.len())?;
+                    if turn.is_none() && body.len() > limits::STATE.bytes {
+                        turn = Some(
+                            timeout_at(deadline, limits::turn_for_large_reply()).await.map_err(|_| silent.clone())?,
+                        );
+                        body.reserve_exact(limit.bytes - body.len());
+                    }
+                    body.extend_from_slice(&data);
+                }
+                Err(frame) => headers.extend(frame.into_trailers().unwrap_or_default()),
+            }
+        }
         let is_new_connection = !std::mem::replace(&mut open.has_answered, true);
         let reply = Reply {
             status,
             received_bytes: body.len() as u64,
-            body: gzip::decode(&mut headers, body, self.limit)?,
+            body: gzip::decode(&mut headers, body.into(), limit)?,
             headers,
             is_new_connection,
-            certificate: open.certificate.map(ServerCertificate::status),
+            certificate: open.certificate.as_ref().map(ServerCertificate::status),
         };
         self.open = Some(open);
         self.has_worked = true;
@@ -411,9 +451,6 @@ impl Channel {
     }
 
     fn explain(&self, error: &(dyn Error + 'static), open: &Connection) -> SourceError {
-        if error.is::<http_body_util::LengthLimitError>() {
-            return SourceError::too_large(self.limit);
-        }
         match open.if_closed {
             _ if open.has_answered => SourceError::new(ConnectFailure::Other, root_cause(error)),
             // The server may have closed the connection because it rejected the client certificate,
@@ -460,6 +497,10 @@ impl Sender {
             }
         }
     }
+}
+
+fn invalid(error: impl Error) -> SourceError {
+    SourceError::new(ConnectFailure::Other, error.to_string())
 }
 
 /// Returns the message of an error's root cause, which is the most specific.

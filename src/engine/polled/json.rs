@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 
 use super::http::{Channel, Protocol, Reply};
+use super::limits::{self, ReplyLimit};
 use super::reading::SourceError;
 use crate::engine::EngineOptions;
 
@@ -18,21 +19,31 @@ pub(in crate::engine) fn channel(options: &EngineOptions, address: &str) -> Chan
     Channel::new(options, address, Protocol::Http1, "; it may be frozen or overloaded")
 }
 
+/// Parses a reply within the limits of an ordinary call.
 pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, SourceError> {
+    parse_within(body, limits::STATE)
+}
+
+fn parse_within<T: DeserializeOwned>(body: &[u8], limit: ReplyLimit) -> Result<T, SourceError> {
+    limit.check_json(body)?;
     serde_json::from_slice(body)
         .map_err(|_| SourceError::malformed("it is not the expected JSON; check the scheme and the port"))
 }
 
 impl Reply {
-    /// Parses the body of a successful reply.
+    /// Parses the body of a successful reply to an ordinary call.
     pub(in crate::engine) fn json<T: DeserializeOwned>(&self) -> Result<T, SourceError> {
+        self.json_within(limits::STATE)
+    }
+
+    pub(in crate::engine) fn json_within<T: DeserializeOwned>(&self, limit: ReplyLimit) -> Result<T, SourceError> {
         if self.status.as_u16() == 400 && self.body.starts_with(b"Client sent an HTTP request to an HTTPS") {
             return Err(SourceError::new(
                 crate::model::ConnectFailure::Tls,
                 "it requires TLS: add +tls to the scheme, or use https:// in a variable",
             ));
         }
-        parse(self.content()?)
+        parse_within(self.content()?, limit)
     }
 }
 

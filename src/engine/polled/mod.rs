@@ -4,7 +4,7 @@
 //! a hung call does not delay the others. The [`track`] module derives ages, rates and events in
 //! the same way for all engines.
 
-mod addresses;
+pub(super) mod addresses;
 pub mod certificate;
 mod counters;
 pub mod directory;
@@ -12,6 +12,7 @@ mod growth;
 mod gzip;
 pub mod http;
 pub mod json;
+pub(super) mod limits;
 pub(super) mod operable;
 mod outage;
 pub(super) mod progress;
@@ -249,6 +250,11 @@ impl Member {
     }
 
     fn record(&self, index: usize, mut result: Result<SourceReading, SourceError>) {
+        if let Ok(SourceReading { members: Some(members), .. }) = &result
+            && let Err(error) = limits::check_member_count(members.len())
+        {
+            result = Err(error);
+        }
         let now = Instant::now();
         let mut inner = lock(&self.inner);
         inner.snapshot.bytes += result.as_ref().map_or(0, |reading| reading.bytes);

@@ -60,6 +60,7 @@ mod tests {
     use super::*;
     use crate::engine::ENGINES;
     use crate::engine::polled::http::{Interceptor, PendingCall};
+    use crate::engine::secret::Secret;
     use crate::util::sync::lock;
 
     /// Fails every call with one error, or hangs if there is none.
@@ -95,7 +96,7 @@ mod tests {
             let closed = Arc::new(Closed::default());
             let options = EngineOptions {
                 interceptor: Some(closed.clone()),
-                token: Some("token".into()),
+                token: Some(Secret::new("token".into())),
                 ..EngineOptions::default()
             };
             let dial = (engine.connect)(&options);
@@ -117,7 +118,7 @@ mod tests {
                 let down = Arc::new(Down { error, paths: Mutex::default() });
                 let options = EngineOptions {
                     interceptor: Some(down.clone()),
-                    token: Some("token".into()),
+                    token: Some(Secret::new("token".into())),
                     ..EngineOptions::default()
                 };
                 let _member = (engine.connect)(&options)("127.0.0.1:1");

@@ -6,7 +6,6 @@ use crate::check::revisions::RevisionSample;
 use crate::model::{AlarmKind, Cause, ConnectFailure, Figure, PeerContact};
 use crate::raft::Role;
 use crate::raft::event::ProgressMode;
-use crate::util::units::size;
 
 /// The contents of one reply. Values that the reply does not include are `None` or empty.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -161,6 +160,9 @@ pub struct ListedMember {
     pub peer_address: String,
     pub is_learner: bool,
     pub has_never_started: bool,
+    /// Whether the member's API is known to need TLS, which this session does not use. Its address
+    /// is then not guessed.
+    pub needs_tls: bool,
 }
 
 /// An alarm that the cluster itself has raised.
@@ -226,10 +228,6 @@ impl SourceError {
     /// Returns the error for an unparsable or unexpected reply.
     pub(crate) fn malformed(message: impl std::fmt::Display) -> Self {
         Self::new(ConnectFailure::Other, format!("unexpected reply: {message}"))
-    }
-
-    pub(super) fn too_large(limit_bytes: usize) -> Self {
-        Self::malformed(format!("it is larger than {}", size(limit_bytes as u64))).persistent()
     }
 
     pub(super) fn unreachable(self) -> Self {

@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 
 use crate::engine::EngineOptions;
+use crate::engine::secret::Secret;
 use crate::util::secrets;
 use crate::util::sync::lock;
 
 pub(in crate::engine) struct BearerToken {
-    current: Mutex<Option<String>>,
+    current: Mutex<Option<Secret>>,
     file: Option<PathBuf>,
 }
 
@@ -22,7 +23,7 @@ impl BearerToken {
         }
     }
 
-    pub(in crate::engine) fn get(&self) -> Option<String> {
+    pub(in crate::engine) fn get(&self) -> Option<Secret> {
         lock(&self.current).clone()
     }
 
@@ -30,7 +31,7 @@ impl BearerToken {
     pub(in crate::engine) fn reload(&self) -> bool {
         let Some(bytes) = self.file.as_ref().and_then(|file| secrets::read_external(file).ok()) else { return false };
         let text = String::from_utf8_lossy(&bytes);
-        EngineOptions::parse_token(&text)
-            .is_some_and(|token| lock(&self.current).replace(token.to_owned()).as_deref() != Some(token))
+        let Some(token) = EngineOptions::parse_token(&text) else { return false };
+        lock(&self.current).replace(token.clone()) != Some(token)
     }
 }

@@ -4,6 +4,7 @@ mod toy;
 
 use std::sync::Arc;
 
+use super::dial::Dialer;
 use super::polled::http::{Interceptor, PendingCall, Reply};
 use super::{EngineOptions, attach};
 use crate::insight;
@@ -51,5 +52,27 @@ fn guide_contains_current_example() {
         std::fs::write(path, guide.replace(printed, example)).expect("the guide should be writable");
     } else {
         assert_eq!(printed, example, "run with BLESS=1 to update the guide");
+    }
+}
+
+#[test]
+fn suggested_commands_never_bypass_a_proxy() {
+    for engine in super::ENGINES {
+        for url in ["socks5://ann:hidden@proxy.test:1080", "http://ann:hidden@proxy.test:3128"] {
+            for address in ["10.0.0.1:1", "127.0.0.1:1"] {
+                let dialer = Dialer::Proxy(Arc::new(url.parse().unwrap()));
+                let options = EngineOptions { addresses: vec![address.into()], dialer, ..EngineOptions::default() };
+                let commands: Vec<_> = (engine.advice)(&options).into_iter().filter_map(|it| it.command).collect();
+                assert!(!commands.is_empty());
+                for command in commands.iter().filter(|command| !command.starts_with("raft-tui ")) {
+                    // Go ignores the shared variables for loopback addresses, and for those in `NO_PROXY`.
+                    let has_own_variable = engine.proxy.own_variables.iter().any(|name| command.starts_with(name));
+                    let has_shared_variable =
+                        command.starts_with("NO_PROXY= no_proxy= HTTP") && address != "127.0.0.1:1";
+                    let is_routed = (has_own_variable || has_shared_variable) && command.contains("@proxy.test");
+                    assert!((is_routed || command.starts_with("# ")) && !command.contains("hidden"), "{command}");
+                }
+            }
+        }
     }
 }

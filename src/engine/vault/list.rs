@@ -20,6 +20,7 @@ use crate::engine::polled::json::TIMEOUT;
 use crate::engine::polled::progress::ReportedProgress;
 use crate::engine::polled::reading::{ListedMember, SourceError, SourceReading};
 use crate::engine::polled::token::BearerToken;
+use crate::engine::secret;
 use crate::model::{Cause, ConnectFailure, PeerContact};
 use crate::transport::address;
 use crate::transport::resolve::resolve;
@@ -47,10 +48,18 @@ pub(super) struct Cluster {
     /// Set after the first attempt to read the member list. Each poller needs that list to identify
     /// its member.
     pub(super) first_attempt: OnceCell<()>,
-    /// For each cluster ID, the member that last reported itself as active, and when.
-    pub(super) active: Mutex<BTreeMap<Option<String>, (String, Instant)>>,
+    /// For each cluster ID, the member that last reported itself as active.
+    pub(super) active: Mutex<BTreeMap<Option<String>, Active>>,
     /// For each address, the member that most recently responded there as Vault's active member.
     pub(super) identified: Mutex<BTreeMap<String, String>>,
+}
+
+#[derive(Clone)]
+pub(super) struct Active {
+    pub(super) id: String,
+    pub(super) seen_at: Instant,
+    /// Whether the token may go to its address. If not, a standby has to read the member list.
+    pub(super) gets_token: bool,
 }
 
 #[derive(Clone, Default)]
@@ -164,8 +173,8 @@ impl List {
         self.ages_us.iter().map(|(id, age_us)| (id.clone(), contact(*age_us))).collect()
     }
 
-    fn update(&mut self, autopilot: &Value, ha_status: &Value) {
-        let listed = read::members(autopilot, ha_status);
+    fn update(&mut self, autopilot: &Value, ha_status: &Value, uses_tls: bool) {
+        let listed = read::members(autopilot, ha_status, uses_tls);
         if listed.is_empty() {
             return;
         }
@@ -194,8 +203,16 @@ impl List {
         );
         for member in &mut self.members {
             // A sealed member does not advertise its API address, so keep the last known one.
-            let before = || former.iter().find(|old| old.id == member.id)?.address.clone();
-            member.address = member.address.take().or_else(before).filter(|address| !self.shared.contains(address));
+            if let (None, Some(old)) = (&member.address, former.iter().find(|old| old.id == member.id)) {
+                member.address.clone_from(&old.address);
+                member.needs_tls = old.needs_tls;
+            }
+            member.address.take_if(|address| self.shared.contains(address));
+        }
+        // If a member has no address of its own, assume that its listener is like the others'.
+        let needs_tls = self.members.iter().any(|member| member.needs_tls && member.address.is_some());
+        for member in self.members.iter_mut().filter(|member| member.address.is_none()) {
+            member.needs_tls = needs_tls;
         }
     }
 }
@@ -238,7 +255,13 @@ impl Cluster {
 
     async fn get(&self, channel: &mut Channel, path: &str) -> Result<Value, SourceError> {
         let denied = || SourceError::new(ConnectFailure::Denied, NEEDS_TOKEN).persistent();
-        let reply = channel.get_with_token(path, Some(&self.token.get().ok_or_else(denied)?), TIMEOUT).await;
+        let token = self.token.get().ok_or_else(denied)?;
+        if channel.clearance().is_none() {
+            let message =
+                format!("cannot read the member list: {}, and none of them serves it", secret::withheld("token"));
+            return Err(SourceError::new(ConnectFailure::Other, message));
+        }
+        let reply = channel.get_with_token(path, Some(&token), TIMEOUT).await;
         if reply.as_ref().is_ok_and(|reply| reply.status == StatusCode::TOO_MANY_REQUESTS) {
             return Err(SourceError::new(ConnectFailure::Other, RATE_LIMITED).persistent());
         }
@@ -263,6 +286,13 @@ impl Cluster {
         (was_refused && self.token.reload()) || list.tried_at.is_none_or(|at| at.elapsed() >= interval)
     }
 
+    /// Whether no address that may get the token has tried to read the list for some time.
+    pub(super) fn is_list_abandoned(&self) -> bool {
+        let list = lock(&self.list);
+        let was_refused = list.error.as_ref().is_some_and(|error| error.is_persistent);
+        !was_refused && list.tried_at.is_some_and(|at| at.elapsed() >= 2 * INTERVAL)
+    }
+
     /// Refreshes the member list. On failure, the previous members are kept. `channel` may lead to
     /// a standby, which forwards the calls to the active member.
     pub(super) async fn read_list(&self, channel: &mut Channel, state: &MemberStatus) {
@@ -277,6 +307,9 @@ impl Cluster {
             }
             Err(error) => Err(error),
         };
+        let replies = replies.and_then(|(autopilot, ha_status)| {
+            read::check_member_counts(&autopilot, &ha_status).map(|()| (autopilot, ha_status))
+        });
         let mut list = lock(&self.list);
         list.tried_at = Some(Instant::now());
         list.leader = None;
@@ -284,7 +317,7 @@ impl Cluster {
         list.ages_us.clear();
         if let Ok((autopilot, ha_status)) = &replies {
             list.cluster_id.clone_from(&state.health.cluster_id);
-            list.update(autopilot, ha_status);
+            list.update(autopilot, ha_status, self.options.tls.is_some());
         }
         list.error = replies.err();
         let has_failed = list

@@ -8,9 +8,10 @@ use hyper::StatusCode;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::list::{Cluster, List, RATE_LIMITED, REFUSED_INTERVAL};
+use super::list::{Active, Cluster, List, RATE_LIMITED, REFUSED_INTERVAL};
 use super::read::MemberStatus;
 use crate::engine::polled::Source;
+use crate::engine::polled::addresses::is_discoverable;
 use crate::engine::polled::http::{Channel, Reply};
 use crate::engine::polled::json::{self, TIMEOUT};
 use crate::engine::polled::reading::{ListedFollower, RaftPosition, SourceError, SourceReading};
@@ -115,14 +116,31 @@ impl Member {
             let mut list = lock(&cluster.list);
             list.cluster_id.clone_from(&state.health.cluster_id);
             let active = list.leader.clone().or_else(|| state.is_active().then(|| members[position].address.clone()));
-            lock(&cluster.active).extend(active.map(|id| (list.cluster_id.clone(), (id, Instant::now()))));
+            if let Some(id) = active {
+                let active = Active { id, seen_at: Instant::now(), gets_token: true };
+                lock(&cluster.active).insert(list.cluster_id.clone(), active);
+            }
         }
     }
 
     /// Returns the member that recently reported itself as active in the same cluster as `state`.
-    fn confirmed_active(&self, state: &MemberStatus) -> Option<String> {
+    fn confirmed_active(&self, state: &MemberStatus) -> Option<Active> {
         let active = lock(&self.cluster.active);
-        active.get(&state.health.cluster_id).filter(|(_, at)| at.elapsed() < CONFIRMED_FOR).map(|(id, _)| id.clone())
+        active.get(&state.health.cluster_id).filter(|active| active.seen_at.elapsed() < CONFIRMED_FOR).cloned()
+    }
+
+    /// Whether to read the member list at this address now. The active member is preferred.
+    fn should_read_list(&self, state: &MemberStatus) -> bool {
+        if state.health.sealed {
+            return false;
+        }
+        if self.channel.clearance().is_none() {
+            // The attempt sends nothing. It fails, which marks the list as outdated.
+            return self.cluster.is_list_abandoned();
+        }
+        let active = self.confirmed_active(state);
+        let may_list = state.is_active() || active.as_ref().is_none_or(|active| !active.gets_token);
+        may_list && self.cluster.is_list_due(state.is_active() && active.is_none())
     }
 
     /// Builds a reading without a member list, using addresses as member IDs.
@@ -138,7 +156,7 @@ impl Member {
         let has_forwarding_failed = error.as_ref().is_some_and(|error| !error.is_persistent);
         let message =
             error.map_or_else(|| "only an active member can list the members".to_owned(), |error| error.message);
-        let mut reading = state.reading(&self.address, named, self.confirmed_active(state));
+        let mut reading = state.reading(&self.address, named, self.confirmed_active(state).map(|active| active.id));
         // If the only endpoint is a standby, the active member cannot be polled. Infer that it is
         // alive from the standby's last heartbeat with it.
         if let Some(position) = reading.position.as_mut().filter(|_| !has_several)
@@ -171,7 +189,7 @@ impl Member {
             None => None,
         };
         let active = named.clone().or_else(|| list.leader.clone());
-        let confirmed = self.confirmed_active(state).or_else(|| list.leader.clone());
+        let confirmed = self.confirmed_active(state).map(|active| active.id).or_else(|| list.leader.clone());
         let mut reading = match (&own_id, active, &list.leader) {
             (Some(id), ..) => state.reading(id, named, confirmed),
             (None, ..) if state.health.sealed => return Err(SourceError::reported(Cause::Sealed, "it is sealed")),
@@ -210,7 +228,10 @@ impl Member {
         }
         let options = &self.cluster.options;
         for member in &mut list.members {
-            member.address.take_if(|address| options.no_discover && !options.addresses.contains(address));
+            let may_discover = !options.no_discover && !member.needs_tls;
+            member.address.take_if(|address| {
+                options.given(address).is_none() && !(may_discover && is_discoverable(address, &options.addresses))
+            });
         }
         Ok(SourceReading { members: Some(list.members), warning: list.error.map(|error| error.message), ..reading })
     }
@@ -228,9 +249,7 @@ impl Member {
         if lock(&cluster.list).cluster_id.as_ref().zip(cluster_id).is_some_and(|(ours, its)| ours != its) {
             return Ok(reply.annotate(state.reading(&self.address, None, None)));
         }
-        let lacks_active = self.confirmed_active(&state).is_none();
-        let may_list = state.is_active() || (!state.health.sealed && lacks_active);
-        if may_list && cluster.is_list_due(state.is_active() && lacks_active) {
+        if self.should_read_list(&state) {
             cluster.read_list(&mut self.channel, &state).await;
         }
         let list = lock(&cluster.list).clone();
@@ -249,7 +268,8 @@ impl Member {
         };
         if let Some(id) = reading.member.clone().filter(|_| state.is_active()) {
             lock(&cluster.identified).insert(self.address.clone(), id.clone());
-            lock(&cluster.active).insert(cluster_id.cloned(), (id, Instant::now()));
+            let active = Active { id, seen_at: Instant::now(), gets_token: self.channel.clearance().is_some() };
+            lock(&cluster.active).insert(cluster_id.cloned(), active);
         }
         reading.problems.extend(problem);
         reading.warning = reading.warning.or_else(|| self.rate_limited_at.map(|_| RATE_LIMITED.to_owned()));

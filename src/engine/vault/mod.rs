@@ -10,6 +10,7 @@ mod read;
 use std::sync::Arc;
 
 use super::addressing::{Addressing, BYPASS_REVERSE_PROXY};
+use super::dial::ClientProxy;
 use super::polled::directory::Directory;
 use super::polled::track::TrackerConfig;
 use super::{ClientVariables, EngineDescriptor, EngineOptions, polled};
@@ -23,7 +24,7 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
     variables: VARIABLES,
     addressing: Addressing {
         default_url: "https://127.0.0.1:8200",
-        agent_variable: "VAULT_AGENT_ADDR",
+        agent_variable: AGENT_VARIABLE,
         other_ports: &[8201],
         unsupported: &[
             ("VAULT_SRV_LOOKUP", "give the host and the port of the SRV record"),
@@ -34,9 +35,14 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
         ],
         ..Addressing::NONE
     },
-    proxy_variables: |tls| vec!["VAULT_PROXY_ADDR", "VAULT_HTTP_PROXY", super::dial::http_proxy_variable(tls)],
+    proxy: PROXY,
     ..EngineDescriptor::new("vault", "Vault", 8200, connect)
 };
+
+const PROXY: ClientProxy =
+    ClientProxy { own_variables: &["VAULT_PROXY_ADDR", "VAULT_HTTP_PROXY"], ..ClientProxy::HTTP };
+
+const AGENT_VARIABLE: &str = "VAULT_AGENT_ADDR";
 
 const VARIABLES: ClientVariables = ClientVariables {
     endpoints: "VAULT_ADDR",
@@ -60,8 +66,12 @@ const HEARTBEAT_US: u64 = 5_000_000;
 const OLDEST_VERSION: &str = "1.19";
 
 fn procedures(options: &EngineOptions) -> Vec<Procedure> {
-    let unseal = VARIABLES.command(options, "{address}", "vault operator unseal");
-    let remove = VARIABLES.command(options, "{leader_address}", "vault operator raft remove-peer {name}");
+    // The `vault` command prefers the agent to `VAULT_ADDR`, and would send it the unseal key.
+    let vault =
+        if std::env::var_os(AGENT_VARIABLE).is_some() { format!("{AGENT_VARIABLE}= vault") } else { "vault".into() };
+    let unseal = VARIABLES.command(options, PROXY, "{address}", &format!("{vault} operator unseal"));
+    let remove =
+        VARIABLES.command(options, PROXY, "{leader_address}", &format!("{vault} operator raft remove-peer {{name}}"));
     vec![
         Procedure::new(Repair::Unseal, "unseal {node}", Some(&unseal)),
         Procedure::new(
@@ -82,7 +92,7 @@ fn procedures(options: &EngineOptions) -> Vec<Procedure> {
             "wait for autopilot to promote {node}, and stop no voter meanwhile. If it does not, check its server stabilization time",
             None,
         ),
-        Procedure::new(Repair::Renew, "renew the certificate of {node}, and send the server SIGHUP", None),
+        Procedure::new(Repair::Renew, "renew the certificate of {node} that expires, and send the server SIGHUP", None),
         Procedure::fix(
             Cause::Uninitialized,
             "check that {node} has its data directory. If that is lost or new, join it with `vault operator raft join` and unseal it; do not initialize it",

@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::engine::polled::json::go_duration;
+use crate::engine::polled::limits::check_member_count;
 use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, SourceReading, gauges};
 use crate::model::{Cause, ConnectFailure, Figure};
 use crate::raft::Role;
@@ -150,9 +151,15 @@ impl MemberStatus {
     }
 }
 
+/// Fails if either reply lists too many members.
+pub(super) fn check_member_counts(autopilot: &Value, ha_status: &Value) -> Result<(), SourceError> {
+    check_member_count(autopilot["data"]["servers"].as_object().map_or(0, serde_json::Map::len))?;
+    check_member_count(ha_status["data"]["nodes"].as_array().map_or(0, Vec::len))
+}
+
 /// Lists the members in the `autopilot` reply, each with the time since the active member last
 /// heard from it. API addresses come from `ha_status`, which lists only unsealed members.
-pub(super) fn members(autopilot: &Value, ha_status: &Value) -> Vec<(ListedMember, Option<u64>)> {
+pub(super) fn members(autopilot: &Value, ha_status: &Value, uses_tls: bool) -> Vec<(ListedMember, Option<u64>)> {
     let nodes = || ha_status["data"]["nodes"].as_array().into_iter().flatten();
     let member = |(name, server): (&String, &Value)| {
         let peer_address = server["address"].as_str().unwrap_or_default().to_owned();
@@ -168,6 +175,8 @@ pub(super) fn members(autopilot: &Value, ha_status: &Value) -> Vec<(ListedMember
                 peer_address,
                 is_learner,
                 has_never_started: false,
+                needs_tls: !uses_tls
+                    && node.and_then(|node| node["api_address"].as_str()).is_some_and(|url| url.starts_with("https:")),
             },
             server["last_contact"].as_str().and_then(go_duration),
         )

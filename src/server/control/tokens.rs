@@ -130,7 +130,7 @@ pub struct Tokens {
 #[derive(Debug, thiserror::Error)]
 pub enum TokenError {
     /// The file could not be read or written.
-    #[error("reading the token file {path}: {source}")]
+    #[error("reading the token file {}: {source}", secrets::shown_path(.path))]
     Io {
         path: PathBuf,
         #[source]

@@ -73,6 +73,13 @@ fn identity(state: &State, theme: &Theme) -> Vec<StatusItem> {
             let name = sanitize(&view.name);
             let short = vec![span(truncate(&name, 12, state.glyphs()).into_owned(), bar)];
             all.push(StatusItem { priority: EXPANDABLE, long: vec![span(name, bar)], short });
+            if let Some(context) = &state.session.attachment().kube_context {
+                let context = sanitize(context);
+                // Cloud providers put the part that tells clusters apart at the end of the name.
+                let last = context.rsplit(['/', '_']).next().unwrap_or_default();
+                let short = vec![span(format!("in {}", truncate(last, 16, state.glyphs())), bar)];
+                all.push(StatusItem { priority: EXPANDABLE, long: vec![span(format!("in {context}"), bar)], short });
+            }
             let band = |word| vec![span(word, theme.style(Slot::Violation))];
             all.push(if state.session.attachment().is_production {
                 StatusItem { priority: EXPANDABLE, long: band(" PRODUCTION "), short: band(" PROD ") }

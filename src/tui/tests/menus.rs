@@ -153,6 +153,15 @@ fn header_shows_that_certificates_are_not_verified() {
 }
 
 #[test]
+fn header_names_the_kubernetes_cluster() {
+    for width in [80, 160] {
+        let mut screen = Screen::new(width, 24, views::drill());
+        screen.state.session.attachment_mut().kube_context = Some("arn:aws:eks:eu-west-1:1:cluster/staging".into());
+        assert!(screen.text().lines().next().unwrap().contains("staging"), "{}", screen.text());
+    }
+}
+
+#[test]
 fn menus_completion_and_search_match_snapshots() {
     for (name, script) in
         [("menu_node", "2x"), ("menu_go", "g"), ("completion", ":crash <tab><tab><tab>"), ("search", "gs/leader")]

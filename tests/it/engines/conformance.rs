@@ -12,6 +12,7 @@ use raft_tui::engine::native::Spec;
 use raft_tui::engine::polled::reading::{RaftPosition, SourceError, SourceReading};
 use raft_tui::engine::polled::track::{SourceRole, SourceSpec, TrackerConfig};
 use raft_tui::engine::polled::{self, Source};
+use raft_tui::engine::secret::Secret;
 use raft_tui::engine::{AttachSpec, ExternalEngine, attach, native};
 use raft_tui::insight::report::status::StatusDocument;
 use raft_tui::insight::report::table::table;
@@ -222,7 +223,7 @@ pub async fn servers_conform(servers: &crate::support::servers::Servers) {
 
     let options = EngineOptions {
         addresses: servers.addresses(),
-        token: Some(servers.token.clone()),
+        token: Some(Secret::new(servers.token.clone())),
         ..EngineOptions::default()
     };
     let spec = AttachSpec {

@@ -106,7 +106,7 @@ proptest! {
         let mut body = fixture(["vars-leader.json", "status.pb", "member-list.pb", "metrics.txt"][which]);
         let at = position.index(body.len());
         body.splice(at..if cuts { body.len() } else { at }, bytes);
-        let readings = [read::vars(&body), read::status(&body), read::member_list(&body, |_| None), read::metrics(&body, 0), read::health(&body)];
+        let readings = [read::vars(&body), read::status(&body), read::member_list(&body, false, |_| None), read::metrics(&body, 0), read::health(&body)];
         prop_assert!(readings.iter().all(|reading| reading.as_ref().err().is_none_or(|error| error.message.contains("unexpected reply"))));
     }
 }

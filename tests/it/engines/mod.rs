@@ -21,8 +21,14 @@ mod etcd_safeguards;
 mod hooks;
 mod hostile;
 #[cfg(target_os = "linux")]
+mod mock_cluster;
+#[cfg(target_os = "linux")]
 mod nats;
 #[cfg(target_os = "linux")]
 mod nightly;
 mod recorded_replies;
+#[cfg(target_os = "linux")]
+mod reply_limits;
+#[cfg(target_os = "linux")]
+mod secrets;
 mod settings;

@@ -2,67 +2,31 @@
 //! `tests/routes.sh` uses the real programs.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use raft_tui::engine::dial::{Dialer, EnvironmentProxy};
+use raft_tui::engine::dial::{ClientProxy, Dialer};
 use raft_tui::model::ConnectFailure;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, copy_bidirectional};
-use tokio::net::{TcpListener, TcpStream};
+use serde_json::json;
 use tokio::runtime::Runtime;
 
 use crate::support::nodes::PROGRAM;
 use crate::support::ports::free_ports;
+use crate::support::proxy::{self, install_kubectl};
 use crate::support::three_nodes::Cluster;
 use crate::support::wait::{retry, until};
 
-/// Serves one connection with SOCKS5 or CONNECT, for the login `ann:p@ss`. Every host is
-/// 127.0.0.1. Like ssh, it sends no SOCKS reply if the target refuses.
-async fn serve(client: TcpStream, fixed_port: Option<u16>) -> std::io::Result<()> {
-    let mut client = BufReader::new(client);
-    let (port, accepted, refused): (u16, &[u8], &[u8]) = if client.read_u8().await? == 5 {
-        client.read_exact(&mut [0; 3]).await?;
-        client.write_all(&[5, 2]).await?;
-        let mut login = [0; 10];
-        client.read_exact(&mut login).await?;
-        client.write_all(&[1, u8::from(&login != b"\x01\x03ann\x04p@ss")]).await?;
-        let host_bytes = if client.read_u32().await? == 0x0501_0003 { client.read_u8().await? } else { 4 };
-        client.read_exact(&mut vec![0; host_bytes.into()]).await?;
-        (client.read_u16().await?, &[5, 0, 0, 1, 0, 0, 0, 0, 0, 0], b"")
-    } else {
-        let mut head = String::new();
-        while client.read_line(&mut head).await? > 2 {}
-        if !head.contains("Basic YW5uOnBAc3M=") {
-            return client.write_all(b"HTTP/1.1 407 No\r\n\r\n").await;
-        }
-        let port = head.split([' ', ':']).find_map(|word| word.parse().ok()).expect("there should be a port");
-        (port, b"HTTP/1.1 200 OK\r\n\r\n", b"HTTP/1.1 502 No\r\n\r\n")
-    };
-    let Ok(mut target) = TcpStream::connect(("127.0.0.1", fixed_port.unwrap_or(port))).await else {
-        return client.write_all(refused).await;
-    };
-    client.write_all(accepted).await?;
-    copy_bidirectional(&mut client, &mut target).await.map(drop)
-}
-
-/// Starts a proxy, which stops with the runtime, and returns its login and address.
+/// Starts a proxy for which every host is 127.0.0.1. It stops with the runtime.
 fn start_proxy(fixed_port: Option<u16>) -> (Runtime, String) {
     let runtime = Runtime::new().expect("the runtime should start");
-    let address = format!("127.0.0.1:{}", free_ports(1)[0]);
-    let listener = runtime.block_on(TcpListener::bind(&address)).expect("the port should be free");
-    runtime.spawn(async move {
-        while let Ok((client, _)) = listener.accept().await {
-            tokio::spawn(serve(client, fixed_port));
-        }
-    });
-    (runtime, format!("ann:p%40ss@{address}"))
+    let address = proxy::start(&runtime, move |_, port| fixed_port.unwrap_or(port));
+    (runtime, address)
 }
 
 fn console(dir: &Path, line: &str) -> Command {
     let mut command = Command::new(PROGRAM);
     command.args(line.split(' ')).current_dir(dir).env("RAFT_TUI_CONFIG", dir.join("contexts.toml"));
-    command.env("PATH", format!("{}:/usr/bin:/bin", dir.display()));
+    command.env("PATH", format!("{}:/usr/bin:/bin", dir.display())).env("KUBECONFIG", dir.join("kubeconfig"));
     command
 }
 
@@ -81,7 +45,7 @@ struct Watch(Child);
 impl Watch {
     fn start(dir: &Path) -> Self {
         let log = fs::File::create(dir.join("watch")).expect("the file should be created");
-        Self(console(dir, "watch").stdout(log).spawn().expect("the program should start"))
+        Self(console(dir, "watch").stdout(log).stderr(Stdio::null()).spawn().expect("the program should start"))
     }
 }
 
@@ -98,12 +62,6 @@ fn wait_for_status(dir: &Path, text: &str) {
         let has_text = log.lines().rfind(|line| line.starts_with('=')).is_some_and(|line| line.contains(text));
         has_text.then_some(()).ok_or(log)
     });
-}
-
-fn install_kubectl(dir: &Path, script: &str) {
-    let path = dir.join("kubectl");
-    fs::write(&path, format!("#!/bin/sh\n{script}\n")).expect("the script should be written");
-    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("the mode should be set");
 }
 
 #[test]
@@ -157,9 +115,10 @@ fn proxy_variable_is_used_only_without_a_direct_connection() {
     for (value, port, is_routed) in
         [(&*address, open, false), ("ftp://", open, false), (&address, free_ports(1)[0], true)]
     {
-        let proxy = EnvironmentProxy::read(&["VAULT_PROXY_ADDR"], &|_| Some(value.to_owned()));
-        let dialer = Dialer::Environment(proxy.expect("the variable should be set").into());
-        assert!(runtime.block_on(dialer.connect(&format!("127.0.0.1:{port}"))).is_ok());
+        let environment = |name: &str| (name == "HTTP_PROXY").then(|| value.to_owned());
+        let dialer = ClientProxy::HTTP.read(false, &environment).expect("a shared variable should never fail");
+        // The variable does not apply to 127.0.0.1, unless that is written in another way.
+        assert!(runtime.block_on(dialer.connect(&format!("127.1:{port}"))).is_ok());
         assert_eq!(dialer.is_routed(), is_routed);
     }
 }
@@ -170,7 +129,8 @@ fn failed_port_forward_is_restarted_and_ends_with_a_killed_console() {
     let dir = cluster.root.path();
     install_kubectl(
         dir,
-        r#"[ "$1" = get ] && exec printf '{"items": [{"metadata": {"name": "db"}, "status": {"podIP": "127.0.0.1"}}]}'
+        r#"[ "$1" = config ] && exec echo {}
+        [ "$1" = get ] && exec printf '{"items": [{"metadata": {"name": "db"}, "status": {"podIP": "127.0.0.1"}}]}'
         for port; do :; done
         mkdir "tried$port" 2>/dev/null && { echo 'error: error upgrading connection' >&2; exit 1; }
         exec 5>alive
@@ -185,6 +145,94 @@ fn failed_port_forward_is_restarted_and_ends_with_a_killed_console() {
     wait_for_status(dir, "3 of 3");
     drop(watch);
     until("every kubectl to close the pipe", || reader.try_wait().ok().flatten());
+}
+
+/// Installs a `kubectl` for the contexts `staging` and `prod`, which logs its calls and finds no pod.
+fn install_two_clusters(dir: &Path) {
+    install_kubectl(dir, r#"[ "$1" = config ] && exec cat kubeconfig; echo "$*" >>calls; echo {}"#);
+    write_kubeconfig(dir, "staging", "https://staging.test");
+}
+
+fn write_kubeconfig(dir: &Path, current: &str, staging_server: &str) {
+    let config = json!({
+        "current-context": current,
+        "contexts": [{"name": "staging", "context": {"cluster": "s"}}, {"name": "prod", "context": {"cluster": "p"}}],
+        "clusters": [
+            {"name": "s", "cluster": {"server": staging_server}},
+            {"name": "p", "cluster": {"server": "https://prod.test"}},
+        ],
+    });
+    fs::write(dir.join("kubeconfig.new"), config.to_string()).expect("the file should be written");
+    fs::rename(dir.join("kubeconfig.new"), dir.join("kubeconfig")).expect("the file should be renamed");
+}
+
+/// Returns the calls of `kubectl` that went to a cluster, and forgets them.
+fn take_calls(dir: &Path) -> String {
+    let calls = fs::read_to_string(dir.join("calls")).unwrap_or_default();
+    fs::write(dir.join("calls"), "").expect("the file should be written");
+    calls
+}
+
+#[test]
+fn saved_route_stays_with_its_kubernetes_cluster() {
+    let root = tempfile::tempdir().expect("the temp dir should be created");
+    let dir = root.path();
+    install_two_clusters(dir);
+    expect(dir, "context set db --endpoints etcd:// --kube lab/app=db", 0, "context staging (https://staging.test)");
+    write_kubeconfig(dir, "prod", "https://staging.test");
+    expect(dir, "check --expect 3", 3, "in the Kubernetes context staging");
+    assert!(take_calls(dir).starts_with("get --context=staging "));
+    expect(dir, "check --expect 3 --kube-context prod", 3, "in the Kubernetes context prod");
+    assert!(take_calls(dir).starts_with("get --context=prod "));
+
+    expect(dir, "check --expect 3 --kube-context test", 3, "kubectl has no context `test`");
+    write_kubeconfig(dir, "staging", "https://other.test");
+    expect(dir, "check --expect 3", 3, "was saved for the API server https://staging.test");
+    assert_eq!(take_calls(dir), "");
+}
+
+#[test]
+fn route_saved_without_a_kubernetes_context_says_which_cluster_it_reached() {
+    let root = tempfile::tempdir().expect("the temp dir should be created");
+    let dir = root.path();
+    install_two_clusters(dir);
+    let written_by_0_3 = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/89f5bcb1/contexts-with-routes.toml");
+    fs::copy(written_by_0_3, dir.join("contexts.toml")).expect("the file should be copied");
+    expect(dir, "check --expect 3 --context staging", 3, "uses the Kubernetes context staging (https://staging.test)");
+    assert!(take_calls(dir).starts_with("get --context=staging "));
+}
+
+#[test]
+fn open_route_does_not_follow_a_changed_kubeconfig() {
+    let mut cluster = Cluster::start();
+    let dir = &cluster.root.path().to_owned();
+    write_kubeconfig(dir, "staging", "https://staging.test");
+    // Each forward ends soon, so the console starts a new one for a later connection.
+    install_kubectl(
+        dir,
+        r#"[ "$1" = config ] && echo config >>calls && exec cat kubeconfig
+        [ "$1" = get ] && exec printf '{"items": [{"metadata": {"name": "db"}, "status": {"podIP": "127.0.0.1"}}]}'
+        echo "$2" >>calls
+        for port; do :; done
+        echo "Forwarding from 127.0.0.1$port -> 1"
+        exec sleep 3"#,
+    );
+    let contexts =
+        format!("current = 'db'\n[contexts.db]\nendpoints = [':{}']\nkube = 'lab/app=db'", cluster.control(1));
+    fs::write(dir.join("contexts.toml"), contexts).expect("the file should be written");
+    let _watch = Watch::start(dir);
+    wait_for_status(dir, "3 of 3");
+    cluster.terminate(3);
+    write_kubeconfig(dir, "prod", "https://staging.test");
+    take_calls(dir);
+    let calls = until("a new forward", || Some(take_calls(dir)).filter(|calls| calls.contains("--")));
+    assert!(calls.contains("--context=staging") && !calls.contains("prod"), "{calls}");
+
+    write_kubeconfig(dir, "prod", "https://other.test");
+    cluster.terminate(2);
+    until("the console to read the kubeconfig again and again, without starting a forward", || {
+        fs::read_to_string(dir.join("calls")).is_ok_and(|calls| calls.ends_with(&"config\n".repeat(5)))
+    });
 }
 
 #[test]

@@ -29,6 +29,7 @@ pub mod operator;
 pub mod ports;
 pub mod processes;
 pub mod program;
+pub mod proxy;
 pub mod recorded_nats;
 #[cfg(target_os = "linux")]
 pub mod relay;

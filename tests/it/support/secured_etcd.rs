@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use raft_tui::engine::polled::tls::ClientTls;
+use raft_tui::engine::secret::Secret;
 use raft_tui::engine::{Credentials, EngineOptions};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::json;
@@ -82,7 +83,7 @@ impl SecuredEtcd {
             tls: Some(ClientTls::load(&ca, Some((&cert, &key))).expect("the certificates should load")),
             credentials: Some(Credentials {
                 user: "root".into(),
-                password: "secret-of-root".into(),
+                password: Secret::new("secret-of-root".into()),
                 password_file: None,
             }),
             ..EngineOptions::default()

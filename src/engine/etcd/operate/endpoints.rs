@@ -9,7 +9,7 @@ use super::{EtcdError, READ_TIMEOUT};
 use crate::engine::EngineOptions;
 use crate::engine::etcd::api::Api;
 use crate::engine::etcd::calls::Cluster;
-use crate::engine::etcd::messages::{Member, MemberListResponse};
+use crate::engine::etcd::messages::Member;
 use crate::engine::polled::track::cluster_name;
 
 /// How many connections are made to each endpoint, to find out whether it is a load balancer.
@@ -35,7 +35,7 @@ fn connect(options: &EngineOptions, address: &str, login_addresses: Vec<String>)
 
 impl Endpoint {
     async fn sample(api: Api) -> Result<Self, String> {
-        let list = || api.call::<MemberListResponse>("Cluster/MemberList", &(), READ_TIMEOUT);
+        let list = || api.member_list(READ_TIMEOUT);
         let first = list().await.map_err(|error| format!("{}: {}", api.member.address, error.message))?;
         // Concurrent calls use separate connections, so a load balancer may route them to different
         // members.

@@ -10,6 +10,9 @@ use crate::engine::etcd::calls;
 use crate::engine::etcd::messages::{
     AlarmRequest, AlarmResponse, CompactionRequest, MemberAddRequest, MemberId, StatusResponse,
 };
+use crate::engine::etcd::read::ALARMS_MAX;
+use crate::engine::polled::limits::check_count;
+use crate::model::exchange::RequestError;
 use crate::util::durable::{self, NewFile};
 use crate::util::text::shell_word;
 use crate::util::units::size;
@@ -127,6 +130,7 @@ async fn clear_alarms(api: &Api, survey: &Survey) -> Result<String, EtcdError> {
         }
     }
     let AlarmResponse { mut alarms } = api.call("Maintenance/Alarm", &AlarmRequest::default(), CALL_TIMEOUT).await?;
+    check_count(alarms.len(), ALARMS_MAX, "alarms").map_err(RequestError::from)?;
     alarms.retain(|raised| raised.alarm == NOSPACE);
     for raised in &alarms {
         api.call::<()>(

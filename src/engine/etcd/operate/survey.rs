@@ -9,11 +9,13 @@ use super::endpoints::Endpoints;
 use super::{EtcdError, READ_TIMEOUT};
 use crate::check::revisions::RevisionSample;
 use crate::engine::etcd::api::{Api, STATUS};
-use crate::engine::etcd::messages::{KeyRange, Member, MemberListResponse, StatusResponse};
+use crate::engine::etcd::messages::{KeyRange, Member, StatusResponse};
 pub use crate::engine::plan::Majority as EtcdMajority;
 use crate::engine::polled::{directory, track};
 use crate::model::exchange::RequestError;
 use crate::model::narrate::safe;
+use crate::model::split::lacks_majority_of;
+use crate::raft::{Configuration, Index, NodeId};
 
 /// A learner that lacks more entries than this has not caught up.
 const LEARNER_LAG_MAX: u64 = 1_000;
@@ -100,8 +102,7 @@ impl SurveyedMember {
         let mut member =
             Self { problem: read(&api, listed.is_learner).await.err(), ..Self::absent(listed, String::new()) };
         if member.is_healthy_voter() {
-            member.reported_members =
-                api.call::<MemberListResponse>("Cluster/MemberList", &(), READ_TIMEOUT).await?.members;
+            member.reported_members = api.member_list(READ_TIMEOUT).await?.members;
         }
         let applied_before = status().await?.raft_applied_index;
         member.status = status().await?;
@@ -141,6 +142,10 @@ async fn read(api: &Api, is_learner: bool) -> Result<(), Problem> {
     }
 }
 
+fn configuration(voters: impl Iterator<Item = u64>) -> Configuration {
+    Configuration::observed(voters.map(NodeId).collect(), Vec::new(), NodeId(0), Index::ZERO)
+}
+
 impl Survey {
     /// Surveys the `listed` members. If the leader reports a different member list, repeats the
     /// survey with that list.
@@ -175,12 +180,13 @@ impl Survey {
     }
 
     fn find_leader(&mut self) {
-        let voters = self.voters().map(|it| it.id).collect::<Vec<_>>();
+        let voters = configuration(self.voters().map(|it| it.id));
         let needed = self.majority().needed;
         // A member started with `--force-new-cluster` forms a separate cluster, but keeps its
         // cluster ID and member ID. Only its member list shows that it has split off.
         for member in self.members.iter_mut().filter(|it| it.is_healthy_voter()) {
-            if member.reported_members.iter().filter(|it| voters.contains(&it.id)).count() < needed {
+            let reported = configuration(member.reported_members.iter().map(|it| it.id));
+            if lacks_majority_of(&reported, &voters) {
                 *member = SurveyedMember::absent(&member.listed, "it serves another cluster with the same id".into());
             }
         }

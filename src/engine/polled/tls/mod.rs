@@ -1,14 +1,15 @@
 //! The TLS 1.2 and 1.3 client for external engines. It verifies servers by host name.
 
 pub(super) mod algorithms;
+mod chain;
 mod reasons;
 #[cfg(test)]
 mod tests;
 mod trust;
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use rustls::client::ResolvesClientCert;
 use rustls::client::danger::ServerCertVerifier;
@@ -18,6 +19,8 @@ use rustls::{ClientConfig, InconsistentKeys, SignatureScheme};
 use tokio_rustls::TlsConnector;
 
 pub(crate) use self::trust::Trust;
+use self::trust::Verifier;
+pub(super) use self::trust::lists_name;
 use super::certificate::{Inspector, ServerCertificate};
 use super::reading::SourceError;
 use crate::model::ConnectFailure;
@@ -32,9 +35,8 @@ pub struct ClientTls {
     pub server_name: Option<String>,
     /// The paths of the CA, the client certificate and its key.
     pub(in crate::engine) files: [Option<PathBuf>; 3],
-    /// Whether any server certificate is accepted.
-    pub(in crate::engine) is_unverified: bool,
-    config: Arc<ClientConfig>,
+    /// `None` if any server certificate is accepted.
+    trust: Option<Arc<Trust>>,
     /// Whether any server has replied to a request with these settings.
     was_accepted: Arc<AtomicBool>,
     certificate: Option<Arc<CertifiedKey>>,
@@ -83,12 +85,11 @@ impl ClientTls {
         let certificate = identity.map(|(cert, key)| load_identity(cert, key)).transpose()?;
         let (cert, key) = identity.map(|(cert, key)| (cert.to_owned(), key.to_owned())).unzip();
         let files = [trust.as_ref().and_then(|trust| trust.path.clone()), cert, key];
-        let is_unverified = trust.is_none();
-        let config = Arc::new(match trust {
-            Some(trust) => client_config(Arc::new(trust)),
-            None => client_config(Arc::new(Inspector::default())),
-        });
-        Ok(Self { server_name: None, files, is_unverified, config, was_accepted: Arc::default(), certificate })
+        Ok(Self { server_name: None, files, trust: trust.map(Arc::new), was_accepted: Arc::default(), certificate })
+    }
+
+    pub(in crate::engine) const fn is_unverified(&self) -> bool {
+        self.trust.is_none()
     }
 
     pub(super) fn note_accepted(&self) {
@@ -109,7 +110,11 @@ impl ClientTls {
         let name = ServerName::try_from(host.to_owned())
             .map_err(|error| SourceError::new(ConnectFailure::Tls, format!("{host}: {error}")))?;
         let offer = Arc::new(Offer { certificate: self.certificate.clone(), was_asked: AtomicBool::new(false) });
-        let mut config = (*self.config).clone();
+        let verifier = self.trust.clone().map(|trust| Arc::new(Verifier { trust, cas: OnceLock::new() }));
+        let mut config = match verifier.clone() {
+            Some(verifier) => client_config(verifier),
+            None => client_config(Arc::new(Inspector::default())),
+        };
         config.alpn_protocols = vec![protocol.to_vec()];
         config.client_auth_cert_resolver = Arc::clone(&offer) as Arc<dyn ResolvesClientCert>;
         config.resumption = rustls::client::Resumption::disabled();
@@ -118,7 +123,8 @@ impl ClientTls {
         let if_closed = offer.was_asked.load(Ordering::Relaxed).then_some(rejection);
         let stream = connected.map_err(|error| reasons::handshake(&error, if_closed))?;
         let chain = stream.get_ref().1.peer_certificates();
-        let certificate = chain.and_then(|chain| ServerCertificate::parse(chain.first()?, true));
+        let cas = verifier.and_then(|verifier| verifier.cas.get().cloned()).unwrap_or_default();
+        let certificate = chain.and_then(|chain| ServerCertificate::parse(chain.first()?, cas, true));
         Ok(Secured { wire: Box::new(stream), certificate, if_closed })
     }
 }

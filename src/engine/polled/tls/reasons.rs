@@ -3,7 +3,6 @@
 use std::io;
 use std::net::IpAddr;
 
-use rustls::pki_types::CertificateDer;
 use rustls::{AlertDescription, CertificateError, Error};
 use x509_parser::parse_x509_certificate;
 use x509_parser::prelude::{GeneralName, X509Certificate, X509Version};
@@ -27,7 +26,7 @@ const SIGNING_BITS_MAX: usize = 4_096;
 #[error("{0}")]
 pub(super) struct Rejection(pub(super) String);
 
-fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
+pub(super) fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
     Some(parse_x509_certificate(der).ok()?.1)
 }
 
@@ -79,7 +78,7 @@ pub(super) fn server_key(der: &[u8]) -> String {
     }
 }
 
-fn wrong_name(leaf: &X509Certificate<'_>, host: &str) -> String {
+pub(super) fn wrong_name(leaf: &X509Certificate<'_>, host: &str) -> String {
     let extension = leaf.subject_alternative_name().ok().flatten();
     let names = extension.iter().flat_map(|it| &it.value.general_names).filter_map(|name| match name {
         GeneralName::DNSName(name) => Some(sanitize_str(name)),
@@ -110,19 +109,13 @@ fn is_self_signed(certificate: &X509Certificate<'_>) -> bool {
     certificate.issuer().as_raw() == certificate.subject().as_raw()
 }
 
-/// Explains why the server's certificate is not trusted.
-pub(super) fn certificate(
-    error: &Error,
-    trust: &Trust,
-    leaf: &[u8],
-    intermediates: &[CertificateDer<'_>],
-    host: &str,
-) -> String {
-    use CertificateError as E;
-    let (Some(leaf), Error::InvalidCertificate(error)) = (parse(leaf), error) else {
-        return format!("its certificate is malformed: reissue it, or {SKIP}");
-    };
-    let chain: Vec<_> = [leaf].into_iter().chain(intermediates.iter().filter_map(|der| parse(der))).collect();
+pub(super) fn malformed() -> String {
+    format!("its certificate is malformed: reissue it, or {SKIP}")
+}
+
+/// Explains why webpki found no chain for the certificates that the server sent, its own first.
+pub(super) fn certificate(error: &webpki::Error, trust: &Trust, chain: &[X509Certificate<'_>]) -> String {
+    use webpki::Error as E;
     let leaf = &chain[0];
     let untrusted = || {
         let ca = trust.source.as_ref().map_or_else(|| "a CA of this system".to_owned(), |it| format!("the CA of {it}"));
@@ -132,28 +125,35 @@ pub(super) fn certificate(
             format!("its certificate is not signed by {ca}: pass the CA of this cluster as --tls-ca")
         }
     };
-    let which = if leaf.validity().is_valid() { "its intermediate CA" } else { "its certificate" };
+    let which = match chain.iter().position(|certificate| !certificate.validity().is_valid()) {
+        Some(depth @ 1..) => format!("its {}", super::chain::ca_name(&chain[depth])),
+        _ => "its certificate".to_owned(),
+    };
     match error {
         _ if leaf.version() == X509Version::V1 => {
             format!("its certificate is X.509 version 1: reissue it with a subjectAltName, or {SKIP}")
         }
-        E::NotValidForName | E::NotValidForNameContext { .. } => wrong_name(leaf, host),
-        E::Expired | E::ExpiredContext { .. } => format!("{which} has expired: renew it on the server"),
-        E::NotValidYet | E::NotValidYetContext { .. } => {
-            format!("{which} is not valid yet: check this machine's clock")
-        }
-        E::InvalidPurpose | E::InvalidPurposeContext { .. } => {
-            "its certificate does not allow server authentication: reissue it with extendedKeyUsage = serverAuth".into()
+        E::BadDer | E::BadDerTime | E::TrailingData(_) | E::InvalidCertValidity => malformed(),
+        E::CertExpired { .. } => format!("{which} has expired: renew it on the server"),
+        E::CertNotValidYet { .. } => format!("{which} is not valid yet: check this machine's clock"),
+        E::RequiredEkuNotFoundContext(_) | E::EmptyEkuExtension => {
+            "its certificate or intermediate CA does not allow server authentication: reissue it with extendedKeyUsage = serverAuth".into()
         }
         E::UnknownIssuer => untrusted(),
-        E::Other(_) if leaf.is_ca() && is_self_signed(leaf) => untrusted(),
-        E::Other(_) if leaf.is_ca() => format!("its certificate is marked as a CA: reissue it with CA:FALSE, or {PIN}"),
-        _ if let Some(algorithm) = unsupported_signature(&chain, trust) => {
+        E::CaUsedAsEndEntity if is_self_signed(leaf) => untrusted(),
+        E::CaUsedAsEndEntity => format!("its certificate is marked as a CA: reissue it with CA:FALSE, or {PIN}"),
+        E::EndEntityUsedAsCa => "its certificate is signed by one that is not marked as a CA: reissue it".into(),
+        E::PathLenConstraintViolated => "its chain has more CAs than one of them allows (pathlen): reissue it".into(),
+        E::NameConstraintViolation => "its certificate has a name that its CA's name constraints forbid: reissue it".into(),
+        E::UnsupportedCriticalExtension => {
+            format!("its certificate or intermediate CA has an unsupported critical extension: reissue it, or {SKIP}")
+        }
+        _ if let Some(algorithm) = unsupported_signature(chain, trust) => {
             format!("its CA's signature is not supported ({algorithm}): {PIN}")
         }
         // The second error means that a trusted CA has the issuer's name but another type of key.
-        E::BadSignature | E::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => untrusted(),
-        E::UnsupportedSignatureAlgorithmContext { .. } => {
+        E::InvalidSignatureForPublicKey | E::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => untrusted(),
+        E::UnsupportedSignatureAlgorithmContext(_) => {
             format!("its CA's signature algorithm is not supported: {PIN}")
         }
         _ => format!(

@@ -2,11 +2,16 @@
 
 use std::time::Duration;
 
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, CustomExtension, DnType, ExtendedKeyUsagePurpose, IsCa,
+    KeyPair, KeyUsagePurpose, SanType, date_time_ymd,
+};
 use rustls::pki_types::UnixTime;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ServerConfig, SupportedProtocolVersion};
 
 use super::*;
+use crate::engine::polled::certificate::CertificateStatus;
 
 fn file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/certificates/{name}.pem"))
@@ -73,7 +78,7 @@ fn pinned_certificate_is_valid_only_between_its_dates() {
     let (trust, name) = (trust("ca-p256"), ServerName::try_from("server").unwrap());
     for (seconds, is_valid) in [(1, false), (3_000_000_001, true), (9_000_000_001, false)] {
         let now = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
-        assert_eq!(trust.verify_server_cert(&trust.certificates[0], &[], &name, &[], now).is_ok(), is_valid);
+        assert_eq!(trust.verify(&trust.certificates[0], &[], &name, now).is_ok(), is_valid);
     }
 }
 
@@ -85,4 +90,88 @@ fn unusable_client_key_is_explained() {
         let error = load_identity(&file(cert), &file(key)).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     }
+}
+
+/// Changes the certificates of a root CA, an intermediate CA and a server, in that order.
+type Change = fn(&mut [CertificateParams; 3]);
+
+/// Verifies a chain for `host`, of which only the root is trusted.
+fn verify_chain(host: &str, change: Change) -> Result<CertificateStatus, String> {
+    let mut chain = ["root", "middle", "server"].map(|name| {
+        let mut params = CertificateParams::new([name.to_owned()]).unwrap();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.is_ca = if name == "server" { IsCa::NoCa } else { IsCa::Ca(BasicConstraints::Unconstrained) };
+        params
+    });
+    change(&mut chain);
+    let [root, middle, server] = chain;
+    let key = || KeyPair::generate().unwrap();
+    let root = CertifiedIssuer::self_signed(root, key()).unwrap();
+    let middle = CertifiedIssuer::signed_by(middle, key(), &root).unwrap();
+    let server = server.signed_by(&key(), &middle).unwrap();
+
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, root.pem()).unwrap();
+    let trust = Trust::from_path("THE_VARIABLE", file.path()).unwrap();
+    let cas = trust.verify(server.der(), &[middle.der().clone()], &host.try_into().unwrap(), UnixTime::now())?;
+    Ok(ServerCertificate::parse(server.der(), cas, true).unwrap().status())
+}
+
+fn unknown_critical_extension() -> CustomExtension {
+    let mut extension = CustomExtension::from_oid_content(&[1, 2, 3], vec![5, 0]);
+    extension.set_criticality(true);
+    extension
+}
+
+#[test]
+fn chain_that_go_refuses_is_refused_with_the_reason() {
+    let changes: [(Change, &str); 13] = [
+        (|chain| chain[0].not_after = date_time_ymd(2001, 2, 3), "CA certificate `root` expired on 2001-02-03"),
+        (|chain| chain[1].not_after = date_time_ymd(2001, 2, 3), "CA certificate `middle` has expired"),
+        (|chain| chain[0].not_before = date_time_ymd(4000, 1, 1), "`root` is not valid yet"),
+        (|chain| chain[0].is_ca = IsCa::NoCa, "`root` is not marked as a CA"),
+        (|chain| chain[0].is_ca = IsCa::ExplicitNoCa, "`root` is not marked as a CA"),
+        (|chain| chain[1].is_ca = IsCa::ExplicitNoCa, "not marked as a CA"),
+        (|chain| chain[0].is_ca = IsCa::Ca(BasicConstraints::Constrained(0)), "`root` allows 0 CAs below it"),
+        (|chain| chain[0].key_usages = vec![KeyUsagePurpose::DigitalSignature], "`root` may not sign"),
+        (|chain| chain[1].key_usages = vec![KeyUsagePurpose::DigitalSignature], "`middle` may not sign"),
+        (|chain| chain[0].extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth], "serverAuth"),
+        (|chain| chain[2].extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth], "serverAuth"),
+        (|chain| chain[0].custom_extensions = vec![unknown_critical_extension()], "critical extension"),
+        (|chain| chain[2].custom_extensions = vec![unknown_critical_extension()], "critical extension"),
+    ];
+    assert!(!verify_chain("server", |_| {}).unwrap().is_renewal_due);
+    for (change, reason) in changes {
+        let error = verify_chain("server", change).expect_err(reason);
+        assert!(error.contains(reason), "{reason}: {error}");
+    }
+}
+
+#[test]
+fn wildcard_may_have_one_label_after_it() {
+    for (host, is_valid) in
+        [("vault-0.vault-internal", true), ("vault-internal", false), ("a.b.vault-internal", false), ("a.other", false)]
+    {
+        let result = verify_chain(host, |chain| {
+            chain[2].subject_alt_names = vec![SanType::DnsName("*.vault-internal".try_into().unwrap())];
+        });
+        assert_eq!(result.is_ok(), is_valid, "{host}: {result:?}");
+    }
+}
+
+#[test]
+fn warning_names_the_certificate_that_expires_first() {
+    let changes: [(Change, &str); 3] = [
+        (|chain| chain[0].not_after = in_a_week(), "its CA certificate `root` expires"),
+        (|chain| chain[1].not_after = in_a_week(), "its CA certificate `middle` expires"),
+        (|chain| chain[2].not_after = in_a_week(), "its server certificate expires"),
+    ];
+    for (change, warning) in changes {
+        let status = verify_chain("server", change).unwrap();
+        assert!(status.days_left <= 7 && status.warning("server").unwrap().starts_with(warning), "{status:?}");
+    }
+}
+
+fn in_a_week() -> time::OffsetDateTime {
+    time::OffsetDateTime::now_utc() + time::Duration::days(7)
 }

@@ -1,22 +1,28 @@
 //! Decides whether a server's certificate is trusted.
 //!
 //! A certificate is trusted if a trusted CA signed it, or if it is itself among the trusted
-//! certificates (pinned). Its name and dates are checked in both cases.
+//! certificates (pinned). In both cases, its name is checked and its chain must follow the rules in
+//! [`chain`].
 
+use std::cell::RefCell;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::{fs, io};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::client::verify_server_name;
 use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme};
-use x509_parser::parse_x509_certificate;
+use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, SignatureScheme};
+use webpki::{EndEntityCert, KeyUsage, VerifiedPath, anchor_from_trusted_cert};
+use x509_parser::prelude::{GeneralName, X509Certificate};
 
 use super::algorithms::ALGORITHMS;
-use super::reasons::{self, Rejection};
+use super::chain;
+use super::reasons::{self, Rejection, parse};
+use crate::engine::polled::certificate::CaExpiry;
+use crate::transport::certificate::Expiry;
 use crate::transport::tls::{self, TlsError};
 
 /// How many levels of a CA directory are read. The limit ends loops of symbolic links.
@@ -30,13 +36,14 @@ pub(crate) struct Trust {
     /// The file or directory to pass to the engine's own client.
     pub(super) path: Option<PathBuf>,
     pub(super) certificates: Vec<CertificateDer<'static>>,
-    roots: RootCertStore,
+    /// The anchor of each of the certificates.
+    anchors: Vec<TrustAnchor<'static>>,
 }
 
 impl Trust {
     /// Trusts nothing until certificates are added.
     pub(crate) fn new(source: Option<String>) -> Self {
-        Self { source, path: None, certificates: Vec::new(), roots: RootCertStore::empty() }
+        Self { source, path: None, certificates: Vec::new(), anchors: Vec::new() }
     }
 
     pub(crate) fn from_path(source: &str, path: &Path) -> Result<Self, TlsError> {
@@ -62,32 +69,105 @@ impl Trust {
     }
 
     fn add(&mut self, path: &Path, found: Vec<CertificateDer<'static>>) -> Result<(), TlsError> {
-        let (added, _) = self.roots.add_parsable_certificates(found.iter().cloned());
-        if added == 0 {
+        let before = self.certificates.len();
+        for certificate in found {
+            if let Ok(anchor) = anchor_from_trusted_cert(&certificate) {
+                self.anchors.push(anchor.to_owned());
+                self.certificates.push(certificate);
+            }
+        }
+        if self.certificates.len() == before {
             return Err(TlsError::Defective {
                 cert: path.to_owned(),
                 reason: "has no valid certificate in PEM format",
             });
         }
-        self.certificates.extend(found);
         Ok(())
     }
 
-    fn verify(
+    /// Returns when the CAs of the server's chain expire, or the reason not to trust the server.
+    pub(super) fn verify(
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         now: UnixTime,
-    ) -> Result<(), Error> {
-        let parsed = ParsedCertificate::try_from(leaf)?;
-        if self.certificates.iter().any(|pinned| pinned[..] == leaf[..]) {
-            check_dates(leaf, now)?;
-        } else {
-            verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, ALGORITHMS.all)?;
+    ) -> Result<Vec<CaExpiry>, String> {
+        let mut sent = Vec::new();
+        for der in [leaf].into_iter().chain(intermediates) {
+            let certificate = parse(der).ok_or_else(reasons::malformed)?;
+            if let Some(flaw) = chain::encoding_flaw(&certificate) {
+                return Err(format!("a certificate that it sends {flaw}"));
+            }
+            sent.push(certificate);
         }
-        verify_server_name(&parsed, name)
+        let explain = |error| reasons::certificate(&error, self, &sent);
+        let end_entity = EndEntityCert::try_from(leaf).map_err(explain)?;
+        let expiries = if self.certificates.iter().any(|pinned| pinned[..] == leaf[..]) {
+            chain::check(&[&sent[0]], now.as_secs().cast_signed())?;
+            Vec::new()
+        } else {
+            // There may be several chains, as while a CA is replaced. Rejecting each one makes
+            // webpki look for the next.
+            let found = RefCell::new(Vec::new());
+            let collect = |path: &VerifiedPath<'_>| {
+                found.borrow_mut().extend(self.check_path(path, &sent[0], now));
+                Err(webpki::Error::UnknownIssuer)
+            };
+            let usage = KeyUsage::server_auth();
+            let error = end_entity
+                .verify_for_usage(ALGORITHMS.all, &self.anchors, intermediates, now, usage, None, Some(&collect))
+                .err();
+            let longest_lived = found
+                .into_inner()
+                .into_iter()
+                .max_by_key(|result| result.as_ref().ok().map(|expiries| expiries.iter().map(|ca| ca.ends).min()));
+            longest_lived.ok_or_else(|| explain(error.unwrap_or(webpki::Error::UnknownIssuer)))??
+        };
+        if !lists_name(leaf, name) {
+            return Err(reasons::wrong_name(&sent[0], &name.to_str()));
+        }
+        Ok(expiries)
     }
+
+    /// Checks a chain whose signatures are valid, once for each trusted certificate that has the
+    /// name and the key of its anchor.
+    fn check_path(
+        &self,
+        path: &VerifiedPath<'_>,
+        leaf: &X509Certificate<'_>,
+        now: UnixTime,
+    ) -> Vec<Result<Vec<CaExpiry>, String>> {
+        let intermediates: Vec<_> = path.intermediate_certificates().map(webpki::Cert::der).collect();
+        let mut results = Vec::new();
+        for (root, _) in self.certificates.iter().zip(&self.anchors).filter(|(_, anchor)| *anchor == path.anchor()) {
+            let issuers: Option<Vec<_>> = intermediates.iter().chain([root]).map(|der| parse(der)).collect();
+            let Some(issuers) = issuers else {
+                results.push(Err(reasons::malformed()));
+                continue;
+            };
+            let whole: Vec<_> = [leaf].into_iter().chain(&issuers).collect();
+            let expiries =
+                issuers.iter().filter_map(|ca| Some(CaExpiry { name: chain::ca_name(ca), ends: Expiry::of(ca)? }));
+            results.push(chain::check(&whole, now.as_secs().cast_signed()).map(|()| expiries.collect()));
+        }
+        results
+    }
+}
+
+/// Whether a certificate is valid for a host name or an IP address.
+pub(in crate::engine::polled) fn lists_name(der: &CertificateDer<'_>, name: &ServerName<'_>) -> bool {
+    if ParsedCertificate::try_from(der).is_ok_and(|parsed| verify_server_name(&parsed, name).is_ok()) {
+        return true;
+    }
+    // webpki wants two labels after a star. Go does not, and Vault's Helm chart relies on that with
+    // `*.vault-internal`.
+    let (ServerName::DnsName(host), Some(certificate)) = (name, parse(der)) else { return false };
+    let Some((_, domain)) = host.as_ref().trim_end_matches('.').split_once('.') else { return false };
+    let Ok(Some(names)) = certificate.subject_alternative_name() else { return false };
+    names.value.general_names.iter().any(|listed| {
+        matches!(listed, GeneralName::DNSName(listed) if listed.strip_prefix("*.").is_some_and(|it| it.eq_ignore_ascii_case(domain)))
+    })
 }
 
 /// Skips the files that hold no certificate.
@@ -104,20 +184,19 @@ fn read_directory(directory: &Path, depth: u8) -> io::Result<Vec<CertificateDer<
     Ok(found)
 }
 
-fn check_dates(der: &[u8], now: UnixTime) -> Result<(), CertificateError> {
-    let (_, certificate) = parse_x509_certificate(der).map_err(|_| CertificateError::BadEncoding)?;
-    match now.as_secs().cast_signed() {
-        now if now < certificate.validity().not_before.timestamp() => Err(CertificateError::NotValidYet),
-        now if now > certificate.validity().not_after.timestamp() => Err(CertificateError::Expired),
-        _ => Ok(()),
-    }
-}
-
 fn reject(reason: String) -> Error {
     CertificateError::Other(OtherError(Arc::new(Rejection(reason)))).into()
 }
 
-impl ServerCertVerifier for Trust {
+/// Verifies the server of one connection.
+#[derive(Debug)]
+pub(super) struct Verifier {
+    pub(super) trust: Arc<Trust>,
+    /// When the CAs of the accepted chain expire.
+    pub(super) cas: OnceLock<Vec<CaExpiry>>,
+}
+
+impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
         leaf: &CertificateDer<'_>,
@@ -126,9 +205,9 @@ impl ServerCertVerifier for Trust {
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.verify(leaf, intermediates, name, now)
-            .map(|()| ServerCertVerified::assertion())
-            .map_err(|error| reject(reasons::certificate(&error, self, leaf, intermediates, &name.to_str())))
+        let cas = self.trust.verify(leaf, intermediates, name, now).map_err(reject)?;
+        self.cas.get_or_init(|| cas);
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

@@ -7,6 +7,7 @@ use std::time::Duration;
 use prost::encoding::{bytes, string, uint64};
 use raft_tui::engine::polled::http::{Interceptor, PendingCall, Reply};
 use raft_tui::engine::polled::reading::SourceError;
+use raft_tui::engine::secret::Secret;
 use raft_tui::engine::{Credentials, EngineOptions, etcd};
 use raft_tui::model::ConnectFailure;
 use serde_json::Value;
@@ -147,7 +148,8 @@ async fn recorded_etcd_3_6_replies_get_expected_diagnosis() {
 #[tokio::test(start_paused = true)]
 async fn etcd_login_refused_by_a_learner_still_yields_healthy_check() {
     let members = Members { login: Some(std::sync::OnceLock::new()), ..Members::load("healthy") };
-    let credentials = Some(Credentials { user: "root".into(), password: "secret".into(), password_file: None });
+    let credentials =
+        Some(Credentials { user: "root".into(), password: Secret::new("secret".into()), password_file: None });
     let diagnosis = diagnose(&etcd::ENGINE, EngineOptions { credentials, ..members.options() }, 3).await;
     assert!(diagnosis.exit == 0 && !diagnosis.check.contains("is missing"), "{diagnosis}");
 }

@@ -90,7 +90,7 @@ fn record(row: &Row, roles: &[String]) -> anyhow::Result<Diagnosis> {
         no_discover: options.no_discover,
     };
     let replies = Replies { roles: roles.to_vec(), members, settings, calls: lock(&tape.calls).clone() };
-    let mut file = lz4_flex::frame::FrameEncoder::new(fs::File::create(Replies::path(row))?);
+    let mut file = lz4_flex::frame::FrameEncoder::new(fs::File::create(Replies::path(&row.name))?);
     file.write_all(&serde_json::to_vec(&replies)?)?;
     file.finish()?;
     Ok(replies.replay(row.engine))

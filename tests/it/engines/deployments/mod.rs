@@ -5,6 +5,6 @@ mod etcd_3_6;
 #[cfg(target_os = "linux")]
 mod live;
 mod recorded;
-mod replies;
+pub mod replies;
 mod screens;
 mod table;

@@ -12,7 +12,7 @@ use crate::support::wait::until_async;
 
 fn check_rows(engine: &'static EngineDescriptor) {
     let check = |row: &Row| {
-        let replies = Replies::load(row)?;
+        let replies = Replies::load(&row.name)?;
         let diagnosis = replies.replay(engine);
         println!("{}\n{diagnosis}", row.name);
         row.check(&diagnosis, &replies.roles)?;
@@ -93,7 +93,7 @@ fn documented_healthy_and_incident_counts_match_deployment_table() {
 /// its replies. This imitates server releases that cannot be installed for testing.
 fn replay_edited(name: &str, edits: &[(&str, &str)]) -> Diagnosis {
     let row = Row::named(name);
-    let mut replies = Replies::load(&row).expect("the row should be recorded");
+    let mut replies = Replies::load(&row.name).expect("the row should be recorded");
     for (old, new) in edits {
         let all = replies.calls.values_mut().flatten().filter_map(|call| call.outcome.as_mut()?.1.as_mut().ok());
         let matching: Vec<_> = all.filter(|reply| reply.body.contains(old)).collect();
@@ -140,7 +140,7 @@ fn servers_without_a_report_are_unknown_and_not_down() {
 #[tokio::test(start_paused = true)]
 async fn vault_standbys_seen_only_by_peers_still_count_as_up_in_recording() {
     let row = Row::named("vault/balancer-only/healthy");
-    let (session, _guard) = attach(row.engine.attach_spec(Replies::load(&row).unwrap().options())).await.unwrap();
+    let (session, _guard) = attach(row.engine.attach_spec(Replies::load(&row.name).unwrap().options())).await.unwrap();
     until_async("the peers to confirm both standbys", || {
         insight::count_up(&session.latest()) == Some(3) && session.latest().running_count() == 1
     })
@@ -156,7 +156,7 @@ async fn vault_standbys_seen_only_by_peers_still_count_as_up_in_recording() {
 #[test]
 fn commit_index_drop_after_restart_behind_proxy_is_not_a_violation() {
     let row = Row::named("nomad/default/leader-killed");
-    let mut replies = Replies::load(&row).unwrap();
+    let mut replies = Replies::load(&row.name).unwrap();
     let first_replies = replies.calls.values_mut().filter_map(|calls| calls[0].outcome.as_mut()?.1.as_mut().ok());
     for reply in first_replies {
         reply.body = reply.body.replace(r#""commit_index":""#, r#""commit_index":"9"#);

@@ -13,6 +13,7 @@ use raft_tui::engine::polled::certificate::CertificateStatus;
 use raft_tui::engine::polled::http::{Interceptor, PendingCall, Reply};
 use raft_tui::engine::polled::reading::SourceError;
 use raft_tui::engine::polled::tls::ClientTls;
+use raft_tui::engine::secret::Secret;
 use raft_tui::engine::{Credentials, EngineDescriptor, EngineOptions};
 use raft_tui::model::ConnectFailure;
 use raft_tui::util::codec::{base64, from_base64};
@@ -21,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use super::screens::{self, LastSurvey};
-use super::table::{Diagnosis, Row};
+use super::table::Diagnosis;
 
 /// How long to keep recording after the diagnosis. A replay may run slightly longer than the
 /// original, and must not run out of replies.
@@ -105,7 +106,7 @@ impl StoredReply {
         }
     }
 
-    fn into_reply(self, path: &str) -> Option<Reply> {
+    pub fn into_reply(self, path: &str) -> Option<Reply> {
         let headers = self.headers.iter().map(|(name, value)| name.parse::<HeaderName>().ok().zip(value.parse().ok()));
         Some(Reply {
             received_bytes: 0,
@@ -209,11 +210,11 @@ fn unused_tls() -> ClientTls {
 }
 
 impl Replies {
-    pub fn path(row: &Row) -> String {
-        format!("{}/tests/fixtures/deployments/{}.json.lz4", env!("CARGO_MANIFEST_DIR"), row.name.replace('/', "."))
+    pub fn path(row: &str) -> String {
+        format!("{}/tests/fixtures/deployments/{}.json.lz4", env!("CARGO_MANIFEST_DIR"), row.replace('/', "."))
     }
 
-    pub fn load(row: &Row) -> Result<Self, String> {
+    pub fn load(row: &str) -> Result<Self, String> {
         let file = std::fs::File::open(Self::path(row)).map_err(|error| format!("record it with BLESS=1: {error}"))?;
         let text =
             std::io::read_to_string(lz4_flex::frame::FrameDecoder::new(file)).map_err(|error| error.to_string())?;
@@ -235,10 +236,10 @@ impl Replies {
             tls: settings.has_tls.then(unused_tls),
             credentials: settings.has_password.then(|| Credentials {
                 user: "root".into(),
-                password: "unused".into(),
+                password: Secret::new("unused".into()),
                 password_file: None,
             }),
-            token: settings.has_token.then(|| "unused".into()),
+            token: settings.has_token.then(|| Secret::new("unused".into())),
             group: settings.group.clone(),
             metrics_port: settings.metrics_port,
             http_port: settings.http_port,
