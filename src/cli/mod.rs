@@ -65,7 +65,7 @@ use crate::engine::native;
 use crate::engine::native::{Disks, ProcessSpec, Spec};
 use crate::model::{Pace, values};
 use crate::server::Timing;
-use crate::util::text::sanitize_str;
+use crate::util::text::{sanitize_str, without_login};
 use errors::with_causes;
 
 pub use exit::Exit;
@@ -273,6 +273,18 @@ impl Arguments {
             Ok(_) => Ok(arguments),
             Err(message) => Err(Self::command().error(ErrorKind::ValueValidation, message)),
         });
+        // An error quotes the arguments, so report the one for a line that has no passwords.
+        if read.is_err() {
+            let masked: Vec<OsString> = line
+                .iter()
+                .map(|word| word.to_str().map_or_else(|| word.clone(), |text| without_login(text).into()))
+                .collect();
+            if masked != line {
+                Self::read_with(masked, preferences)?;
+                stdio::report("a URL with a user or a password is not valid here");
+                return Err(if is_plugin { Exit::UNKNOWN } else { Exit::Usage });
+            }
+        }
         read.map_err(explain_invalid_number).map_err(|error| {
             let error = blame_variable(error, &line);
             if let Some(exit) = print_top_level(&error, &command, &line) {

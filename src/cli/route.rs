@@ -32,7 +32,7 @@ pub struct RouteArgs {
     #[arg(long, value_name = "NAMESPACE/SELECTOR")]
     pub kube: Option<String>,
 
-    /// The context of `kubectl` for --kube [default: the saved one, or kubectl's current one]
+    /// The context of `kubectl` for --kube [default: the saved one, `RAFT_TUI_KUBE_CONTEXT`, or kubectl's current one]
     #[arg(long, value_name = "NAME")]
     pub kube_context: Option<String>,
 }
@@ -50,6 +50,13 @@ impl RouteArgs {
     pub(super) fn from_variables() -> Self {
         let [proxy, kube, kube_context] = VARIABLES.map(variable);
         Self { proxy: proxy.map(ProxyUrl), kube, kube_context }
+    }
+
+    /// Gives a route that has no Kubernetes context the one in the environment.
+    pub(super) fn default_kube_context(cluster: &mut ClusterContext) {
+        if cluster.kube.is_some() && cluster.kube_context.is_none() {
+            cluster.kube_context = Self::from_variables().kube_context;
+        }
     }
 
     /// Replaces the route of a context with the flags that are given. An empty value removes a
@@ -72,21 +79,23 @@ impl RouteArgs {
 
     /// Ties a context that is being saved to its Kubernetes cluster, if these flags choose one.
     /// Returns that cluster.
-    pub(super) fn pin(&self, cluster: &mut ClusterContext) -> Option<KubeCluster> {
+    pub(super) fn pin(&self, cluster: &mut ClusterContext) -> Result<Option<KubeCluster>, TargetError> {
         let is_chosen = self.kube_context.is_some() || (self.kube.is_some() && cluster.kube_context.is_none());
         if cluster.kube.is_none() || !is_chosen {
-            return None;
+            return Ok(None);
         }
-        // A context may be saved before `kubectl` is set up.
+        Self::default_kube_context(cluster);
         match KubeCluster::find(cluster.kube_context.as_deref(), KUBECTL_TIMEOUT) {
             Ok(found) => {
                 cluster.kube_context = found.context().map(str::to_owned);
                 cluster.kube_server = found.server().map(str::to_owned);
-                Some(found)
+                Ok(Some(found))
             }
+            Err(error) if self.kube_context.is_some() => Err(TargetError::Setting(error.message)),
+            // A context may be saved before `kubectl` is set up.
             Err(error) => {
                 stdio::warn(&format!("the Kubernetes cluster was not looked up: {error}"));
-                None
+                Ok(None)
             }
         }
     }

@@ -198,6 +198,7 @@ impl ConnectArgs {
             *to = expanded?;
         }
         self.engine.apply(self.tls_ca.as_ref(), &mut target.cluster);
+        route::RouteArgs::default_kube_context(&mut target.cluster);
         check_cluster(&target.cluster)?;
         let to = &target.cluster.endpoints;
         if let Some(lab) = to.iter().find(|endpoint| endpoint.starts_with("lab:")).filter(|_| to.len() > 1) {

@@ -4,7 +4,7 @@
 
 use super::evidence::Evidence;
 use crate::model::narrate::safe;
-use crate::model::{ClusterView, DatabaseSize, DiskSpace, NodeView, SourceStatus};
+use crate::model::{Alarm, AlarmKind, ClusterView, DatabaseSize, DiskSpace, NodeView, SourceStatus};
 use crate::raft::{NodeId, format_node_ids};
 use crate::util::units::{age, duration, percent, size};
 
@@ -36,6 +36,8 @@ pub(crate) struct MaintenanceMetrics {
     pub certificate_days: Option<i64>,
     /// Whether the node reports that a certificate is due for renewal.
     pub is_renewal_due: bool,
+    /// Which certificate that is, for the members of other engines. It may be that of a CA.
+    pub renewal_detail: Option<String>,
     /// The p99 latency of the node's disk syncs.
     pub sync_us: Option<u64>,
     pub disk: Option<DiskSpace>,
@@ -64,10 +66,8 @@ pub(crate) fn maintenance_metrics(view: &ClusterView) -> Vec<MaintenanceMetrics>
     let one = |node: &&NodeView| MaintenanceMetrics {
         node: node.id,
         certificate_days: node.environment.certificate_days,
-        is_renewal_due: view
-            .alarms
-            .iter()
-            .any(|alarm| alarm.node == node.id && alarm.kind == crate::model::AlarmKind::CertificateExpiry),
+        is_renewal_due: expiry_alarm(view, node.id).is_some(),
+        renewal_detail: expiry_alarm(view, node.id).filter(|_| node.label.is_some()).map(|alarm| alarm.text.clone()),
         sync_us: node.vitals.sync.p99_us,
         database: node.vitals.database,
         disk: node.environment.disk,
@@ -81,17 +81,22 @@ pub(crate) fn maintenance_metrics(view: &ClusterView) -> Vec<MaintenanceMetrics>
     reporting.iter().map(one).collect()
 }
 
+fn expiry_alarm(view: &ClusterView, node: NodeId) -> Option<&Alarm> {
+    view.alarms.iter().find(|alarm| alarm.node == node && alarm.kind == AlarmKind::CertificateExpiry)
+}
+
 impl MaintenanceMetrics {
     /// Returns a warning for each metric that violates its limit.
     pub(crate) fn warnings(&self, limits: &MaintenanceLimits) -> Vec<String> {
         let node = self.node;
         let is_due =
             |days: &i64| limits.certificate_days.map_or(self.is_renewal_due || *days < 0, |least| *days < least);
+        let detail = self.renewal_detail.as_ref().map(|text| format!(" ({})", safe(text))).unwrap_or_default();
         let certificate = self.certificate_days.filter(is_due).map(|days| match days {
-            ..0 => format!("a certificate of {node} has expired"),
-            0 => format!("a certificate of {node} expires today"),
-            1 => format!("a certificate of {node} expires in 1 day"),
-            _ => format!("a certificate of {node} expires in {days} days"),
+            ..0 => format!("a certificate of {node} has expired{detail}"),
+            0 => format!("a certificate of {node} expires today{detail}"),
+            1 => format!("a certificate of {node} expires in 1 day{detail}"),
+            _ => format!("a certificate of {node} expires in {days} days{detail}"),
         });
         let slow = self.sync_us.filter(|us| *us > limits.sync_us);
         let slow = slow.map(|us| format!("the disk of {node} is slow (sync p99 {})", duration(us)));

@@ -364,3 +364,9 @@ pub(crate) fn columns<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
     let padded = |(cell, cells): (&String, usize)| cell.clone() + &" ".repeat(cells + 2 - width(cell));
     rows.iter().map(|row| row.iter().zip(widths).map(padded).collect::<String>().trim_end().to_owned()).collect()
 }
+
+/// Removes the user and the password from a URL. Other text is returned as it is.
+pub(crate) fn without_login(url: &str) -> String {
+    let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
+    format!("{scheme}://{}", rest.rsplit('@').next().unwrap_or_default())
+}

@@ -10,10 +10,12 @@ use clap::{Args, Subcommand};
 
 use crate::cli::contexts::{AccessArg, ClusterContext, ContextsFile, TargetError, check_name};
 use crate::cli::engine_args::{self, EngineArgs};
+use crate::cli::stdio;
 use crate::cli::target::check_cluster;
 use crate::cli::target::{self, split_endpoints};
 use crate::cli::{Exit, toml_file};
 use crate::model::Access;
+use crate::util::secrets::shown_path;
 use crate::util::text::sanitize_str;
 
 /// The examples at the end of `--help`.
@@ -134,12 +136,23 @@ pub(crate) fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write
                 &mut engine.creds,
             ];
             for path in given.into_iter().flatten().filter(|path| !path.starts_with("~")) {
+                if !path.exists() {
+                    stdio::warn(&format!("there is no file {}", sanitize_str(&shown_path(path))));
+                }
                 *path = std::path::absolute(&path)?;
             }
             cluster.token_file = token_file.or(cluster.token_file);
             engine.apply(tls_ca.as_ref(), &mut cluster);
+            if let [scheme] = &cluster.endpoints[..]
+                && scheme.ends_with("://")
+                && cluster.kube.is_none()
+            {
+                let scheme = sanitize_str(scheme);
+                let message = format!("without --kube, a context needs an address: pass --endpoints {scheme}HOST");
+                return Err(TargetError::Setting(message).into());
+            }
             check_cluster(&cluster)?;
-            let place = engine.route.pin(&mut cluster).map(|found| format!(" for {found}")).unwrap_or_default();
+            let place = engine.route.pin(&mut cluster)?.map(|found| format!(" for {found}")).unwrap_or_default();
             cluster.access = access.or(cluster.access);
             cluster.name = console.clone().or(cluster.name);
             cluster.production = production.unwrap_or(cluster.production);
@@ -160,7 +173,7 @@ pub(crate) fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write
 }
 
 fn show(name: &str, cluster: &ClusterContext, out: &mut dyn Write) -> std::io::Result<()> {
-    let shown = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+    let shown = |path: &Option<PathBuf>| path.as_deref().map(shown_path);
     writeln!(out, "name        {}", sanitize_str(name))?;
     writeln!(out, "endpoints   {}", sanitize_str(&cluster.endpoints.join(",")))?;
     let access = cluster.access.map(|level| Access::from(level).to_string());
@@ -174,6 +187,8 @@ fn show(name: &str, cluster: &ClusterContext, out: &mut dyn Write) -> std::io::R
         writeln!(out, "{label:<12}{}", sanitize_str(&value.unwrap_or_else(|| "none".into())))?;
     }
     for (flag, value) in engine_args::flags(cluster).into_iter().chain(crate::cli::route::flags(cluster)) {
+        let is_secret_file = ["--tls-key", "--creds", "--password-file"].contains(&flag);
+        let value = if is_secret_file { shown(&value.map(PathBuf::from)) } else { value };
         let label = flag.trim_start_matches('-').replace('-', " ");
         writeln!(out, "{label:<11} {}", sanitize_str(value.as_deref().unwrap_or("yes")))?;
     }

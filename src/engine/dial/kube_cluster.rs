@@ -14,7 +14,7 @@ use tokio::process::{Child, ChildStdin};
 
 use super::{DialError, kubectl};
 use crate::util::sync::lock;
-use crate::util::text::safe;
+use crate::util::text::{safe, without_login};
 
 /// How long `kubectl` may take to read its configuration again.
 const RECHECK_TIMEOUT: Duration = Duration::from_secs(15);
@@ -111,14 +111,6 @@ impl std::fmt::Display for KubeCluster {
 
 fn entry<'a>(list: &'a Value, name: &str) -> Option<&'a Value> {
     list.as_array()?.iter().find(|entry| entry["name"] == name)
-}
-
-/// Removes a user and password from a URL, which will be stored and shown.
-fn without_login(url: &str) -> String {
-    match (url.split_once("://"), url.rsplit_once('@')) {
-        (Some((scheme, _)), Some((_, rest))) => format!("{scheme}://{rest}"),
-        _ => url.to_owned(),
-    }
 }
 
 fn kubeconfig_versions() -> Vec<FileVersion> {

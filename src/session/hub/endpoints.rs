@@ -23,7 +23,7 @@ pub(super) fn add_indirect_evidence(member: &mut NodeView, open: &[Node], listed
     reach.indirect.is_out_of_reach = !is_expected && !has_responded;
 
     let is_guess = live().filter_map(Node::polled).any(|polled| polled.guessed.contains(&member.id));
-    if is_guess && reach.indirect.is_out_of_reach {
+    if is_guess && reach.indirect.is_out_of_reach && reach.failure != Some(ConnectFailure::Denied) {
         *reason = format!("its API is not reachable from here ({reason} at a guessed address)");
         reach.failure = None;
     }

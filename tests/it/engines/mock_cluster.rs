@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
+use hyper::header::{HeaderName, HeaderValue};
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Request, Response};
@@ -28,6 +29,9 @@ use crate::support::ports::free_ports;
 
 pub const MEMBERS: [u8; 3] = [1, 2, 3];
 
+/// The reply for each member and path.
+pub type RepliesByMember = BTreeMap<(u8, String), Reply>;
+
 #[derive(Default)]
 pub struct Setup {
     /// Serves the API with TLS.
@@ -36,8 +40,6 @@ pub struct Setup {
     pub client_tls: Option<TlsAcceptor>,
     /// The members can be reached only at [`Ports::hidden`]. Decoys listen at their addresses.
     pub is_hidden: bool,
-    /// The replies of all members to these paths.
-    pub replacements: BTreeMap<String, Reply>,
     /// Replaces the greeting of the NATS client port.
     pub greeting: Option<Vec<u8>>,
 }
@@ -67,7 +69,7 @@ impl Ports {
 
 struct Shared {
     setup: Setup,
-    replies: BTreeMap<(u8, String), Reply>,
+    replies: RepliesByMember,
     received: Mutex<Vec<Received>>,
     decoy_connections: Mutex<usize>,
 }
@@ -83,9 +85,15 @@ pub struct MockCluster {
 impl MockCluster {
     /// Starts the members of `engine` at 127.0.0.1, 127.0.0.2 and 127.0.0.3.
     pub fn start(engine: &str, setup: Setup) -> Self {
+        Self::start_edited(engine, setup, |_| {})
+    }
+
+    /// Like [`Self::start`], but first lets `edit` change the replies.
+    pub fn start_edited(engine: &str, setup: Setup, edit: impl FnOnce(&mut RepliesByMember)) -> Self {
         let ports = Ports(free_ports(8));
         let recording = recording(engine);
-        let replies = rewrite(&recording, &ports, setup.tls.is_some());
+        let mut replies = rewrite(&recording, &ports, setup.tls.is_some());
+        edit(&mut replies);
         let shared = Arc::new(Shared { setup, replies, received: Mutex::default(), decoy_connections: Mutex::new(0) });
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.expect("the runtime should start");
@@ -162,7 +170,7 @@ pub fn grpc_frame(message: &[u8]) -> Bytes {
 }
 
 /// Returns the last reply of each member for each path, with the mock's addresses in it.
-fn rewrite(recording: &Replies, ports: &Ports, uses_tls: bool) -> BTreeMap<(u8, String), Reply> {
+fn rewrite(recording: &Replies, ports: &Ports, uses_tls: bool) -> RepliesByMember {
     let api_port = recording.settings.addresses[0].rsplit(':').next().unwrap_or_default();
     let replace = |text: &str| {
         let mut result = String::new();
@@ -173,7 +181,7 @@ fn rewrite(recording: &Replies, ports: &Ports, uses_tls: bool) -> BTreeMap<(u8, 
                 _ if word == api_port => result += &ports.advertised()[0].to_string(),
                 _ => result += word,
             }
-            result += &piece[word.len()..];
+            result += piece.strip_prefix(word).unwrap_or_default();
         }
         result.replace("10.9.0.", "127.0.0.").replace("https://", if uses_tls { "https://" } else { "http://" })
     };
@@ -239,15 +247,14 @@ impl Shared {
         let path = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
         let mut text = path.clone();
         let body = body.collect().await.map(http_body_util::Collected::to_bytes).unwrap_or_default();
-        for part in head.headers.values().map(hyper::header::HeaderValue::as_bytes).chain([&*body]) {
+        for part in head.headers.values().map(HeaderValue::as_bytes).chain([&*body]) {
             text = format!("{text} {}", String::from_utf8_lossy(part));
         }
         lock(&self.received).push(Received { member, text, is_encrypted });
 
         // A member passes on what only the leader can answer.
         let recorded = [member].iter().chain(&MEMBERS).find_map(|member| self.replies.get(&(*member, path.clone())));
-        let not_found = Reply { status: hyper::StatusCode::NOT_FOUND, ..Reply::default() };
-        let reply = self.setup.replacements.get(&path).or(recorded).unwrap_or(&not_found).clone();
+        let reply = recorded.cloned().unwrap_or_else(|| unrecorded_reply(&path));
         let mut response = Response::new(Full::new(reply.body));
         *response.status_mut() = reply.status;
         *response.headers_mut() = reply.headers;
@@ -259,7 +266,8 @@ impl Shared {
         let varz: Value = serde_json::from_slice(&self.replies[&(member, "/varz".to_owned())].body)?;
         let tls = self.setup.client_tls.as_ref();
         let info = json!({"server_id": varz["server_id"], "nonce": "nonce", "tls_available": tls.is_some()});
-        stream.write_all(self.setup.greeting.as_deref().unwrap_or(format!("INFO {info}\r\n").as_bytes())).await?;
+        let greeting = self.setup.greeting.clone().unwrap_or_else(|| format!("INFO {info}\r\n").into());
+        stream.write_all(&greeting).await?;
         let (mut wire, is_encrypted) = accept_tls(stream, tls).await?;
         loop {
             let mut text = String::new();
@@ -272,6 +280,16 @@ impl Shared {
             }
             wire.flush().await?;
         }
+    }
+}
+
+/// Lets any other gRPC call succeed with an empty message.
+pub fn unrecorded_reply(path: &str) -> Reply {
+    if path.starts_with("/etcdserverpb") {
+        let headers = [(HeaderName::from_static("grpc-status"), 0.into())].into_iter().collect();
+        Reply { headers, body: grpc_frame(&[]), ..Reply::default() }
+    } else {
+        Reply { status: hyper::StatusCode::NOT_FOUND, ..Reply::default() }
     }
 }
 

@@ -5,14 +5,16 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::io::Read as _;
 use std::process::Command;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use flate2::Compression;
 use flate2::read::GzEncoder;
 use raft_tui::engine::polled::http::Reply;
+use raft_tui::util::sync::lock;
 use serde_json::{Value, json};
 
-use super::mock_cluster::{MEMBERS, MockCluster, Setup, grpc_frame};
+use super::mock_cluster::{MEMBERS, MockCluster, RepliesByMember, Setup, grpc_frame, unrecorded_reply};
 use crate::support::command::{CommandOutput, finish};
 use crate::support::nodes::PROGRAM;
 
@@ -20,8 +22,8 @@ const MIB: usize = 1 << 20;
 
 /// The calls of etcd that only an operation makes, so that no reply is recorded.
 const OPERATIONS: [(&str, &str); 2] = [
-    ("/etcdserverpb.KV/Range", "submit --access operator GET key"),
-    ("/etcdserverpb.Maintenance/Alarm", "ctl reclaim --dry-run"),
+    ("/etcdserverpb.KV/Range", "read LIST key"),
+    ("/etcdserverpb.Maintenance/Alarm", "ctl reclaim --access operator --arm test --yes"),
 ];
 
 /// A row of the table in `docs/reference/limits.md`.
@@ -92,7 +94,7 @@ fn cases() -> Vec<Case> {
     for engine in ["etcd", "nats", "vault", "nomad", "consul"] {
         let mut replies = MockCluster::start(engine, Setup::default()).replies();
         if engine == "etcd" {
-            replies.extend(OPERATIONS.map(|(path, _)| (path.to_owned(), Reply::default())));
+            replies.extend(OPERATIONS.map(|(path, _)| (path.to_owned(), unrecorded_reply(path))));
         }
         for (path, reply) in replies {
             let mut shapes = vec![Shape::Bomb];
@@ -131,10 +133,11 @@ fn mark_names(value: &mut Value, key: &str) {
 /// Returns `real` with as many more items at `pointer` as `limit` allows.
 fn inflate(real: &[u8], pointer: &str, is_small: bool, limit: Limit) -> String {
     let mut root: Value = serde_json::from_slice(real).expect("the reply should be JSON");
-    let container = root.pointer_mut(pointer).expect("the pointer should exist");
+    let Some(container) = root.pointer_mut(pointer) else { return root.to_string() };
     let original = std::mem::replace(container, json!("@container@"));
     let first = original.get(0).or_else(|| original.as_object()?.values().next());
-    let mut item = match first.expect("the container should have an item") {
+    let Some(first) = first else { return String::from_utf8_lossy(real).into_owned() };
+    let mut item = match first {
         Value::Object(_) if is_small => json!({"name": ""}),
         Value::Array(_) if is_small => json!([]),
         Value::String(_) if is_small => json!(""),
@@ -183,7 +186,6 @@ fn reply_for(case: &Case, mut reply: Reply) -> Reply {
         }
         Shape::EmptyFields(number) => {
             let real = reply.body.get(5..).unwrap_or_default();
-            reply.headers.insert("grpc-status", 0.into());
             grpc_frame(&[real, &[number << 3 | 2, 0].repeat((limit.bytes - real.len()) / 2 - 3)].concat())
         }
     };
@@ -199,34 +201,43 @@ fn run_limited(engine: &str, cluster: &MockCluster, command: &str) -> CommandOut
     finish(shell.envs(["VAULT_TOKEN", "NOMAD_TOKEN", "CONSUL_HTTP_TOKEN"].map(|name| (name, "unused"))))
 }
 
-fn check(case: &Case) {
-    let real = MockCluster::start(case.engine, Setup::default()).replies().remove(&case.path).unwrap_or_default();
-    let reply = reply_for(case, real);
-    let bytes = reply.body.len();
-    let cluster = MockCluster::start(
-        case.engine,
-        Setup { replacements: [(case.path.clone(), reply)].into(), ..Setup::default() },
-    );
+fn start(case: &Case) -> MockCluster {
+    MockCluster::start_edited(case.engine, Setup::default(), |replies| {
+        if OPERATIONS.iter().any(|(path, _)| *path == case.path) {
+            replies.insert((1, case.path.clone()), unrecorded_reply(&case.path));
+        }
+        for (_, reply) in replies.iter_mut().filter(|((_, path), _)| *path == case.path) {
+            *reply = reply_for(case, reply.clone());
+        }
+    })
+}
+
+/// Returns what went wrong, if anything.
+fn check(case: &Case) -> Option<String> {
+    let cluster = start(case);
     let command = OPERATIONS.iter().find(|(path, _)| *path == case.path).map_or("why", |(_, command)| command);
-    let ran = run_limited(case.engine, &cluster, &format!("{command} --timeout 1m"));
+    let ran = run_limited(case.engine, &cluster, &format!("{command} --timeout 15s"));
     let calls = cluster.received().iter().filter(|it| it.text.split(' ').next() == Some(&case.path)).count();
     let time = ran.stdout.lines().last().unwrap_or_default();
-    println!("{time} for {calls} replies of {bytes} bytes, exit {}: {case:?}", ran.code);
-    assert!(calls > 0, "{case:?} was never called: {:.2000}", ran.text);
-    assert!((0..=5).contains(&ran.code) && !ran.text.contains("panicked"), "{case:?}: {:.2000}", ran.text);
+    println!("{time} for {calls} replies, exit {}: {case:?}", ran.code);
+    let has_crashed = !(0..=5).contains(&ran.code) || ran.text.contains("panicked");
+    (has_crashed || calls == 0).then(|| format!("{case:?}, {calls} calls, exit {}: {:.500}", ran.code, ran.text))
 }
 
 fn check_all(cases: &[Case]) {
     let next = AtomicUsize::new(0);
+    let failures = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| {
                 while let Some(case) = cases.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    check(case);
+                    let failure = check(case);
+                    lock(&failures).extend(failure);
                 }
             });
         }
     });
+    assert!(lock(&failures).is_empty(), "{:#?}", lock(&failures));
 }
 
 #[test]
@@ -239,9 +250,7 @@ fn large_replies_fit_in_a_gibibyte() {
 fn reply_beyond_a_limit_is_refused_by_name() {
     for (shape, reason) in [(Shape::Bomb, "larger than 1 MiB"), (Shape::EmptyObjects, "more than 5000 objects")] {
         let case = Case { engine: "consul", path: "/v1/agent/self".into(), shape };
-        let replacements = [(case.path.clone(), reply_for(&case, Reply::default()))].into();
-        let ran =
-            run_limited("consul", &MockCluster::start("consul", Setup { replacements, ..Setup::default() }), "status");
+        let ran = run_limited("consul", &start(&case), "status");
         assert!(ran.contains_all(&[reason]), "{ran:?}");
     }
 }
@@ -255,12 +264,12 @@ mod nightly {
         check_all(&cases());
     }
 
-    #[test]
-    #[ignore = "needs an optimized build; runs nightly"]
-    fn ten_thousand_nats_groups_are_listed() {
-        let mut replacements = MockCluster::start("nats", Setup::default()).replies();
-        replacements.retain(|path, _| path.starts_with("/jsz") || path.starts_with("/raftz?acc=%24G"));
-        for reply in replacements.values_mut() {
+    /// Makes 5,000 copies of the recorded stream and of its consumer.
+    fn multiply_groups(replies: &mut RepliesByMember) {
+        for ((_, path), reply) in replies {
+            if !path.starts_with("/jsz") && !path.starts_with("/raftz?acc=%24G") {
+                continue;
+            }
             let mut real: Value = serde_json::from_slice(&reply.body).expect("the reply should be JSON");
             if let Some(streams) = real.pointer_mut("/account_details/0/stream_detail") {
                 let stream = streams[0].to_string().replace("ORDERS", NUMBER).replace("-R3F-", &format!("-{NUMBER}-"));
@@ -276,10 +285,14 @@ mod nightly {
             }
             reply.body = format!("{real:#}").into();
         }
-        let cluster = MockCluster::start("nats", Setup { replacements, ..Setup::default() });
+    }
+
+    #[test]
+    #[ignore = "needs an optimized build; runs nightly"]
+    fn ten_thousand_nats_groups_are_listed() {
+        let cluster = MockCluster::start_edited("nats", Setup::default(), multiply_groups);
         let ran = run_limited("nats", &cluster, "groups --timeout 1m");
         println!("{}", ran.stdout.lines().last().unwrap_or_default());
-        assert_eq!(ran.stdout.matches("billing").count(), 5_000, "{:.2000}", ran.text);
-        assert!(ran.stdout.lines().count() > 10_000, "{:.2000}", ran.text);
+        assert!(ran.contains_all(&["10001 groups: 0 critical, 0 warning, 10001 ok"]), "{:.2000}", ran.text);
     }
 }

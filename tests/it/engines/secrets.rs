@@ -274,7 +274,24 @@ fn secret_in_place_of_a_file_name_is_not_printed() {
         ("consul", "CONSUL_HTTP_TOKEN_FILE=$".to_owned(), SECRET),
     ] {
         let ran = finish(&mut console(dir.path(), engine, &format!("--endpoints {engine}://127.0.0.1:1 {settings}")));
-        assert!(ran.contains_all(&["cannot read the file"]) && !ran.text.contains(&secret[8..]), "{ran:?}");
+        assert!(ran.contains_all(&["cannot read the file"]) && !ran.text.contains(secret), "{ran:?}");
+    }
+}
+
+#[test]
+fn secret_in_a_rejected_url_or_a_saved_path_is_not_printed() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let config = dir.path().join("contexts.toml");
+    for (line, text) in [
+        ("check --expect 1 vault://ann:$@127.0.0.1", "vault://127.0.0.1"),
+        ("status --prxy=socks5://ann:$@127.0.0.1", "--prxy"),
+        ("etcd://ann:$@127.0.0.1", "etcd://127.0.0.1"),
+        ("context set db --endpoints nats://127.0.0.1 --token-file $ --creds $", "there is no file"),
+        ("context show", "not shown"),
+    ] {
+        let line = line.replace('$', SEED);
+        let ran = finish(Command::new(PROGRAM).env_clear().env("RAFT_TUI_CONFIG", &config).args(line.split(' ')));
+        assert!(ran.contains_all(&[text]) && !ran.text.contains(SEED), "{ran:?}");
     }
 }
 

@@ -10,6 +10,7 @@ use raft_tui::model::ConnectFailure;
 use serde_json::json;
 use tokio::runtime::Runtime;
 
+use crate::support::command::finish;
 use crate::support::nodes::PROGRAM;
 use crate::support::ports::free_ports;
 use crate::support::proxy::{self, install_kubectl};
@@ -185,6 +186,8 @@ fn saved_route_stays_with_its_kubernetes_cluster() {
     expect(dir, "check --expect 3 --kube-context prod", 3, "in the Kubernetes context prod");
     assert!(take_calls(dir).starts_with("get --context=prod "));
 
+    expect(dir, "context set db --kube-context test", 64, "kubectl has no context `test`");
+    expect(dir, "context set db --proxy socks5://127.0.0.1", 64, "without --kube, a context needs an address");
     expect(dir, "check --expect 3 --kube-context test", 3, "kubectl has no context `test`");
     write_kubeconfig(dir, "staging", "https://other.test");
     expect(dir, "check --expect 3", 3, "was saved for the API server https://staging.test");
@@ -200,6 +203,8 @@ fn route_saved_without_a_kubernetes_context_says_which_cluster_it_reached() {
     fs::copy(written_by_0_3, dir.join("contexts.toml")).expect("the file should be copied");
     expect(dir, "check --expect 3 --context staging", 3, "uses the Kubernetes context staging (https://staging.test)");
     assert!(take_calls(dir).starts_with("get --context=staging "));
+    finish(console(dir, "check --expect 3 --context staging").env("RAFT_TUI_KUBE_CONTEXT", "prod"));
+    assert!(take_calls(dir).starts_with("get --context=prod "));
 }
 
 #[test]

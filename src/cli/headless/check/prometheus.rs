@@ -107,6 +107,7 @@ mod tests {
         let page = String::from_utf8(page).unwrap();
         let mut gauges: Vec<_> = page.lines().filter_map(|line| line.strip_prefix("# TYPE ")).collect();
         gauges.sort_unstable();
-        assert_eq!(gauges, Vec::from_iter(include_str!("../../../../tests/frozen/metrics_of_check.txt").lines()));
+        let frozen: Vec<_> = include_str!("../../../../tests/frozen/metrics_of_check.txt").lines().collect();
+        assert_eq!(gauges, frozen);
     }
 }

@@ -23,8 +23,9 @@ pub(super) fn ca_name(certificate: &X509Certificate<'_>) -> String {
 }
 
 /// Checks a chain that starts with the server's certificate and ends with a trusted one. A pinned
-/// certificate is a chain by itself. `now` is a Unix time in seconds.
-pub(super) fn check(chain: &[&X509Certificate<'_>], now: i64) -> Result<(), String> {
+/// certificate is a chain by itself. `source` names the setting that holds the trusted one, and
+/// `now` is a Unix time in seconds.
+pub(super) fn check(chain: &[&X509Certificate<'_>], source: Option<&str>, now: i64) -> Result<(), String> {
     for (depth, certificate) in chain.iter().enumerate() {
         let is_trusted = depth + 1 == chain.len();
         let mut flaw = encoding_flaw(certificate).or_else(|| general_flaw(certificate, now));
@@ -36,7 +37,10 @@ pub(super) fn check(chain: &[&X509Certificate<'_>], now: i64) -> Result<(), Stri
         }
         if let Some(flaw) = flaw {
             let name = if depth == 0 { "certificate".to_owned() } else { ca_name(certificate) };
-            return Err(format!("its {name} {flaw}"));
+            return Err(match source {
+                Some(source) if is_trusted => format!("its {name} {flaw} (this is the copy in {source})"),
+                _ => format!("its {name} {flaw}"),
+            });
         }
     }
     Ok(())

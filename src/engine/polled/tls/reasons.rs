@@ -133,8 +133,8 @@ pub(super) fn certificate(error: &webpki::Error, trust: &Trust, chain: &[X509Cer
         _ if leaf.version() == X509Version::V1 => {
             format!("its certificate is X.509 version 1: reissue it with a subjectAltName, or {SKIP}")
         }
-        E::BadDer | E::BadDerTime | E::TrailingData(_) | E::InvalidCertValidity => malformed(),
-        E::CertExpired { .. } => format!("{which} has expired: renew it on the server"),
+        E::BadDer | E::BadDerTime | E::TrailingData(_) => malformed(),
+        E::CertExpired { .. } | E::InvalidCertValidity => format!("{which} has expired: renew it on the server"),
         E::CertNotValidYet { .. } => format!("{which} is not valid yet: check this machine's clock"),
         E::RequiredEkuNotFoundContext(_) | E::EmptyEkuExtension => {
             "its certificate or intermediate CA does not allow server authentication: reissue it with extendedKeyUsage = serverAuth".into()

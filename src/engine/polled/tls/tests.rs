@@ -126,7 +126,10 @@ fn unknown_critical_extension() -> CustomExtension {
 #[test]
 fn chain_that_go_refuses_is_refused_with_the_reason() {
     let changes: [(Change, &str); 13] = [
-        (|chain| chain[0].not_after = date_time_ymd(2001, 2, 3), "CA certificate `root` expired on 2001-02-03"),
+        (
+            |chain| chain[0].not_after = date_time_ymd(2001, 2, 3),
+            "`root` expired on 2001-02-03: renew it (this is the copy in THE_VARIABLE)",
+        ),
         (|chain| chain[1].not_after = date_time_ymd(2001, 2, 3), "CA certificate `middle` has expired"),
         (|chain| chain[0].not_before = date_time_ymd(4000, 1, 1), "`root` is not valid yet"),
         (|chain| chain[0].is_ca = IsCa::NoCa, "`root` is not marked as a CA"),

@@ -104,7 +104,7 @@ impl Trust {
         let explain = |error| reasons::certificate(&error, self, &sent);
         let end_entity = EndEntityCert::try_from(leaf).map_err(explain)?;
         let expiries = if self.certificates.iter().any(|pinned| pinned[..] == leaf[..]) {
-            chain::check(&[&sent[0]], now.as_secs().cast_signed())?;
+            chain::check(&[&sent[0]], self.source.as_deref(), now.as_secs().cast_signed())?;
             Vec::new()
         } else {
             // There may be several chains, as while a CA is replaced. Rejecting each one makes
@@ -149,7 +149,9 @@ impl Trust {
             let whole: Vec<_> = [leaf].into_iter().chain(&issuers).collect();
             let expiries =
                 issuers.iter().filter_map(|ca| Some(CaExpiry { name: chain::ca_name(ca), ends: Expiry::of(ca)? }));
-            results.push(chain::check(&whole, now.as_secs().cast_signed()).map(|()| expiries.collect()));
+            results.push(
+                chain::check(&whole, self.source.as_deref(), now.as_secs().cast_signed()).map(|()| expiries.collect()),
+            );
         }
         results
     }
