@@ -22,7 +22,7 @@ const MIB: usize = 1 << 20;
 
 /// The calls of etcd that only an operation makes, so that no reply is recorded.
 const OPERATIONS: [(&str, &str); 2] = [
-    ("/etcdserverpb.KV/Range", "read LIST key"),
+    ("/etcdserverpb.KV/Range", "read LIST key --access operator"),
     ("/etcdserverpb.Maintenance/Alarm", "ctl reclaim --access operator --arm test --yes"),
 ];
 
@@ -216,7 +216,10 @@ fn start(case: &Case) -> MockCluster {
 fn check(case: &Case) -> Option<String> {
     let cluster = start(case);
     let command = OPERATIONS.iter().find(|(path, _)| *path == case.path).map_or("why", |(_, command)| command);
-    let ran = run_limited(case.engine, &cluster, &format!("{command} --timeout 15s"));
+    let mut ran = run_limited(case.engine, &cluster, &format!("{command} --timeout 15s"));
+    if let Some(name) = ran.text.split(' ').skip_while(|word| *word != "--confirm").nth(1) {
+        ran = run_limited(case.engine, &cluster, &format!("{command} --timeout 15s --confirm {name}"));
+    }
     let calls = cluster.received().iter().filter(|it| it.text.split(' ').next() == Some(&case.path)).count();
     let time = ran.stdout.lines().last().unwrap_or_default();
     println!("{time} for {calls} replies, exit {}: {case:?}", ran.code);
@@ -258,10 +261,15 @@ fn reply_beyond_a_limit_is_refused_by_name() {
 mod nightly {
     use super::*;
 
+    /// `CALLS` selects the paths that contain it. Each line of the output starts with the processor
+    /// time of the whole command.
     #[test]
     #[ignore = "takes minutes; runs nightly"]
     fn every_call_of_every_engine() {
-        check_all(&cases());
+        let wanted = std::env::var("CALLS").unwrap_or_default();
+        let cases: Vec<_> = cases().into_iter().filter(|case| case.path.contains(&wanted)).collect();
+        assert!(!cases.is_empty(), "no path contains {wanted}");
+        check_all(&cases);
     }
 
     /// Makes 5,000 copies of the recorded stream and of its consumer.
