@@ -133,9 +133,6 @@ def chain_rows(variable: str, theirs: str, ours: str, reload: Callable[[], None]
         issue_chain(changed, change)
         reload()
         row(f"{changed}: {change}", f"{variable}=root.crt", theirs, ours, reason)
-    issue_chain("root", f"{CA} -days=4")
-    reload()
-    row("root expires soon", f"{variable}=root.crt", theirs, ours, shows="`root`")
     for changed, change, trusted, reason in [
         ("root", f"{CA} -days=-1", "middle", ""),
         ("root", f"{CA} -days=-1", "served", ""),

@@ -192,7 +192,7 @@ fn reply_for(case: &Case, mut reply: Reply) -> Reply {
     reply
 }
 
-/// Runs a command on all members. The last line of its output is the processor time that it used.
+/// Runs a command on all members. The last line of its output is the CPU time that it used.
 fn run_limited(engine: &str, cluster: &MockCluster, command: &str) -> CommandOutput {
     let endpoints = format!("{engine}://{}", cluster.addresses(MEMBERS));
     let mut shell = Command::new("/bin/sh");
@@ -261,7 +261,7 @@ fn reply_beyond_a_limit_is_refused_by_name() {
 mod nightly {
     use super::*;
 
-    /// `CALLS` selects the paths that contain it. Each line of the output starts with the processor
+    /// `CALLS` selects the paths that contain it. Each line of the output starts with the CPU
     /// time of the whole command.
     #[test]
     #[ignore = "takes minutes; runs nightly"]
