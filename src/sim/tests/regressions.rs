@@ -16,7 +16,7 @@ const SEEDS: [(Situation, u64); Situation::RARE.len()] = [
     (Situation::QuarantineResumed, 5_091_262_311),
     (Situation::OnlyVoterLost, 7_254),
     (Situation::DamageAfterUnsyncedSurvived, 21),
-    (Situation::KeptForFollower, 2),
+    (Situation::KeptForFollower, 9),
     (Situation::LeaderOutsideCore, 5_091_269_176),
 ];
 

@@ -82,7 +82,7 @@ fn password_login_happens_once_and_is_never_printed() {
         let ran = run_with(&["check", "--expect", "3", "--endpoints", &all], &[("ETCDCTL_USER", "root:wrong")]);
         assert!(ran.code == 1 && ran.contains_all(&["the membership is unknown", "its password"]), "{ran:?}");
         let ran = run(&["status", "--endpoints", &etcd.endpoint(0), "--user", "root", "--password-file", &file]);
-        assert!(ran.contains_all(&["missing on cp-b cp-c", "only to addresses in --endpoints"]), "{ran:?}");
+        assert!(ran.contains_all(&["missing on cp-b cp-c", "only to the addresses in --endpoints"]), "{ran:?}");
     }
 }
 

@@ -20,11 +20,8 @@ use crate::support::nodes::PROGRAM;
 
 const MIB: usize = 1 << 20;
 
-/// The calls of etcd that only an operation makes, so that no reply is recorded.
-const OPERATIONS: [(&str, &str); 2] = [
-    ("/etcdserverpb.KV/Range", "read LIST key --access operator"),
-    ("/etcdserverpb.Maintenance/Alarm", "ctl reclaim --access operator --arm test --yes"),
-];
+/// A call of etcd that only `read` makes, so that no reply is recorded.
+const RANGE: &str = "/etcdserverpb.KV/Range";
 
 /// A row of the table in `docs/reference/limits.md`.
 #[derive(Clone, Copy)]
@@ -37,7 +34,7 @@ struct Limit {
 fn limit(path: &str) -> Limit {
     if path.starts_with("/jsz") || (path.starts_with("/raftz") && path.ends_with("group=")) {
         Limit { bytes: 64 * MIB, containers: 500_000, values: 5_000_000 }
-    } else if ["/metrics", "/routez", "/accountz", "/etcdserverpb.KV/Range"].contains(&path) {
+    } else if ["/metrics", "/routez", "/accountz", RANGE].contains(&path) {
         Limit { bytes: 8 * MIB, containers: 20_000, values: 200_000 }
     } else {
         Limit { bytes: MIB, containers: 5_000, values: 50_000 }
@@ -94,7 +91,7 @@ fn cases() -> Vec<Case> {
     for engine in ["etcd", "nats", "vault", "nomad", "consul"] {
         let mut replies = MockCluster::start(engine, Setup::default()).replies();
         if engine == "etcd" {
-            replies.extend(OPERATIONS.map(|(path, _)| (path.to_owned(), unrecorded_reply(path))));
+            replies.insert(RANGE.to_owned(), unrecorded_reply(RANGE));
         }
         for (path, reply) in replies {
             let mut shapes = vec![Shape::Bomb];
@@ -203,7 +200,7 @@ fn run_limited(engine: &str, cluster: &MockCluster, command: &str) -> CommandOut
 
 fn start(case: &Case) -> MockCluster {
     MockCluster::start_edited(case.engine, Setup::default(), |replies| {
-        if OPERATIONS.iter().any(|(path, _)| *path == case.path) {
+        if case.path == RANGE {
             replies.insert((1, case.path.clone()), unrecorded_reply(&case.path));
         }
         for (_, reply) in replies.iter_mut().filter(|((_, path), _)| *path == case.path) {
@@ -215,11 +212,8 @@ fn start(case: &Case) -> MockCluster {
 /// Returns what went wrong, if anything.
 fn check(case: &Case) -> Option<String> {
     let cluster = start(case);
-    let command = OPERATIONS.iter().find(|(path, _)| *path == case.path).map_or("why", |(_, command)| command);
-    let mut ran = run_limited(case.engine, &cluster, &format!("{command} --timeout 15s"));
-    if let Some(name) = ran.text.split(' ').skip_while(|word| *word != "--confirm").nth(1) {
-        ran = run_limited(case.engine, &cluster, &format!("{command} --timeout 15s --confirm {name}"));
-    }
+    let command = if case.path == RANGE { "read LIST key --access operator" } else { "why" };
+    let ran = run_limited(case.engine, &cluster, &format!("{command} --timeout 15s"));
     let calls = cluster.received().iter().filter(|it| it.text.split(' ').next() == Some(&case.path)).count();
     let time = ran.stdout.lines().last().unwrap_or_default();
     println!("{time} for {calls} replies, exit {}: {case:?}", ran.code);
