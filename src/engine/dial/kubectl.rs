@@ -76,7 +76,7 @@ async fn read_all(pipe: Option<impl AsyncRead + Unpin>) -> io::Result<Vec<u8>> {
 }
 
 /// Runs a call to its end. The caller may or may not be inside a runtime, and runtimes cannot be
-/// nested, so the call gets a thread of its own.
+/// nested, so the call runs on a separate thread.
 pub(super) fn block_on<T: Send>(call: impl Future<Output = Result<T, DialError>> + Send) -> Result<T, DialError> {
     let run = || tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(call);
     std::thread::scope(|scope| scope.spawn(run).join()).unwrap_or_else(|panic| std::panic::resume_unwind(panic))

@@ -60,7 +60,7 @@ struct Connected {
 }
 
 impl Connected {
-    /// Judges the node's newest report, which the hub may not have seen yet.
+    /// Checks the node's newest report, which the hub may not have seen yet.
     fn is_overruled(&self, node: NodeId) -> bool {
         self.handles.get(&node).is_some_and(|handle| self.witnesses.overrule(&handle.snapshot()))
     }

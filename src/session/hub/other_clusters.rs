@@ -30,7 +30,7 @@ pub(super) fn most_common(all: &[Node]) -> Option<Cluster> {
     known.max_by_key(|node| support(node, all)).and_then(cluster_of).cloned()
 }
 
-/// The reports by which a node is judged before anything is sent to it.
+/// The reports against which a node is checked before anything is sent to it.
 #[derive(Default)]
 pub(super) struct Witnesses(Vec<Arc<MemberState>>);
 
