@@ -54,7 +54,8 @@ impl LocalReads {
         self.schedule_next(ctx);
         let rng = &mut self.rng;
         let target = rng.below(hosts.len() as u64) as usize;
-        if self.barriers.as_mut().is_some_and(|rng| rng.chance(1, 3)) && hosts[target].is_up() {
+        // Like other requests, barriers end with the healing, after which no read may stay pending.
+        if !ctx.is_healing() && self.barriers.as_mut().is_some_and(|rng| rng.chance(1, 3)) && hosts[target].is_up() {
             let input = NodeInput::Barrier(hosts[target].new_ticket());
             return Ok(Some(Action::Input { host: target, input }));
         }
