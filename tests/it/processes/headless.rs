@@ -69,7 +69,8 @@ fn context_commands_manage_private_file() {
     let context = |arguments: &[&str]| run(&file, &[&["context"], arguments].concat(), "");
     assert_eq!(context(&["list"]), (0, String::new(), String::new()));
     let set = ["set", "lab", "--endpoints", "lab:1", "--token-file", "/nowhere/token"];
-    assert_eq!(context(&set), (0, "saved context lab\n".into(), String::new()));
+    let warning = "raft-tui: warning: there is no file /nowhere/token\n";
+    assert_eq!(context(&set), (0, "saved context lab\n".into(), warning.into()));
     assert_eq!(context(&["set", "prod", "--endpoints", "10.0.0.1:7101,10.0.0.2:7101"]).0, 0);
     assert_eq!(fs::metadata(&file).expect("the path should exist").permissions().mode() & 0o777, 0o600);
     assert_eq!(
