@@ -267,7 +267,7 @@ fn credentials(
 }
 
 /// Builds the engine options for a cluster, and reads its certificate, token and password files.
-/// The route is that of the engine's own client, which [`route::open`] may replace.
+/// The route is that of the engine's own client, which `route::open` may replace.
 pub fn options(cluster: &ClusterContext, scheme: Scheme, addresses: Vec<String>) -> anyhow::Result<EngineOptions> {
     let timeout = cluster.election_timeout.as_deref().map(election_timeout).transpose();
     let (token, token_file) = token(cluster, scheme.engine)?;

@@ -1,7 +1,7 @@
 //! Holds the passwords, tokens and keys of other engines, and decides where they may be sent.
 //!
-//! A [`Secret`] cannot be printed or serialized. Reading it takes a [`Clearance`], which only
-//! [`clearance`] gives.
+//! A [`Secret`] cannot be printed or serialized. Reading it takes a `Clearance`, which only
+//! `clearance` gives.
 
 /// A value that only its server may learn.
 #[derive(Clone, PartialEq, Eq)]
