@@ -9,6 +9,7 @@ use std::sync::Arc;
 use super::dial::Dialer;
 use super::native::member;
 use crate::machine::CommandSet;
+use crate::model::signal::SignalTable;
 use crate::model::{Access, Capabilities, EngineInfo, Hosting, Limits, Pace, Supported};
 use crate::raft::Ticks;
 use crate::server::control::client::ConnectionSpec;
@@ -19,6 +20,7 @@ use crate::session::groups::SurveyGroups;
 use crate::session::hub::{FaultDuration, Hub, HubConfig};
 use crate::session::launcher::{ClusterInfo, Launcher};
 use crate::session::member::Dial;
+use crate::session::past_file::PastFile;
 use crate::session::{ClusterError, Guard, Session};
 use crate::transport::clock::ClusterClock;
 use crate::transport::net::{BoxFuture, Net};
@@ -45,6 +47,7 @@ pub const CAPABILITIES: Capabilities = Capabilities {
 #[derive(Clone)]
 pub struct ExternalEngine {
     pub info: EngineInfo,
+    pub signals: &'static SignalTable,
     /// Starts watching one cluster. Must be called within a tokio runtime.
     pub connect: Arc<dyn Fn() -> Dial + Send + Sync>,
     /// Creates a reader of all Raft groups, if the engine has several per cluster.
@@ -92,6 +95,8 @@ pub struct AttachSpec {
     pub is_unverified: bool,
     /// The thresholds for the findings in the event log and on the dashboard.
     pub limits: Limits,
+    /// Where the readings are kept from one run to the next.
+    pub past_file: Option<PastFile>,
 }
 
 impl AttachSpec {
@@ -117,6 +122,7 @@ impl AttachSpec {
             engine: None,
             is_unverified: false,
             limits: Limits::default(),
+            past_file: None,
             net,
             route: Dialer::Direct,
             addresses,
@@ -171,6 +177,8 @@ impl AttachSpec {
             engine: Arc::new(self.engine.as_ref().map_or_else(EngineInfo::native, |engine| engine.info.clone())),
             commands: self.commands,
             limits: self.limits,
+            signals: self.engine.as_ref().map_or(&super::native::signals::TABLE, |engine| engine.signals),
+            past_file: self.past_file.clone(),
             outlives_session: true,
         };
         (self.route.supervise(self.engine.as_ref().map_or(dial, |engine| (engine.connect)())), hub)

@@ -13,6 +13,7 @@ use super::login::LoginFiles;
 use super::plan::Planner;
 use super::polled::tls::ClientTls;
 use super::{AttachSpec, ClientVariables, ENGINES, EngineOptions, ExternalEngine};
+use crate::model::signal::SignalTable;
 use crate::model::{Access, EngineInfo, Procedure};
 use crate::session::groups::SurveyGroups;
 use crate::session::member::Dial;
@@ -36,6 +37,7 @@ pub struct EngineDescriptor {
     pub connect: fn(&EngineOptions) -> Dial,
     /// Returns the repair instructions that `raft-tui why` suggests.
     pub advice: fn(&EngineOptions) -> Vec<Procedure>,
+    pub signals: &'static SignalTable,
     pub variables: ClientVariables,
     pub proxy: ClientProxy,
     /// The connection flags that this engine accepts in addition to the common flags.
@@ -78,6 +80,7 @@ impl EngineDescriptor {
             addressing: Addressing::NONE,
             connect,
             advice: |_| Vec::new(),
+            signals: &SignalTable::EMPTY,
             variables: ClientVariables::NONE,
             proxy: ClientProxy::HTTP,
             flags: &[],
@@ -115,7 +118,7 @@ impl EngineDescriptor {
             Arc::new(move || new_reader(&options))
         });
         let connect = self.connect;
-        ExternalEngine { info, connect: Arc::new(move || connect(&options)), groups }
+        ExternalEngine { info, signals: self.signals, connect: Arc::new(move || connect(&options)), groups }
     }
 
     /// Returns the settings for attaching to a cluster of this engine.

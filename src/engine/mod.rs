@@ -23,7 +23,10 @@ pub mod polled;
 #[cfg(feature = "engines")]
 mod relay;
 pub mod secret;
+mod signals;
 mod supervisor;
+#[cfg(feature = "engines")]
+mod telemetry;
 #[cfg(all(test, feature = "console"))]
 mod tests;
 

@@ -9,6 +9,7 @@ use super::diagnose::{diagnose_topic, explain_topic};
 use super::finding::Finding;
 use super::group_list::SurveyResult;
 use super::maintenance::unmeasured;
+use super::report::coverage;
 use super::rules::kind_of;
 use super::verdict::verdict;
 use crate::model::narrate::safe;
@@ -77,6 +78,7 @@ fn about_cluster(view: &ClusterView, groups: Option<&SurveyResult>, findings: Ve
         stated: 0,
     };
     answer.lead_with_worst();
+    answer.evidence.extend(coverage::lines(view, &answer.findings));
     // The session's own group may only hold definitions, so its writes say little about the others.
     match groups {
         Some(Ok(list)) if answer.findings.is_empty() => {

@@ -95,7 +95,7 @@ impl<'a> Evidence<'a> {
             view,
             stale_after_us: STALE_REPORT_US.max(STALE_REPORT_POLLS.saturating_mul(interval_us.unwrap_or(0))),
             silent_us: reported.map(age_us).min(),
-            max_election_timeout_us: LONGEST_ELECTION.of(impact::shortest_election_timeout(&view.nodes) * TICK_US),
+            max_election_timeout_us: LONGEST_ELECTION.of(impact::usual_election_timeout(&view.nodes) * TICK_US),
         }
     }
 

@@ -139,6 +139,11 @@ impl Finding {
         }
     }
 
+    /// Whether the finding says which resource impairs a member.
+    pub(crate) const fn names_cause(&self) -> bool {
+        self.kind.impairs() && self.resource.is_some()
+    }
+
     /// Returns the members that the finding concerns, in order.
     #[must_use]
     pub fn members(&self) -> Vec<NodeId> {

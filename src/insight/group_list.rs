@@ -271,7 +271,7 @@ fn find(view: &ClusterView) -> Vec<Finding> {
     if is_stalled || view.known_leader().is_none() {
         let explanation =
             explain(view).unwrap_or_else(|| Explanation::of(Reason::NoLeader { not_reporting: Vec::new() }));
-        let finding = writes::finding(Kind::WritesStalled, &explanation.reason.to_string(), explanation);
+        let finding = writes::finding(&evidence, Kind::WritesStalled, &explanation.reason.to_string(), explanation);
         // One reading cannot tell an election from an outage.
         let wait_us = if is_stalled { 0 } else { evidence.timeouts_us(LEADERLESS_STALL) };
         found.push(finding.with_severity(Severity::Critical).confirmed_after(wait_us));

@@ -116,6 +116,10 @@ kinds! {
     Down: "down", Some(Process), Fault, Clear, "{} runs again";
     /// A member's process is paused.
     Paused: "paused", Some(Process), Fault, Clear, "{} runs again";
+    /// A member's replica lacks data that the others have.
+    MissingData: "missing-data", Some(Disk), Fault, Clear, "the replica on {} is complete again";
+    /// Two servers respond with the same id.
+    SharedId: "shared-id", Some(Configuration), Fault, Clear, "{} no longer shares its id";
     /// A member is sealed.
     Sealed: "sealed", Some(Process), Fault, Clear, "{} is unsealed";
     /// The certificate on a member's peer port is not valid.
@@ -148,9 +152,15 @@ kinds! {
     Unreachable: "unreachable", None, Fault, Clear, "{} responds again";
     /// A member is defragmenting, and serves no clients meanwhile.
     Defragmenting: "defragmenting", Some(Disk), Fault, Clear, "{} has finished defragmenting";
+    /// A member restarts again and again.
+    Restarts: "restarts", Some(Process), Fault, Measured, "{} has stopped restarting";
+    /// A member is slow under the load of its clients.
+    Overloaded: "overloaded", Some(Clients), Fault, Measured, "{} is no longer overloaded";
+    /// A member's process gets too little processor time, or pauses.
+    SlowProcess: "slow-process", Some(Process), Fault, Measured, "the process of {} is no longer slow";
     /// A member's disk completes no sync.
     DiskStuck: "disk-stuck", Some(Disk), Fault, Measured, "the disk of {} works again";
-    /// A member's disk syncs slowly.
+    /// A member's disk is slow, or stalls now and then.
     SlowDisk: "slow-disk", Some(Disk), Fault, Measured, "the disk of {} is no longer slow";
     /// A link between two members delivers nothing.
     LinkDown: "link-down", Some(Network), Fault, Clear, "the link {} works again";
@@ -162,8 +172,6 @@ kinds! {
     SlowNetwork: "slow-network", Some(Network), Fault, Measured, "the network of {} is no longer slow";
     /// A member passes its health check, but other requests hang or fail.
     RequestsFail: "requests-fail", None, Fault, Clear, "requests to {} work again";
-    /// A member restarts again and again.
-    Restarts: "restarts", Some(Process), Fault, Measured, "{} has stopped restarting";
     /// A member is running out of file descriptors.
     FileDescriptors: "file-descriptors", Some(Process), Fault, Measured, "{} has enough file descriptors again";
     /// A member is at or near its storage limit.
@@ -189,6 +197,8 @@ kinds! {
     CatchingUp: "catching-up", None, Symptom, Measured, "{} has caught up";
     /// A member is behind and does not advance.
     Stuck: "stuck", None, Symptom, Clear, "{} advances again";
+    /// A member's peers often wait for it, because of its process or its network.
+    Late: "late", None, Symptom, Measured, "{} is no longer late";
     /// A member does not serve clients.
     NotServing: "not-serving", None, Symptom, Measured, "{} serves clients again";
     /// A member lags by more than the given threshold, or its lag is unknown.
@@ -198,6 +208,10 @@ kinds! {
 
     /// Requests are slow on a member.
     SlowRequests: "slow-requests", Some(Clients), SideEffect, Measured, "requests are no longer slow on {}";
+    /// A member takes long for writes, although no resource is seen to be slow.
+    SlowWrites: "slow-writes", None, SideEffect, Measured, "writes are no longer slow on {}";
+    /// Many requests fail on a member.
+    FailedRequests: "failed-requests", None, SideEffect, Measured, "requests no longer fail on {}";
     /// A member fails to send messages.
     SendFailures: "send-failures", Some(Network), SideEffect, Measured, "messages from {} are sent again";
     /// Proposals fail on a member.
@@ -223,6 +237,14 @@ kinds! {
     DiskFull: "disk-full", Some(Space), Risk, Measured, "the disk of {} has enough space again";
     /// A database is near its quota, or will be soon.
     DatabaseFull: "database-full", Some(Space), Risk, Measured, "the database of {} has enough room again";
+    /// A member's data will reach its limit within an hour.
+    Growth: "growth", Some(Space), Risk, Measured, "the data of {} no longer grows fast";
+    /// A member uses far more memory than its peers.
+    Memory: "memory", Some(Process), Risk, Measured, "{} uses less memory again";
+    /// A limit makes a member reject or drop clients.
+    Throttled: "throttled", Some(Clients), Risk, Measured, "{} no longer turns clients away";
+    /// Work piles up on a member.
+    Backlog: "backlog", Some(Clients), Risk, Measured, "work no longer piles up on {}";
     /// Less than half of a large database is in use.
     Fragmented: "fragmented", Some(Space), Risk, Measured, "the database of {} is no longer fragmented";
     /// A node's clock differs from the others.
@@ -242,7 +264,17 @@ kinds! {
 /// Findings that explain others beyond what their roles say. The two must concern the same member,
 /// unless one of them concerns the whole cluster.
 const EXPLAINS: &[(Kind, &[Kind])] = &[
-    (Kind::NoSpace, &[Kind::DatabaseFull, Kind::Fragmented]),
+    (Kind::NoSpace, &[Kind::DatabaseFull, Kind::Growth, Kind::Fragmented]),
+    (Kind::DatabaseFull, &[Kind::Growth]),
+    (Kind::StorageLimit, &[Kind::Growth]),
+    // What delays a process also delays its syncs and its messages.
+    (Kind::Down, &[Kind::SlowProcess, Kind::SlowNetwork]),
+    (Kind::Paused, &[Kind::SlowProcess, Kind::SlowNetwork]),
+    (Kind::Restarts, &[Kind::SlowProcess, Kind::SlowNetwork]),
+    (Kind::Overloaded, &[Kind::SlowProcess, Kind::SlowNetwork, Kind::Memory]),
+    (Kind::SlowProcess, &[Kind::DiskStuck, Kind::SlowDisk, Kind::LinkDown, Kind::Isolated, Kind::SlowNetwork]),
+    (Kind::SlowDisk, &[Kind::LinkDown, Kind::Isolated]),
+    (Kind::LinkFault, &[Kind::SlowNetwork]),
     (Kind::WritesStalled, &[Kind::MembersUnknown]),
     (Kind::RouteDown, &[Kind::WritesUnknown, Kind::NoData]),
     (Kind::WritesUnknown, &[Kind::MembersUnknown, Kind::Unreachable, Kind::NoData, Kind::Starting]),
@@ -273,6 +305,11 @@ impl Kind {
     /// Whether the finding is the verdict on writes.
     pub(crate) const fn is_about_writes(self) -> bool {
         matches!(self, Self::NoSpace | Self::WritesStalled | Self::WritesUnknown | Self::WritesSlow)
+    }
+
+    /// Whether a pause or a stall can look like this for a moment.
+    pub(crate) const fn may_be_passing(self) -> bool {
+        self.is_about_writes() || matches!(self, Self::LinkDown | Self::Isolated | Self::DiskStuck)
     }
 
     /// Whether something is impaired now, and not merely at risk.

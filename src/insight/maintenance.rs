@@ -163,7 +163,7 @@ pub(super) fn missing_sources(view: &ClusterView) -> Vec<String> {
     let describe = |(sources, nodes): (Vec<&SourceStatus>, Vec<NodeId>)| {
         let names = sources.iter().map(|source| source.name.as_str()).collect::<Vec<_>>().join(", ");
         let provides = sources.iter().map(|source| source.provides.as_str()).collect::<Vec<_>>().join("; ");
-        let (is, shows) = if sources.len() == 1 { ("is", "it shows") } else { ("are", "they show") };
+        let (is, shows) = if sources.len() == 1 { ("is", "it would show") } else { ("are", "they would show") };
         let reason = sources[0].missing.as_deref().unwrap_or_default();
         safe(&format!("{names} {is} missing on {} ({reason}); {shows} {provides}", format_node_ids(&nodes)))
     };

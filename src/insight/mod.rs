@@ -19,6 +19,7 @@ mod outages;
 mod problem_log;
 pub mod report;
 mod rules;
+pub mod signals;
 #[cfg(test)]
 mod tests;
 mod text;

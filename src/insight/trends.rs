@@ -17,20 +17,22 @@ pub(crate) enum Metric {
     Commits,
     Lag,
     Sync,
+    DiskWrite,
     RoundTrip,
     LeaderContact,
     Database,
 }
 
 impl Metric {
-    pub(crate) const ALL: [Self; 6] =
-        [Self::Commits, Self::Lag, Self::Sync, Self::RoundTrip, Self::LeaderContact, Self::Database];
+    pub(crate) const ALL: [Self; 7] =
+        [Self::Commits, Self::Lag, Self::Sync, Self::DiskWrite, Self::RoundTrip, Self::LeaderContact, Self::Database];
 
     pub(crate) const fn label(self) -> &'static str {
         match self {
             Self::Commits => "commits",
             Self::Lag => "lag",
             Self::Sync => "sync p99",
+            Self::DiskWrite => "disk avg",
             Self::RoundTrip => "peer rtt",
             Self::LeaderContact => "contact",
             Self::Database => "database",
@@ -41,7 +43,7 @@ impl Metric {
         match self {
             Self::Commits => Unit::PerSecond,
             Self::Lag => Unit::Count,
-            Self::Sync | Self::RoundTrip | Self::LeaderContact => Unit::Microseconds,
+            Self::Sync | Self::DiskWrite | Self::RoundTrip | Self::LeaderContact => Unit::Microseconds,
             Self::Database => Unit::Bytes,
         }
     }
@@ -108,6 +110,7 @@ impl Trends {
             }
             Metric::Lag => view.lag(node),
             Metric::Sync => vitals.sync.p99_us,
+            Metric::DiskWrite => figure(Figure::DiskWrite),
             Metric::RoundTrip if vitals.polling.is_some() => figure(Figure::PeerRoundTrip),
             Metric::RoundTrip => {
                 let peers = view.nodes.iter().filter(|peer| peer.id != node.id);

@@ -26,7 +26,7 @@ impl Alarm {
     pub(crate) fn prefix(&self) -> String {
         match self.kind {
             AlarmKind::Diverged { .. } | AlarmKind::Endpoint { .. } => String::new(),
-            AlarmKind::Reported(_) => format!("{}: ", self.node),
+            AlarmKind::Reported(_) | AlarmKind::Signal { .. } => format!("{}: ", self.node),
             _ => format!("alarm on {}: ", self.node),
         }
     }
@@ -92,9 +92,11 @@ pub enum AlarmKind {
     /// The server at `address` has a problem, but is not a known member. The node id in such an
     /// alarm has no meaning.
     Endpoint { address: String, cause: Cause },
+    /// A row of the engine's table of signals has failed. `step` is that row's advice.
+    Signal { cause: Cause, step: String },
 }
 
-/// A problem with a member of a third-party Raft system, inferred from that system's replies. The
+/// A problem with a member, inferred from its replies or from a table of signals. The
 /// variants are stored in recordings, so add new ones only at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Cause {
@@ -142,6 +144,32 @@ pub enum Cause {
     Disconnected,
     /// The member passes its health check, but ordinary requests hang or fail.
     RequestsFail,
+    /// The member's process gets too little processor time, or pauses.
+    SlowProcess,
+    Restarts,
+    SlowDisk,
+    DiskStalls,
+    /// The member's network loses packets, or delays them now and then.
+    LossyNetwork,
+    /// The member is slow under the load of its clients.
+    Overloaded,
+    /// The member's peers often wait for it, for an unknown reason.
+    Late,
+    SlowWrites,
+    FailedRequests,
+    /// A limit makes the member reject or drop clients.
+    Throttled,
+    /// Work piles up on the member.
+    Backlog,
+    Memory,
+    /// The member's data will soon reach its limit.
+    Growth,
+    Clock,
+    Elections,
+    /// The member's replica lacks data that the others have.
+    MissingData,
+    /// Another server responds with the member's ID.
+    SharedId,
 }
 
 impl Cause {
@@ -174,6 +202,23 @@ impl Cause {
             Self::Proxy => "proxy",
             Self::Stuck => "stuck",
             Self::Unhealthy => "unhealthy",
+            Self::SlowProcess => "slow-process",
+            Self::Restarts => "restarts",
+            Self::SlowDisk => "slow-disk",
+            Self::DiskStalls => "disk-stalls",
+            Self::LossyNetwork => "lossy-network",
+            Self::Overloaded => "overloaded",
+            Self::Late => "late",
+            Self::SlowWrites => "slow-writes",
+            Self::FailedRequests => "failed-requests",
+            Self::Throttled => "throttled",
+            Self::Backlog => "backlog",
+            Self::Memory => "memory",
+            Self::Growth => "growth",
+            Self::Clock => "clock",
+            Self::Elections => "elections",
+            Self::MissingData => "missing-data",
+            Self::SharedId => "shared-id",
         }
     }
 
@@ -192,18 +237,43 @@ impl Cause {
                 | Self::LogError
                 | Self::Uninitialized
                 | Self::NotMember
+                | Self::SharedId
         )
     }
 
     /// Whether one call can show this problem by chance, so that it needs a second look.
     pub(crate) const fn needs_second_look(self) -> bool {
-        matches!(self, Self::Unhealthy | Self::RequestsFail)
+        matches!(self, Self::Unhealthy | Self::RequestsFail | Self::SharedId)
     }
 
     /// Whether this problem is usually just a symptom. If so, the underlying problem is more useful
     /// to report.
     pub(crate) const fn is_secondary(self) -> bool {
-        matches!(self, Self::SlowRequests | Self::SendFailures | Self::FailedProposals | Self::Stuck | Self::Unhealthy)
+        matches!(
+            self,
+            Self::SlowRequests
+                | Self::SendFailures
+                | Self::FailedProposals
+                | Self::Stuck
+                | Self::Unhealthy
+                | Self::Late
+                | Self::SlowWrites
+                | Self::FailedRequests
+        )
+    }
+
+    /// Whether one resource of the member makes it slow. On the leader, that delays every write.
+    pub(crate) const fn is_about_speed(self) -> bool {
+        matches!(
+            self,
+            Self::SlowProcess
+                | Self::SlowDisk
+                | Self::SlowCommits
+                | Self::DiskStalls
+                | Self::SlowNetwork
+                | Self::LossyNetwork
+                | Self::Overloaded
+        )
     }
 }
 
@@ -219,7 +289,7 @@ impl AlarmKind {
             Self::Address => "address",
             Self::Settings | Self::OtherCluster { .. } => "settings",
             Self::Diverged { .. } => "diverged",
-            Self::Reported(cause) | Self::Endpoint { cause, .. } => cause.name(),
+            Self::Reported(cause) | Self::Endpoint { cause, .. } | Self::Signal { cause, .. } => cause.name(),
             Self::Halted { .. } => "halted",
             Self::Violation { .. } => "violation",
             Self::Disk => "disk",
@@ -227,6 +297,14 @@ impl AlarmKind {
             Self::NoSpace => "no-space",
             Self::Corrupt => "corrupt",
             Self::LateMessages => "late-messages",
+        }
+    }
+
+    /// Returns the cause of an alarm about a member.
+    pub(crate) const fn cause(&self) -> Option<Cause> {
+        match self {
+            Self::Reported(cause) | Self::Signal { cause, .. } => Some(*cause),
+            _ => None,
         }
     }
 

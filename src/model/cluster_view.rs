@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::alarm::{Alarm, AlarmKind};
+use super::coverage::Coverage;
 use super::engine_info::EngineInfo;
 use super::forecast::ForecastLog;
 use super::history::ClusterHistory;
@@ -204,6 +205,9 @@ pub struct ClusterView {
     /// [`Self::watched_us`] of the first. `None` stands for the cluster as a whole.
     #[serde(skip)]
     pub doubts: BTreeMap<Option<NodeId>, u64>,
+    /// What the table of signals has covered, or `None` if the session has no such table.
+    #[serde(skip)]
+    pub coverage: Option<Arc<Coverage>>,
 }
 
 /// A session's hosting mode and permissions.
@@ -283,6 +287,7 @@ impl Default for ClusterView {
             forecast_log: Arc::default(),
             limits: Limits::default(),
             doubts: BTreeMap::new(),
+            coverage: None,
         }
     }
 }

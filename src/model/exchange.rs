@@ -186,6 +186,8 @@ pub enum NodeEvent {
     Event(ClusterEvent),
     /// The number of events dropped because a buffer was full.
     Missed(u64),
+    /// New values for the table of signals.
+    Readings(Vec<super::signal::Reading>),
 }
 
 /// The error for a request that received no reply.

@@ -43,6 +43,12 @@ pub enum Figure {
     StorageLimit,
     /// The revision before which the history has been deleted.
     CompactedRevision,
+    /// The duration of the console's last call that needed neither Raft nor the disk.
+    ResponseTime,
+    /// The mean time that the member takes to store new entries.
+    DiskWrite,
+    /// The mean time that the leader takes to commit an entry.
+    CommitTime,
 }
 
 /// The unit of a figure or a chart.
@@ -53,6 +59,7 @@ pub(crate) enum Unit {
     Microseconds,
     Bytes,
     BytesPerSecond,
+    Share,
 }
 
 impl Unit {
@@ -64,6 +71,7 @@ impl Unit {
             Self::Microseconds => duration(whole),
             Self::Bytes => size(whole),
             Self::BytesPerSecond => format!("{}/s", size(whole)),
+            Self::Share => format!("{:.0}%", value * 100.0),
         }
     }
 }
@@ -93,7 +101,10 @@ impl Figure {
             Self::ClockSkew => ("clock skew", Unit::Microseconds),
             Self::Memory => ("memory", Unit::Bytes),
             Self::DiskFree => ("disk free", Unit::Bytes),
+            Self::ResponseTime => ("response time", Unit::Microseconds),
+            Self::CommitTime => ("commit time", Unit::Microseconds),
             Self::SentBytes
+            | Self::DiskWrite
             | Self::ReceivedBytes
             | Self::PeerRoundTrip
             | Self::LeaderContact

@@ -116,6 +116,15 @@ pub(crate) fn shortest_election_timeout(nodes: &[NodeView]) -> Ticks {
     timeouts.min().unwrap_or(TIMEOUT_TICKS)
 }
 
+/// The median of the election timeouts that the nodes report, in ticks. One member with a very
+/// short timeout must not make every normal wait look like a fault.
+pub(crate) fn usual_election_timeout(nodes: &[NodeView]) -> Ticks {
+    let mut timeouts: Vec<_> =
+        nodes.iter().filter_map(|node| Some(node.vitals.election_timeout_us? / TICK_US)).collect();
+    timeouts.sort_unstable();
+    timeouts.get(timeouts.len() / 2).copied().unwrap_or(TIMEOUT_TICKS)
+}
+
 /// Whether a rule prevents heartbeats from arriving within the election timeout.
 fn severs(view: &ClusterView, rule: LinkRule) -> bool {
     match rule {

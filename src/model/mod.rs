@@ -10,6 +10,7 @@ pub mod answer;
 mod client_outcome;
 pub mod cluster_view;
 pub(crate) mod confirmation;
+pub mod coverage;
 pub mod engine_info;
 pub mod event;
 pub mod exchange;
@@ -17,6 +18,7 @@ pub(crate) mod faults;
 mod figures;
 pub mod forecast;
 pub mod grammar;
+pub(crate) mod growth;
 pub mod history;
 pub mod impact;
 pub mod journal;
@@ -35,6 +37,7 @@ pub mod refusal;
 pub mod request;
 mod safety;
 pub mod sent;
+pub mod signal;
 pub mod simulation;
 pub(crate) mod split;
 #[cfg(test)]
@@ -64,7 +67,7 @@ pub use limits::{Bounds, Limits};
 pub use log_entry::{EntryContent, LogEntry};
 pub(crate) use member_plan::MemberPlan;
 pub use metrics::{ClockOffset, Dropped, Latency, LinkMeasurements, LogFacts, Metrics, ProbeCounts, ProbeLoss};
-pub use native_report::{DiskSpace, NativeReport, NodeEnvironment, PeerTraffic, RunState, Traffic};
+pub use native_report::{Delays, DiskSpace, NativeReport, NodeEnvironment, PeerTraffic, RunState, Traffic};
 pub(crate) use node_view::STALE_US;
 pub use node_view::{
     Backlog, ConnectFailure, ConnectionInfo, DatabaseSize, FollowerProgress, IndirectEvidence, LinkTraffic,

@@ -1,10 +1,15 @@
 //! The state and the environment measurements that a native node reports.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::metrics::{Dropped, LinkMeasurements, LogFacts, Metrics};
 use crate::raft::status::Status;
 use crate::raft::{NodeId, Ticks};
+
+/// Part of the reason of a node that has halted on a full disk. Released nodes send this text.
+pub(crate) const HALT_DISK_FULL: &str = "the disk is full";
 
 /// The lifecycle state of a node's process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +93,23 @@ pub struct NodeEnvironment {
     pub certificate_days: Option<i64>,
     /// Whether the node serves lease reads without a quorum check while it is the leader.
     pub lease_reads: bool,
+}
+
+/// How long a node has waited for the processor, its disk and its links since it started.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Delays {
+    /// The time for which the process could not run.
+    pub waited_us: u64,
+    /// How often that lasted for a tenth of a second or more.
+    pub hiccups: u64,
+    /// How often that lasted for half a second or more.
+    pub pauses: u64,
+    pub syncs: u64,
+    pub syncs_us: u64,
+    /// The number of syncs that took over a second.
+    pub stalled_syncs: u64,
+    /// For each peer, the round trips that took 150 ms longer than the fastest.
+    pub late_round_trips: BTreeMap<NodeId, u64>,
 }
 
 /// The size of the file system that holds a node's data directory.

@@ -56,6 +56,16 @@ pub(crate) const SECOND_LOOK_US: u64 = 2_000_000;
 /// A member is stuck if it stays at one entry for this long while the leader is ahead.
 pub(crate) const STUCK_US: u64 = 4_000_000;
 
+/// A command times the members' responses for this long, but waits only a little for that alone.
+pub(crate) const FIRST_LOOK_US: u64 = 1_800_000;
+pub(crate) const FIRST_LOOK_EXTRA_US: u64 = 750_000;
+
+/// How long `check` watches if something is suspicious. Monitoring systems often allow ten seconds.
+pub(crate) const CHECK_WATCH_US: u64 = 6_000_000;
+
+/// How long `why` watches if something is suspicious. It covers two periods of telemetry.
+pub(crate) const WHY_WATCH_US: u64 = 25_000_000;
+
 const _: () = {
     assert!(LONGEST_ELECTION.0 < BLOCKED_LINK.0, "an election must not look like a blocked link");
     assert!(BLOCKED_LINK.0 < WARM_UP.0, "the first samples must be able to show a blocked link");

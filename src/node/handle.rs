@@ -76,7 +76,6 @@ pub(crate) struct Report {
     /// The node's newest log entries, if it is configured to report them.
     pub tail: Vec<Entry>,
     /// Histograms of all latencies since the node started.
-    #[cfg_attr(not(feature = "metrics"), expect(dead_code, reason = "only monitoring reads them"))]
     pub(crate) histograms: Histograms,
     /// The lowest log format version that a peer must support to read this node's log and state.
     pub required_version: u16,

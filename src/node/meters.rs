@@ -344,7 +344,6 @@ pub(crate) struct Histogram {
     sum_us: u64,
 }
 
-#[cfg_attr(not(feature = "metrics"), allow(dead_code, reason = "only monitoring reads them"))]
 impl Histogram {
     /// Adds a sample in microseconds.
     pub(crate) fn add(&mut self, us: u64) {

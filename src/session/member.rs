@@ -179,6 +179,9 @@ pub trait NodeHandle: Send + Sync + 'static {
     /// Asks the member to report its current state immediately.
     fn refresh(&self) {}
 
+    /// Asks for more frequent readings during the next seconds, because something is suspicious.
+    fn watch_closely(&self) {}
+
     /// Returns the kinds of request that the member supports.
     fn capabilities(&self) -> MemberCapabilities {
         MemberCapabilities::NONE

@@ -11,6 +11,7 @@ pub(crate) mod hub;
 pub mod launcher;
 pub mod member;
 pub mod outcome;
+pub mod past_file;
 mod router;
 #[cfg(test)]
 mod tests;

@@ -152,6 +152,10 @@ pub(super) struct Prober {
     last_acked: u64,
     lost_to: ProbeLoss,
     round_trip_us: Option<u64>,
+    fastest_round_trip_us: u64,
+    late_round_trips: u64,
+    /// Whether an injected fault affects the link.
+    is_faulty: bool,
     clock: Option<(ClockOffset, u64)>,
     counts: ProbeCounts,
     /// For each recent probe, the local arrival time minus the sender's departure time. The clocks
@@ -170,6 +174,9 @@ impl Default for Prober {
             last_acked: 0,
             lost_to: ProbeLoss::default(),
             round_trip_us: None,
+            fastest_round_trip_us: u64::MAX,
+            late_round_trips: 0,
+            is_faulty: false,
             clock: None,
             counts: ProbeCounts::default(),
             transits_us: VecDeque::new(),
@@ -194,7 +201,8 @@ impl Prober {
         // Injected faults delay probes on purpose, which must not raise an alarm. So discard the
         // measured transit times if the link has such a fault. A short gap between probes implies
         // one, because only faulty links are probed that often.
-        if is_cut || now.now_us.saturating_sub(last_us) < PROBE_INTERVAL_US / 2 {
+        self.is_faulty = is_cut || now.now_us.saturating_sub(last_us) < PROBE_INTERVAL_US / 2;
+        if self.is_faulty {
             self.transits_us.clear();
         }
         self.last_sent += 1;
@@ -267,6 +275,11 @@ impl Prober {
         (late.min(jumps) >= LATE_MIN).then_some((late, self.transits_us.len()))
     }
 
+    /// Returns how many round trips took much longer than the fastest, without an injected fault.
+    pub(super) const fn late_round_trips(&self) -> u64 {
+        self.late_round_trips
+    }
+
     fn record_round_trip(&mut self, ack: ReceivedProbes, clock_us: Option<u64>, now: ClockReading) {
         self.lost_to = ack.lost;
         if ack.number <= self.last_acked || self.last_sent - ack.number >= SEND_HISTORY {
@@ -278,6 +291,10 @@ impl Prober {
         self.round_trip_us = Some(round_trip_us);
         self.counts.round_trips += 1;
         self.counts.round_trips_us += round_trip_us;
+        self.fastest_round_trip_us = self.fastest_round_trip_us.min(round_trip_us);
+        if !self.is_faulty && round_trip_us - self.fastest_round_trip_us >= LATE_US.unsigned_abs() {
+            self.late_round_trips += 1;
+        }
         let Some((theirs, ours)) = clock_us.zip(now.unix_us) else { return };
         let error_us = round_trip_us / 2;
         let ahead_us = theirs.saturating_add(error_us).cast_signed().saturating_sub(ours.cast_signed());
@@ -407,6 +424,18 @@ mod tests {
         assert_eq!(late(&|number| if number % 3 == 0 { 210_000 } else { 900 }, &|_| 0), Some((5, 16)));
         assert_eq!(late(&|number| if (4..12).contains(&number) { (12 - number) * SECOND } else { 0 }, &|_| 0), None);
         assert_eq!(late(&|_| 900, &|number| if number > 6 { 30 * SECOND } else { 0 }), None);
+    }
+
+    #[test]
+    fn round_trip_is_late_only_if_it_takes_much_longer_than_the_fastest() {
+        let mut prober = Prober::default();
+        for (number, took_us) in (1..).zip([200_000, 201_000, 410_000, 300_000, 600_000]) {
+            let sent = prober.next_probe(reading(number * SECOND, 0), false);
+            let ack = ReceivedProbes { start: sent.start, number, ago_us: 0, lost: ProbeLoss::default() };
+            let reply = Probe { start: 1, number, unix_us: None, received: Some(ack) };
+            prober.receive(reply, reading(number * SECOND + took_us, 0));
+        }
+        assert_eq!(prober.late_round_trips(), 2);
     }
 
     #[test]

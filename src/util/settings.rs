@@ -66,6 +66,13 @@ pub(crate) fn config_dir(env_var: impl Fn(&str) -> Option<String>) -> Option<Pat
     )
 }
 
+/// Returns the directory for disposable state: `raft-tui` in `$XDG_STATE_HOME` or `~/.local/state`.
+#[cfg(feature = "console")]
+pub(crate) fn state_dir() -> Option<PathBuf> {
+    let absolute = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    Some(absolute("XDG_STATE_HOME").or_else(|| Some(absolute("HOME")?.join(".local/state")))?.join("raft-tui"))
+}
+
 /// A path from a settings file.
 #[derive(Debug)]
 pub(crate) struct ResolvedPath {

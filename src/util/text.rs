@@ -358,6 +358,14 @@ pub(crate) fn absolute_shell_path(path: &std::path::Path) -> String {
     shell_path(std::path::absolute(path).as_deref().unwrap_or(path))
 }
 
+/// Joins words as in `a, b and c`.
+pub(crate) fn list_with_and(words: &[&str]) -> String {
+    match words {
+        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+        _ => words.concat(),
+    }
+}
+
 /// Aligns rows of cells in columns that are two spaces apart.
 pub(crate) fn columns<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
     let widths: [usize; N] = std::array::from_fn(|at| rows.iter().map(|row| width(&row[at])).max().unwrap_or(0));

@@ -128,7 +128,12 @@ all_ready() { is_ready 1 && is_ready 2 && is_ready 3; }
 
 assign_roles() {
   wait_for prints '^[1-5]$' leader
-  remember L "$(leader)"
+  set_roles "$(leader)"
+}
+
+# set_roles LEADER
+set_roles() {
+  remember L "$1"
   remember F "$((L == 3 ? 2 : 3))"
   remember G "$((L == 1 ? 2 : 1))"
 }

@@ -23,7 +23,7 @@ server_name: ${2:-m$1}
 server_tags: [${tags[*]}]
 $monitor: 8222
 $tls
-jetstream { store_dir: d$1, max_file_store: ${LIMIT:-1GB} }
+jetstream { store_dir: d$1, max_file_store: ${LIMIT:-1GB}, ${JETSTREAM:-} }
 cluster { name: $cluster, listen: 10.9.0.$1:6222, routes: [$(urls 6222 "$first" "$last")], $tls }
 $gateway
 ${EXTRA:-}

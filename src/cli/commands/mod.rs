@@ -244,6 +244,12 @@ pub struct SessionOptions {
     pub limits: Limits,
 }
 
+impl SessionOptions {
+    fn diagnosing(limits: Limits) -> Self {
+        Self { reads_journals: true, limits, ..Self::default() }
+    }
+}
+
 /// Connects to the target cluster, or starts an in-process cluster for `lab:N`.
 ///
 /// Connecting is retried until `--timeout`, so that a command can run right after the nodes start.
@@ -366,9 +372,12 @@ impl Headless {
                 ..SessionOptions::default()
             },
             Self::Read(_) => SessionOptions { requires_one_cluster: true, ..SessionOptions::default() },
-            Self::Check(_) => SessionOptions { fail_fast: true, reads_journals: true, ..SessionOptions::default() },
+            Self::Check(arguments) => {
+                SessionOptions { fail_fast: true, ..SessionOptions::diagnosing(arguments.limits()) }
+            }
             Self::Groups(_) => SessionOptions { fail_fast: true, ..SessionOptions::default() },
-            Self::Why(_) | Self::Status(_) => SessionOptions { reads_journals: true, ..SessionOptions::default() },
+            Self::Why(arguments) => SessionOptions::diagnosing(arguments.limits.limits()),
+            Self::Status(arguments) => SessionOptions::diagnosing(arguments.limits.limits()),
             Self::Ctl(arguments) => SessionOptions {
                 faults_last: arguments.fault_lifetime(),
                 requires_one_cluster: arguments.dry_run,

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::insight::{self, Assessment};
-use crate::model::{ClusterView, Limits};
+use crate::insight::{self, Assessment, Finding, Kind, Severity};
+use crate::model::confirmation::Confirmation;
+use crate::model::timing::{CHECK_WATCH_US, FIRST_LOOK_EXTRA_US, FIRST_LOOK_US, SECOND_LOOK_US, WHY_WATCH_US};
+use crate::model::{Cause, ClusterView, Limits};
 use crate::session::Session;
 use crate::session::groups::{self, SurveyGroups, SurveyResult};
 use crate::session::handle::is_settled;
@@ -37,6 +39,16 @@ impl Observation {
     }
 }
 
+/// Whether a finding says which resource is at fault, or that writes do not work.
+fn is_cause(finding: &Finding, view: &ClusterView) -> bool {
+    // A member that is overloaded is also late with the figures that would show it.
+    let mut suspicions = view.coverage.iter().flat_map(|coverage| &coverage.suspicions);
+    if finding.kind == Kind::SlowProcess && suspicions.any(|it| it.cause == Cause::Overloaded && !it.is_faint) {
+        return false;
+    }
+    finding.names_cause() || finding.severity == Severity::Critical
+}
+
 /// How a command observes a cluster.
 #[derive(Clone, Copy)]
 pub struct Observer {
@@ -51,7 +63,59 @@ impl Observer {
     }
 
     pub async fn observe(self, session: &Session, groups: Groups) -> Observation {
-        let mut view = self.view(session).await;
+        let view = self.view(session).await;
+        let view = self.watch_longer(session, view, false, &mut |_| {}).await;
+        self.add_groups(session, view, groups).await
+    }
+
+    /// Like [`Self::observe`], but also follows up faint suspicions, and for longer. `announce` gets
+    /// the first of them.
+    pub async fn investigate(self, session: &Session, groups: Groups, announce: &mut dyn FnMut(&str)) -> Observation {
+        let view = self.view(session).await;
+        let view = self.watch_longer(session, view, true, announce).await;
+        self.add_groups(session, view, groups).await
+    }
+
+    /// Watches until what is suspicious has a cause or is gone, or the time is up.
+    async fn watch_longer(
+        self,
+        session: &Session,
+        mut view: Arc<ClusterView>,
+        is_patient: bool,
+        announce: &mut (impl FnMut(&str) + ?Sized),
+    ) -> Arc<ClusterView> {
+        let limit_us = if is_patient { WHY_WATCH_US } else { CHECK_WATCH_US };
+        let mut has_waited = false;
+        let mut confirmation = Confirmation::default();
+        loop {
+            confirmation.look(view.watched_us());
+            // The longer a command watches, the more likely it catches a member in a passing state.
+            let findings = Observation::of(&view, self.limits).assess().findings;
+            for finding in findings.iter().filter(|finding| is_cause(finding, &view)) {
+                let is_passing = has_waited && finding.kind.may_be_passing();
+                if confirmation.confirms(finding.kind, if is_passing { SECOND_LOOK_US } else { 0 }) {
+                    // What is still in doubt may be the better explanation.
+                    return if has_waited && !view.doubts.is_empty() {
+                        self.complete(session, view).await
+                    } else {
+                        view
+                    };
+                }
+            }
+            let suspicions = view.coverage.iter().flat_map(|coverage| &coverage.suspicions);
+            let suspicion = suspicions.filter(|it| is_patient || !it.is_faint).min_by_key(|it| it.is_faint);
+            let Some(suspicion) = suspicion.filter(|_| view.watched_us() < limit_us && !session.is_closed()) else {
+                return if has_waited { self.complete(session, view).await } else { view };
+            };
+            if !std::mem::replace(&mut has_waited, true) {
+                announce(&suspicion.text);
+            }
+            sleep(VIEW_INTERVAL).await;
+            view = session.latest();
+        }
+    }
+
+    async fn add_groups(self, session: &Session, mut view: Arc<ClusterView>, groups: Groups) -> Observation {
         let Some(mut source) = groups else { return Observation::of(&view, self.limits) };
         let began = Instant::now();
         let list = groups::list(&mut *source, self.limits).await;
@@ -64,6 +128,15 @@ impl Observer {
     /// Watches until the evidence is complete, and what it shows has had its second look.
     async fn view(self, session: &Session) -> Arc<ClusterView> {
         let mut view = session.status(self.timeout).await;
+        let until_us = FIRST_LOOK_US.min(view.watched_us() + FIRST_LOOK_EXTRA_US);
+        while view.coverage.is_some() && view.watched_us() < until_us && !session.is_closed() {
+            sleep(VIEW_INTERVAL / 8).await;
+            view = session.latest();
+        }
+        self.complete(session, view).await
+    }
+
+    async fn complete(self, session: &Session, mut view: Arc<ClusterView>) -> Arc<ClusterView> {
         // The view of an external engine can be incomplete if a load balancer has just switched to
         // another member. Wait for it to settle.
         if view.is_polled() && !is_settled(&view) {

@@ -10,8 +10,9 @@ use crate::cli::Exit;
 use crate::cli::errors::UnreachableError;
 use crate::cli::lines::LineFormat;
 use crate::cli::thresholds::LimitArguments;
+use crate::insight::report::coverage;
 use crate::insight::report::status::StatusDocument;
-use crate::insight::report::table::table_with;
+use crate::insight::report::table::{table_with, wrap};
 use crate::insight::{self, Assessment};
 use crate::model::ClusterView;
 use crate::session::Session;
@@ -61,13 +62,16 @@ pub(crate) fn write_status(view: &ClusterView, output: Output, out: &mut dyn Wri
 }
 
 fn write(view: &ClusterView, assessment: &Assessment, output: Output, out: &mut dyn Write) -> anyhow::Result<()> {
+    let document = || StatusDocument::for_command(view, assessment);
     match output {
         Output::Table => {
             let form = LineFormat::text_for_locale();
-            table_with(view, assessment).iter().try_for_each(|line| writeln!(out, "{}", form.transliterate(line)))?;
+            let mut lines = table_with(view, assessment);
+            lines.extend(coverage::lines(view, &assessment.findings).iter().flat_map(|line| wrap("  ", line)));
+            lines.iter().try_for_each(|line| writeln!(out, "{}", form.transliterate(line)))?;
         }
-        Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&StatusDocument::with(view, assessment))?)?,
-        Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&StatusDocument::with(view, assessment))?)?,
+        Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&document())?)?,
+        Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&document())?)?,
     }
     Ok(())
 }

@@ -14,10 +14,12 @@ use crate::insight;
 use crate::insight::report::why::WhyDocument;
 use crate::model::grammar::{self, GrammarError};
 use crate::model::narrate::safe;
+use crate::model::timing::WHY_WATCH_US;
 use crate::model::{ClusterView, Operation, Topic};
 use crate::raft::format_node_ids;
 use crate::session::Session;
 use crate::session::handle::is_reached;
+use crate::util::units::duration;
 
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
@@ -64,7 +66,14 @@ pub async fn run(
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let observer = Observer::new(arguments.endpoints.timeout_or_default(), arguments.limits.limits());
-    let Observation { view, groups } = observer.observe(&session, groups.filter(|_| arguments.about.is_empty())).await;
+    let Observation { view, groups } = if arguments.about.is_empty() {
+        let mut announce = |reason: &str| {
+            let _ = writeln!(err, "watching for up to {}, because of this: {}", duration(WHY_WATCH_US), safe(reason));
+        };
+        observer.investigate(&session, groups, &mut announce).await
+    } else {
+        observer.observe(&session, None).await
+    };
     let topic = match (arguments.topic(&view), &arguments.about[..]) {
         (Ok(topic), _) => topic,
         (Err(_), [word]) if view.nodes.iter().any(|node| node.label.is_some()) => {

@@ -33,11 +33,15 @@ use crate::engine::{EngineDescriptor, EngineOptions};
 use crate::model::Access;
 use crate::server::control::tokens::{Tokens, is_valid_name};
 use crate::session::member::READ_ONLY;
+use crate::session::past_file::PastFile;
 use crate::transport::address;
 use crate::transport::address::Purpose;
 use crate::transport::tls::Tls;
 use contexts::{AccessArg, ClusterContext, ContextsFile, TargetError};
 use engine_args::EngineArgs;
+
+/// If this variable is set, no readings are kept between runs.
+const NO_PAST_VARIABLE: &str = "RAFT_TUI_NO_PAST";
 
 /// How to connect to a cluster.
 #[derive(Clone, Debug, Default, Args)]
@@ -283,6 +287,20 @@ impl ClusterTarget {
         Ok(Some(options))
     }
 
+    /// Returns the file for this cluster's readings, unless the user has turned it off.
+    pub(super) fn past_file(&self) -> Option<PastFile> {
+        if env::var_os(NO_PAST_VARIABLE).is_some_and(|value| !value.is_empty() && value != "0") {
+            return None;
+        }
+        // Only the first address of a list needs a scheme, so it must not decide their order.
+        let list = self.cluster.endpoints.join(",");
+        let scheme = list.split_once("://").map(|(scheme, _)| scheme);
+        let mut endpoints: Vec<_> = list.split(',').filter_map(|it| it.rsplit("://").next()).collect();
+        endpoints.sort_unstable();
+        let name = format!("{scheme:?} {endpoints:?} {:?} {:?}", route::flags(&self.cluster), self.cluster.group);
+        Some(PastFile::new(&crate::util::settings::state_dir()?, &name))
+    }
+
     /// Like [`Self::spec`], with a time limit for listing pods.
     pub(super) fn spec_within(&self, choice: TokenChoice, timeout: Option<Duration>) -> anyhow::Result<AttachSpec> {
         let mut endpoints = route::endpoints(&self.cluster);
@@ -291,7 +309,8 @@ impl ClusterTarget {
             && let access = self.engine_access(choice)?
             && let Some(options) = self.engine_options(timeout)?
         {
-            return Ok(engine.attach_spec(EngineOptions { access: Some(access), ..options }));
+            let spec = engine.attach_spec(EngineOptions { access: Some(access), ..options });
+            return Ok(AttachSpec { past_file: self.past_file(), ..spec });
         }
         let access_limit = access_limit.map(Access::from);
         let mut spec = AttachSpec::through(route::open(self, &mut endpoints, timeout)?.unwrap_or_default(), endpoints);
@@ -326,6 +345,7 @@ impl ClusterTarget {
         if let Some(name) = name {
             spec.name.clone_from(name);
         }
+        spec.past_file = self.past_file();
         spec.tls = tls_ca.as_deref().map(Tls::load_ca_only).transpose()?.map(Arc::new);
         Ok(spec)
     }

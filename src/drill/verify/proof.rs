@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::drill::spec::fault::StepFault;
+use crate::model::native_report::HALT_DISK_FULL;
 use crate::model::{
     ClockRate, ClusterView, LinkMeasurements, LinkRule, Links, NodeView, Operation, ProbeCounts, RunState, Target,
 };
@@ -18,7 +19,6 @@ use crate::util::units::{counted, duration, size};
 // A node reports its halt reason only as text, so drills search that text for these phrases. Keep
 // the phrases stable, because the node and the drill may run different raft-tui releases.
 const HALT_DISK_FAILED: &str = "injected fault";
-const HALT_DISK_FULL: &str = "the disk is full";
 
 /// A node reports the storage problems that it finds at startup only as text. This word in that
 /// text indicates corruption.

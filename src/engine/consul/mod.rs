@@ -1,11 +1,14 @@
 //! The read-only Consul engine, which shares its implementation with Nomad.
 
+mod signals;
+
 use super::addressing::{Addressing, BYPASS_REVERSE_PROXY};
 use super::nomad::{Product, connect, procedures};
 use super::{ClientVariables, EngineDescriptor};
 
 pub static ENGINE: EngineDescriptor = EngineDescriptor {
     advice: |options| procedures(&CONSUL, options),
+    signals: &signals::TABLE,
     variables: CONSUL.variables,
     addressing: Addressing {
         default_url: "127.0.0.1:8500",
@@ -28,6 +31,8 @@ const CONSUL: Product = Product {
     api_setting: "client_addr",
     recovery_hint: "; the agent recovery token still works",
     remove_peer: "consul operator raft remove-peer -id {id}",
+    transfer: "consul operator raft transfer-leader -id {id}",
+    telemetry: &signals::TELEMETRY,
     peers_file: "raft/peers.json",
     variables: ClientVariables {
         endpoints: "CONSUL_HTTP_ADDR",

@@ -119,6 +119,10 @@ impl NodeHandle for RoutedMember {
         self.inner.refresh();
     }
 
+    fn watch_closely(&self) {
+        self.inner.watch_closely();
+    }
+
     fn capabilities(&self) -> MemberCapabilities {
         self.inner.capabilities()
     }

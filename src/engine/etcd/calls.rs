@@ -2,10 +2,10 @@
 //! password.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use hyper::StatusCode;
+use hyper::{Method, StatusCode};
 use prost::Message as _;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -14,21 +14,24 @@ use super::follower::{Follower, Latest, TimedReading};
 use super::messages::{AuthenticateRequest, AuthenticateResponse};
 use super::peer_port::PeerPort;
 use super::read;
-use super::symptoms::Symptoms;
 use crate::engine::polled::Source;
 use crate::engine::polled::http::{Channel, GrpcCall, GrpcStatus, Protocol, Reply};
 use crate::engine::polled::limits;
+use crate::engine::polled::pulse::{IdleCall, Pulse};
 use crate::engine::polled::reading::{ListedMember, SourceError, SourceReading};
 use crate::engine::polled::track::{SourceRole, SourceSpec, is_older};
 use crate::engine::secret::{self, Secret};
 use crate::engine::{Credentials, EngineOptions};
-use crate::model::{Access, Cause, ConnectFailure, PeerContact};
+use crate::model::{Access, ConnectFailure, PeerContact};
 use crate::transport::address::{self, Purpose};
 use crate::transport::net::BoxFuture;
 
 const POSITION_INTERVAL: Duration = Duration::from_millis(500);
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
+const CLOSE_HEALTH_INTERVAL: Duration = Duration::from_millis(170);
 const MEMBERS_INTERVAL: Duration = Duration::from_secs(5);
+
+const PULSE: IdleCall = IdleCall { method: Method::GET, path: "/version", interval: Duration::from_secs(1) };
 
 /// Metrics are polled rarely, because they cost the server ten times as much as other calls.
 const METRICS_INTERVAL: Duration = Duration::from_secs(5);
@@ -101,7 +104,6 @@ pub(super) struct Member {
     refuses_http: AtomicBool,
     /// Whether several members have responded at this address.
     is_shared: AtomicBool,
-    election_timeout_us: AtomicU64,
     /// When the member's client port last responded.
     responded_at: watch::Sender<Option<Instant>>,
     status: Latest,
@@ -125,7 +127,6 @@ struct Call {
     /// A fallback channel to another port with the same content. It is tried if `channel` cannot
     /// connect.
     alternative: Option<Channel>,
-    symptoms: Symptoms,
     follower: Follower,
     is_first: bool,
     /// Whether the previous call could not connect.
@@ -222,7 +223,6 @@ pub(super) fn sources(cluster: &Arc<Cluster>, address: &str) -> Vec<Box<dyn Sour
             separate: Arc::clone(&separate),
             channel,
             alternative,
-            symptoms: Symptoms::default(),
             follower: Follower::default(),
             is_first: true,
             was_unreachable: false,
@@ -231,6 +231,10 @@ pub(super) fn sources(cluster: &Arc<Cluster>, address: &str) -> Vec<Box<dyn Sour
         }) as Box<dyn Source>
     };
     let mut sources = Vec::from([Kind::Vars, Kind::Status, Kind::MemberList, Kind::Metrics, Kind::Health].map(source));
+    // Sessions that inject faults measure the cluster with clients of their own.
+    if options.access != Some(Access::Chaos) {
+        sources.push(Box::new(Pulse::new(options, &at(options.http_port), PULSE)));
+    }
     if !options.no_discover && options.launched_members.is_empty() {
         sources.push(Box::new(PeerPort::new(member)));
     }
@@ -247,7 +251,6 @@ impl Member {
             has_probe: AtomicBool::new(true),
             refuses_http: AtomicBool::new(false),
             is_shared: AtomicBool::new(false),
-            election_timeout_us: AtomicU64::new(super::ELECTION_TIMEOUT_US),
             responded_at: watch::Sender::new(None),
             status: Latest::default(),
         })
@@ -494,22 +497,9 @@ impl Call {
     async fn metrics(&mut self) -> Result<SourceReading, SourceError> {
         let reply = self.channel.get_within("/metrics", limits::DATA, METRICS_TIMEOUT).await?;
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
-        let mut reading = read::metrics(reply.content()?, now_ms)?;
-        if reply.is_new_connection {
-            self.symptoms = Symptoms::default();
-        }
-        let Member { cluster, election_timeout_us, .. } = &*self.member;
-        let reported = Duration::from_micros(election_timeout_us.load(Ordering::Relaxed));
-        reading.problems = self
-            .symptoms
-            .add(&String::from_utf8_lossy(&reply.body), cluster.options.election_timeout.unwrap_or(reported));
-        reading.timeout_cause = reading
-            .problems
-            .iter()
-            .find(|(cause, _)| matches!(cause, Cause::Defragmenting | Cause::FileDescriptors))
-            .cloned();
+        let mut reading = read::metrics(reply.content()?, reply.server_time_ms().unwrap_or(now_ms))?;
         // The metrics omit peers that have never connected, so treat any missing peer as lost.
-        for peer in cluster.members.borrow().iter() {
+        for peer in self.member.cluster.members.borrow().iter() {
             reading.peers.entry(peer.id.clone()).or_insert(PeerContact::Lost);
         }
         Ok(reply.annotate(reading))
@@ -626,9 +616,6 @@ impl Call {
         if let Some(members) = &reading.members {
             member.cluster.members.send_replace(members.clone());
         }
-        if let Some(us) = reading.election_timeout_us {
-            member.election_timeout_us.store(us, Ordering::Relaxed);
-        }
         if reading.member.is_some() && !self.is_other_port() {
             member.id.send_replace(reading.member.clone());
             member.responded_at.send_replace(Some(Instant::now()));
@@ -675,6 +662,10 @@ impl Source for Call {
             Kind::Metrics => METRICS_WITHOUT_PROBE_INTERVAL,
             Kind::Health => HEALTH_INTERVAL,
         }
+    }
+
+    fn close_interval(&self) -> Option<Duration> {
+        (self.kind == Kind::Health).then_some(CLOSE_HEALTH_INTERVAL)
     }
 
     fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>> {

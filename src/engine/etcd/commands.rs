@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::VARIABLES;
+use super::signals::{DEFRAGMENTING, FILE_DESCRIPTORS};
 use crate::engine::polled::tls::ClientTls;
 use crate::engine::secret::Secret;
 use crate::engine::{Credentials, EngineOptions};
@@ -14,7 +15,7 @@ pub(super) const LONG_TIMEOUT: &str = "--command-timeout 15m";
 
 const RENEW: &str = "renew the certificate of {node}, and check both its server and its peer certificate; etcd reads new files without a restart, except those of a CA";
 
-const FIXES: [(Cause, &str); 10] = [
+const FIXES: [(Cause, &str); 6] = [
     (
         Cause::Disconnected,
         "read the log of {node}. After a cluster ID mismatch, stop it, move its data directory aside, and start it with --initial-cluster-state existing",
@@ -28,27 +29,11 @@ const FIXES: [(Cause, &str); 10] = [
         "read the log of {node} for the reason that it cannot reach its peers, such as a firewall, a rejected certificate or a cluster ID mismatch",
     ),
     (
-        Cause::Defragmenting,
-        "wait for the defragmentation of {node} to end, and send clients to the other members meanwhile",
-    ),
-    (
         Cause::HandshakeError,
         "read the log of {node}. etcd opens its certificate and key for each connection, so check its limit of open files, and that both files are readable and match",
     ),
-    (Cause::FileDescriptors, "raise the limit of open files of {node}, and look for a client that leaks connections"),
-    (Cause::SlowCommits, "find out why the disk of {node} is slow, or use a faster disk"),
-    (
-        Cause::SlowRequests,
-        "search the log of {node} for \"took too long\", and limit the clients that read large ranges. If small requests are slow too, check its CPU and disk",
-    ),
-    (
-        Cause::SlowNetwork,
-        "check the network of {node}. If that latency is normal, raise --heartbeat-interval and --election-timeout on all members",
-    ),
-    (
-        Cause::FailedProposals,
-        "the cause is unknown: read the log of {node}, and look for clients with very short timeouts",
-    ),
+    (DEFRAGMENTING.cause, DEFRAGMENTING.step),
+    (FILE_DESCRIPTORS.cause, FILE_DESCRIPTORS.step),
 ];
 
 /// Whether `etcdctl` finds both the user and the password in its variable for the user.
@@ -159,6 +144,5 @@ pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {
         Procedure::new(Repair::Fix(Cause::PeerAddress), "correct the peer URL of {node} with `etcdctl member update {id} --peer-urls URL`, before any member restarts. This shows the present URLs", Some(&on_member("member list"))),
         Procedure::new(Repair::Promote, "make {node} a voter", Some(&on_leader("member promote {id}"))),
         Procedure::new(Repair::Renew, RENEW, None),
-        Procedure::new(Repair::Fix(Cause::SendFailures), "check that every member listens at its peer URL in this list, and correct a wrong one with `etcdctl member update`. Otherwise look for packet loss", Some(&on_member("member list"))),
     ].into_iter().chain(FIXES.map(|(cause, steps)| Procedure::fix(cause, steps))).collect()
 }

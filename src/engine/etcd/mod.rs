@@ -5,7 +5,6 @@ pub mod bolt;
 mod calls;
 mod clients;
 mod commands;
-mod figures;
 mod follower;
 pub mod local;
 mod messages;
@@ -14,7 +13,7 @@ mod peer_port;
 mod planner;
 mod presets;
 pub mod read;
-mod symptoms;
+mod signals;
 mod usage;
 
 use std::sync::Arc;
@@ -30,6 +29,7 @@ use api::Api;
 
 pub static ENGINE: EngineDescriptor = EngineDescriptor {
     advice: commands::procedures,
+    signals: &signals::TABLE,
     variables: VARIABLES,
     flags: &["--user", "--password-file", "--metrics-port", "--http-port", "--key-prefix"],
     presets: &[presets::KUBEADM, presets::K3S, presets::RKE2],

@@ -8,15 +8,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost::Message as _;
 use serde::Deserialize;
 
-use super::figures::Totals;
 use super::messages::{MemberListResponse, ResponseHeader, StatusResponse};
+use super::signals;
 use crate::check::revisions::RevisionSample;
 use crate::engine::polled::limits::{self, check_count, check_member_count};
-use crate::engine::polled::prometheus;
+use crate::engine::polled::page::Page as _;
+use crate::engine::polled::prometheus::{self, Metrics};
 use crate::engine::polled::reading::{
     ClusterAlarm, CounterSample, ListedFollower, ListedMember, RaftPosition, SourceError, SourceReading, SyncHistogram,
 };
 use crate::model::cluster_view::MEMBERS_MAX;
+use crate::model::signal::{Reading, Value};
 use crate::model::{AlarmKind, Cause, Figure, PeerContact};
 use crate::raft::Role;
 use crate::raft::event::ProgressMode;
@@ -25,7 +27,7 @@ use crate::raft::event::ProgressMode;
 const ELECTION_TIMEOUT_MS: std::ops::RangeInclusive<u64> = 5..=50_000;
 
 /// The maximum number of peers in a metrics page, including removed peers.
-pub(super) const PEERS_MAX: usize = 4_096;
+const PEERS_MAX: usize = 4_096;
 
 /// A member has at most one alarm of each kind.
 pub(super) const ALARMS_MAX: usize = 2 * MEMBERS_MAX;
@@ -241,7 +243,7 @@ pub fn member_list(
     Ok(SourceReading { members: Some(members.collect()), ..reading_from_header(list.header)? })
 }
 
-/// Parses a reply to `GET /metrics` that was received at `now_unix_ms`.
+/// Parses a reply to `GET /metrics` that was sent at `now_unix_ms`, by the server's clock.
 pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceError> {
     let page = str::from_utf8(body).map_err(|_| SourceError::malformed("it is not text"))?;
     let mut reading = SourceReading::default();
@@ -251,7 +253,6 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
     let mut size = None;
     let mut in_use = None;
     let mut has_leader = None;
-    let mut totals = Totals::default();
     for sample in prometheus::samples(page) {
         // etcd counts keepalives under member ID 0. `hex_id` rejects that ID, so they are skipped.
         let peer = |label| hex_id(sample.label(label)?).zip(sample.as_u64());
@@ -281,10 +282,15 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
             "etcd_mvcc_db_total_size_in_bytes" => size = sample.as_u64(),
             "etcd_mvcc_db_total_size_in_use_in_bytes" => in_use = sample.as_u64(),
             "process_start_time_seconds" => counters.started_unix_ms = Some((sample.value * 1e3) as u64),
-            _ => totals.add(&sample),
+            _ => {}
         }
     }
-    reading.measurements = totals.into_measurements();
+    let uptime_ms = counters.started_unix_ms.map(|ms| now_unix_ms.saturating_sub(ms));
+    let started = counters.started_unix_ms.zip(uptime_ms);
+    reading.signals.extend(started.map(|(at_ms, uptime_ms)| Reading::Started { at_ms, uptime_ms }));
+    let metrics = Metrics::new(page, &signals::TABLE);
+    reading.add_page(&signals::TABLE, signals::CALL, &metrics);
+    reading.timeout_cause = present_state(&metrics);
     // etcd keeps reporting its last round trip after it has lost all of its peers.
     if reading.peers.values().all(|contact| *contact == PeerContact::Lost) {
         reading.measurements.retain(|(figure, _)| *figure != Figure::PeerRoundTrip);
@@ -295,7 +301,7 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
         return Err(SourceError::malformed("it is truncated, or has none of etcd's metrics"));
     }
     check_count(traffic.len().max(reading.peers.len()), PEERS_MAX, "peers")?;
-    counters.uptime_us = counters.started_unix_ms.and_then(|ms| now_unix_ms.checked_sub(ms)?.checked_mul(1_000));
+    counters.uptime_us = uptime_ms.and_then(|ms| ms.checked_mul(1_000));
     counters.syncs = Some(syncs).filter(|syncs| syncs.buckets.last().is_some_and(|(bound, _)| bound.is_infinite()));
     counters.traffic = Some(traffic);
     // A restarted member that is waiting for a majority serves only its metrics, so derive its role
@@ -303,6 +309,18 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
     reading.position = (has_leader == Some(0))
         .then(|| RaftPosition { reports_leader: true, ..RaftPosition::with_role(Role::Follower) });
     Ok(SourceReading { counters: Some(counters), database: size.map(|bytes| (bytes, in_use)), ..reading })
+}
+
+/// Returns a state that would explain why the member's other calls time out.
+fn present_state(metrics: &Metrics<'_>) -> Option<(Cause, String)> {
+    signals::STATES.iter().find_map(|signal| {
+        let level = match metrics.values(&signal.source).first()?.1 {
+            Value::Gauge(value) => value,
+            Value::Limited { value, limit } if limit > 0.0 => value / limit,
+            _ => return None,
+        };
+        (level >= signal.floor).then(|| (signal.fault.cause, signal.describe(level)))
+    })
 }
 
 /// Parses the reply to `GET /health`, regardless of its status code.

@@ -119,6 +119,8 @@ pub(super) fn hub_config(spec: &Spec, session: u128, commands: &'static dyn Comm
         reads_journals: spec.follow_events,
         mask_values: Some(false),
         limits: crate::model::Limits::default(),
+        signals: &crate::model::signal::SignalTable::EMPTY,
+        past_file: None,
         engine: Arc::new(EngineInfo::native()),
         commands: Some(commands),
         outlives_session: false,

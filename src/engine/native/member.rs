@@ -23,6 +23,9 @@ use crate::util::sync::lock;
 /// The maximum number of events that are read from a connection at a time.
 const EVENT_BATCH_SIZE: usize = 1_024;
 
+/// The interval at which the table of signals gets the values of a node.
+const READING_INTERVAL_US: u64 = 200_000;
+
 impl ReplyFuture for PendingReply {
     fn give_up(&mut self) -> Option<ReplyResult> {
         Some(Self::give_up(self))
@@ -75,11 +78,18 @@ struct Native {
     port: Box<dyn ControlPort>,
     identity: Converted<Welcome, MemberIdentity>,
     state: Converted<NodeState, MemberState>,
+    /// The node's uptime in the last state from which readings were taken.
+    read_up_us: Mutex<Option<u64>>,
 }
 
 /// Wraps a control port in a node handle.
 pub(crate) fn handle(port: impl ControlPort) -> Arc<dyn NodeHandle> {
-    Arc::new(Native { port: Box::new(port), identity: Mutex::default(), state: Mutex::default() })
+    Arc::new(Native {
+        port: Box::new(port),
+        identity: Mutex::default(),
+        state: Mutex::default(),
+        read_up_us: Mutex::default(),
+    })
 }
 
 fn identity(welcome: &Welcome) -> MemberIdentity {
@@ -152,7 +162,16 @@ impl NodeHandle for Native {
     }
 
     fn take_events(&self) -> Vec<NodeEvent> {
-        self.port.take_events()
+        let mut events = self.port.take_events();
+        let NodeSnapshot { node_state, is_remote, .. } = self.port.snapshot();
+        let mut read_up_us = lock(&self.read_up_us);
+        if let Some(state) = node_state.filter(|state| is_remote && state.own.is_some())
+            && read_up_us.is_none_or(|us| us.abs_diff(state.up_us) >= READING_INTERVAL_US)
+        {
+            *read_up_us = Some(state.up_us);
+            events.push(NodeEvent::Readings(super::signals::readings(&state)));
+        }
+        events
     }
 
     fn follow(&self, detail: SubscriptionLevel) {

@@ -9,6 +9,7 @@ pub mod in_process;
 pub mod member;
 mod ports;
 pub mod processes;
+pub mod signals;
 #[cfg(feature = "console")]
 pub mod simulated;
 mod spec;

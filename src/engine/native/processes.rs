@@ -134,7 +134,7 @@ pub(crate) async fn start(spec: ProcessSpec) -> Result<(Session, Guard, AttachHi
         ..AttachSpec::new(Arc::new(Tcp), Vec::new())
     };
     let (dial, hub) = attach_spec.dialer_and_config();
-    let hub = HubConfig { outlives_session: spec.keep, ..hub };
+    let hub = HubConfig { outlives_session: spec.keep, signals: &crate::model::signal::SignalTable::EMPTY, ..hub };
     let mut cluster = ProcessCluster::new(spec, data_dir, token_file.clone(), dial);
     cluster.start_all().await?;
     let attach = AttachHint { addresses: cluster.control_addresses(), token_file };

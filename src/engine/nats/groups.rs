@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 
-use super::monitor::{Group, Monitor};
+use super::counts::{Counts, Suspects};
+use super::monitor::Monitor;
 use super::read::{RaftzGroup, Routes, peer_id};
 use super::{META, NO_JETSTREAM};
 use crate::engine::EngineOptions;
@@ -17,6 +18,9 @@ use crate::model::{Cause, ClusterView, EngineInfo};
 use crate::session::groups::{SurveyGroups, Unreplicated};
 use crate::transport::net::BoxFuture;
 use crate::util::text::safe;
+
+/// Counting the messages costs as much as the rest of a survey, so only one in this many does it.
+const COUNT_EVERY: u64 = 12;
 
 struct Server {
     address: String,
@@ -33,6 +37,8 @@ struct Report {
     routes: Routes,
     groups: BTreeMap<String, RaftzGroup>,
     problems: Vec<(Cause, String)>,
+    /// The messages of each stream, by its internal name, if this survey has counted them.
+    counts: BTreeMap<String, Counts>,
 }
 
 impl Report {
@@ -56,7 +62,7 @@ fn of_largest_cluster(mut reports: Vec<&Report>) -> Vec<&Report> {
 }
 
 impl Server {
-    async fn read(&mut self) -> Result<Report, SourceError> {
+    async fn read(&mut self, counts_messages: bool) -> Result<Report, SourceError> {
         let (routez, _) = self.monitor.routes().await?;
         self.id = Some(peer_id(&routez.server_name));
         let settings = self.monitor.settings().await?;
@@ -68,11 +74,15 @@ impl Server {
         if groups.is_empty() {
             return Err(SourceError::reported(Cause::NoRaft, NO_JETSTREAM));
         }
-        if groups.keys().any(|group| group != META && !self.names.contains_key(group)) {
-            let named = |group: Group| (group.raft_name.clone(), group.name());
-            self.names = self.monitor.groups().await?.into_iter().map(named).collect();
+        let mut counts = BTreeMap::new();
+        if groups.keys().any(|group| group != META && (counts_messages || !self.names.contains_key(group))) {
+            self.names.clear();
+            for (group, state) in self.monitor.groups_with_counts().await? {
+                counts.extend(state.map(|state| (group.raft_name.clone(), state)));
+                self.names.insert(group.raft_name.clone(), group.name());
+            }
         }
-        Ok(Report { name: routez.server_name, routes, groups, problems: settings.problems })
+        Ok(Report { name: routez.server_name, routes, groups, problems: settings.problems, counts })
     }
 }
 
@@ -81,6 +91,8 @@ pub(super) struct Survey {
     directory: Directory,
     servers: Vec<Server>,
     engine: Arc<EngineInfo>,
+    suspects: Suspects,
+    surveys: u64,
 }
 
 impl Survey {
@@ -96,6 +108,8 @@ impl Survey {
             directory: Directory::default(),
             servers: options.addresses.iter().map(server).collect(),
             engine: Arc::new(super::ENGINE.info(options)),
+            suspects: Suspects::default(),
+            surveys: 0,
         }
     }
 }
@@ -115,7 +129,10 @@ fn reading(report: &Report, group: &str, leader_commit: Option<u64>) -> Option<S
 impl SurveyGroups for Survey {
     fn survey<'a>(&'a mut self, each: &'a mut (dyn FnMut(ClusterView) + Send)) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async move {
-            let results = join_all(self.servers.iter_mut().map(Server::read)).await;
+            let counts_messages = self.surveys.is_multiple_of(COUNT_EVERY) || !self.suspects.is_empty();
+            self.surveys += 1;
+            self.suspects.look_again();
+            let results = join_all(self.servers.iter_mut().map(|server| server.read(counts_messages))).await;
             let servers = || self.servers.iter().zip(&results);
             // Deduplicate the reports by server name, because two addresses may lead to the same
             // server.
@@ -152,7 +169,20 @@ impl SurveyGroups for Survey {
                 let replicas = reports.values().filter_map(|report| report.groups.get(group));
                 let leader = replicas.filter(|it| it.leader.as_ref() == Some(&it.id)).max_by_key(|it| it.term);
                 let leader_commit = leader.map(|leader| leader.committed);
-                let readings = reports.values().filter_map(|report| reading(report, group, leader_commit)).collect();
+                let mut readings = Vec::new();
+                for report in reports.values() {
+                    let Some(mut reading) = reading(report, group, leader_commit) else { continue };
+                    let others = reports.values().filter(|other| other.name != report.name);
+                    let others: Vec<_> = others.filter_map(|other| other.counts.get(group).copied()).collect();
+                    // A replica that is copying the stream has not got all messages yet.
+                    let is_copying = reading.problems.iter().any(|(cause, _)| *cause == Cause::CatchingUp);
+                    if let Some(own) = report.counts.get(group).filter(|_| !is_copying)
+                        && let Some(evidence) = self.suspects.check(group, &report.name, *own, &others)
+                    {
+                        reading.problems.push((Cause::MissingData, evidence));
+                    }
+                    readings.push(reading);
+                }
                 let view = snapshot::view(&self.spec, &mut self.directory, readings, absence);
                 let name = self.servers.iter().find_map(|server| server.names.get(group)).unwrap_or(group);
                 each(ClusterView { name: name.clone(), engine: Arc::clone(&self.engine), ..view });

@@ -14,6 +14,8 @@ use crate::transport::net::BoxFuture;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 
+const CLOSE_INTERVAL: Duration = Duration::from_millis(1_200);
+
 /// The interval between health checks that pass. It is long because the server inspects every
 /// stream and consumer for each check.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
@@ -47,12 +49,7 @@ impl Health {
             problems.extend(self.failure().await?.map(|error| (Cause::Unhealthy, format!("/healthz: {error}"))));
         }
         self.passed_at = problems.is_empty().then(|| passed_at.unwrap_or_else(Instant::now));
-        Ok(SourceReading {
-            problems,
-            measurements: settings.measurements,
-            only_for: Some(super::read::peer_id(&settings.name)),
-            ..SourceReading::default()
-        })
+        Ok(SourceReading { problems, only_for: Some(super::read::peer_id(&settings.name)), ..settings.measured })
     }
 }
 
@@ -63,6 +60,11 @@ impl Source for Health {
 
     fn interval(&self) -> Duration {
         INTERVAL
+    }
+
+    fn close_interval(&self) -> Option<Duration> {
+        // A health check that has not passed is repeated with each call, and is expensive.
+        self.passed_at.map(|_| CLOSE_INTERVAL)
     }
 
     fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>> {

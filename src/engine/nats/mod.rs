@@ -6,13 +6,16 @@
 
 mod api;
 mod client;
+mod counts;
 pub mod groups;
 mod health;
 pub mod local;
 mod login;
 mod monitor;
 pub mod read;
+mod signals;
 mod source;
+mod store;
 
 use std::sync::Arc;
 
@@ -20,6 +23,7 @@ use super::addressing::Addressing;
 use super::dial::ClientProxy;
 use super::polled::directory::Directory;
 use super::polled::operable::operable;
+use super::polled::pulse::Pulse;
 use super::polled::track::TrackerConfig;
 use super::{ClientVariables, EngineDescriptor, EngineOptions, LocalLauncher, polled};
 use crate::model::{Cause, Procedure, Repair};
@@ -27,6 +31,7 @@ use crate::session::member::Dial;
 
 pub static ENGINE: EngineDescriptor = EngineDescriptor {
     advice: procedures,
+    signals: &signals::TABLE,
     variables: VARIABLES,
     flags: &["--user", "--password-file", "--creds", "--group"],
     login_files: Some(login::FILES),
@@ -95,6 +100,10 @@ fn procedures(options: &EngineOptions) -> Vec<Procedure> {
             Cause::ReplicaStopped,
             "read the log of {node}. NATS stops a replica that it cannot write or recover, as on a full disk: fix that, then restart {node}",
         ),
+        Procedure::fix(
+            Cause::MissingData,
+            "do not let {node} lead that stream, and move the leadership away if it does. Then stop {node}, move its directory of that stream aside, and start it: it copies the stream again. A restart alone does not repair it",
+        ),
         Procedure::fix(Cause::LogError, "free space on the disk of {node} or repair it, then restart {node}"),
         Procedure::fix(
             Cause::StorageLimit,
@@ -123,6 +132,8 @@ fn connect(options: &EngineOptions) -> Dial {
         vec![
             Box::new(source::Server::new(&polled_cluster, address)),
             Box::new(health::Health::new(&polled_cluster.options, address)),
+            Box::new(Pulse::new(&polled_cluster.options, address, signals::PULSE)),
+            Box::new(store::Store::new(&polled_cluster.options, address)),
         ]
     });
     operable(dial, options.access, move |address| api::Api::new(&cluster, address))

@@ -10,13 +10,15 @@ use serde_json::Value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use super::META;
+use super::counts::Counts;
 use super::read::{Raftz, RaftzGroup, Routez};
+use super::{META, signals};
 use crate::engine::EngineOptions;
 use crate::engine::polled::http::{Channel, Reply};
 use crate::engine::polled::json::{self, TIMEOUT};
 use crate::engine::polled::limits::{self, ReplyLimit, check_count, check_member_count};
-use crate::engine::polled::reading::{Measurement, SourceError, gauges};
+use crate::engine::polled::reading::{Measurement, SourceError, SourceReading};
+use crate::model::signal::Reading;
 use crate::model::{Cause, ConnectFailure, Figure};
 use crate::util::units::{exact_duration, percent, size};
 
@@ -46,28 +48,24 @@ pub(super) struct Settings {
     pub(super) version: String,
     pub(super) system_account: String,
     pub(super) client_port: u16,
+    /// The number of Raft groups on the server.
+    pub(super) groups: u64,
     /// Whether the server reaches all peers through routes, without gateways or leaf nodes.
     pub(super) has_only_routes: bool,
     pub(super) started_unix_ms: Option<u64>,
     pub(super) uptime: Option<Duration>,
     pub(super) sync_warning: Option<String>,
-    pub(super) measurements: Vec<(Figure, Measurement)>,
+    /// The signals and figures.
+    pub(super) measured: SourceReading,
 }
 
-fn measurements(varz: &Value) -> Vec<(Figure, Measurement)> {
-    let mut all = gauges([
-        (Figure::Connections, varz["connections"].as_u64()),
-        (Figure::Subscriptions, varz["subscriptions"].as_u64()),
-        (Figure::Memory, varz["mem"].as_u64()),
-        (Figure::Storage, varz["jetstream"]["stats"]["storage"].as_u64()),
-        (Figure::StorageLimit, varz["jetstream"]["config"]["max_storage"].as_u64().filter(|limit| *limit > 0)),
-    ]);
-    for (figure, field) in
-        [(Figure::MessagesIn, "in_msgs"), (Figure::MessagesOut, "out_msgs"), (Figure::SlowConsumers, "slow_consumers")]
-    {
-        all.extend(varz[field].as_f64().map(|count| (figure, Measurement::Counter(count))));
-    }
-    all
+/// Returns the signals and figures in the reply of `/varz`.
+fn measure(varz: &Value, started: Option<Reading>) -> SourceReading {
+    let mut reading = SourceReading { signals: Vec::from_iter(started), ..SourceReading::default() };
+    reading.add_page(&signals::TABLE, signals::CALL, varz);
+    // Zero stands for no limit.
+    reading.measurements.retain(|figure| *figure != (Figure::StorageLimit, Measurement::Gauge(0.0)));
+    reading
 }
 
 /// A Raft group, and what it replicates.
@@ -127,6 +125,7 @@ struct Detail {
     raft_group: String,
     #[serde(alias = "account_details", alias = "stream_detail", alias = "consumer_raft_groups")]
     parts: Vec<Detail>,
+    state: Option<Counts>,
 }
 
 fn escaped(text: &str) -> String {
@@ -198,18 +197,22 @@ impl Monitor {
             (percent(used, limit) >= FULL_PERCENT && !is_reserved)
                 .then(|| (Cause::StorageLimit, format!("it uses {} of its {setting} of {}", size(used), size(limit))))
         };
+        let started_unix_ms = start.and_then(|start| (start.unix_timestamp_nanos() / 1_000_000).try_into().ok());
+        let uptime: Option<Duration> = start.zip(now).and_then(|(start, now)| (now - start).try_into().ok());
+        let started = started_unix_ms.zip(uptime);
         Ok(Settings {
-            measurements: measurements(&varz),
+            measured: measure(&varz, started.map(|(at_ms, uptime)| Reading::Started { at_ms, uptime_ms: uptime.as_millis() as u64 })),
             id: text(&varz["server_id"]),
             name: text(&varz["server_name"]),
             problems: [("storage", "max_file_store"), ("memory", "max_memory_store")].into_iter().filter_map(nearly_full).collect(),
             cluster: text(&varz["cluster"]["name"]),
             version: text(&varz["version"]),
             system_account: text(&varz["system_account"]),
+            groups: varz["jetstream"]["stats"]["ha_assets"].as_u64().unwrap_or(0),
             client_port: varz["port"].as_u64().unwrap_or_default() as u16,
             has_only_routes: [&varz["gateway"]["name"], &varz["leaf"]["port"], &varz["leaf"]["remotes"]].iter().all(|it| it.is_null()),
-            started_unix_ms: start.and_then(|start| (start.unix_timestamp_nanos() / 1_000_000).try_into().ok()),
-            uptime: start.zip(now).and_then(|(start, now)| (now - start).try_into().ok()),
+            started_unix_ms,
+            uptime,
             sync_warning: interval_ns.map(|ns| {
                 let every = exact_duration(ns / 1_000);
                 format!("acknowledged messages are synced to disk only every {every}, so a power failure can lose them (`sync_interval: always` prevents that)")
@@ -232,7 +235,7 @@ impl Monitor {
         }
     }
 
-    async fn accounts(&mut self) -> Result<Vec<String>, SourceError> {
+    pub(super) async fn accounts(&mut self) -> Result<Vec<String>, SourceError> {
         #[derive(Deserialize)]
         struct Accountz {
             accounts: Vec<String>,
@@ -249,6 +252,16 @@ impl Monitor {
         Ok(parse_raftz(&reply, limits::STATE)?.remove(group))
     }
 
+    /// Reads the Raft state of one group of an account, or of all if `group` is empty.
+    pub(super) async fn raft_groups_of(
+        &mut self,
+        account: &str,
+        group: &str,
+    ) -> Result<(BTreeMap<String, RaftzGroup>, Reply), SourceError> {
+        let reply = self.channel.get_within(&raftz_path(account, group), limits::GROUPS, LIST_TIMEOUT).await?;
+        Ok((parse_raftz(&reply, limits::GROUPS)?, reply))
+    }
+
     /// Reads the Raft state of all groups, by their internal names. The limits apply to all
     /// accounts together.
     pub(super) async fn raft_groups(&mut self) -> Result<BTreeMap<String, RaftzGroup>, SourceError> {
@@ -256,10 +269,9 @@ impl Monitor {
         let mut bytes = 0;
         let mut replicas = 0;
         for account in self.accounts().await? {
-            let reply = self.channel.get_within(&raftz_path(&account, ""), limits::GROUPS, LIST_TIMEOUT).await?;
+            let (found, reply) = self.raft_groups_of(&account, "").await?;
             bytes += reply.body.len();
             limits::GROUPS.check_size(bytes)?;
-            let found = parse_raftz(&reply, limits::GROUPS)?;
             replicas += found.values().map(|group| group.peer_ids().count()).sum::<usize>();
             groups.extend(found);
             check_count(groups.len(), GROUPS_MAX, "groups")?;
@@ -270,6 +282,11 @@ impl Monitor {
 
     /// The replicated streams and consumers on this server.
     pub(super) async fn groups(&mut self) -> Result<Vec<Group>, SourceError> {
+        Ok(self.groups_with_counts().await?.into_iter().map(|(group, _)| group).collect())
+    }
+
+    /// The same, with the messages that this server holds of each stream.
+    pub(super) async fn groups_with_counts(&mut self) -> Result<Vec<(Group, Option<Counts>)>, SourceError> {
         let path = "/jsz?accounts=1&streams=1&consumers=1&raft=1&limit=1000000";
         let jsz: Detail =
             self.channel.get_within(path, limits::GROUPS, LIST_TIMEOUT).await?.json_within(limits::GROUPS)?;
@@ -286,13 +303,16 @@ impl Monitor {
                 check_count(longest, NAME_BYTES_MAX, "bytes in a name")?;
                 let consumers = stream.parts.iter().map(|consumer| (consumer, Some(consumer.name.clone())));
                 for (detail, consumer) in [(stream, None)].into_iter().chain(consumers) {
-                    groups.push(Group {
-                        account: account.id.clone(),
-                        account_name: if has_own_name { &account.name } else { &account.id }.clone(),
-                        stream: stream.name.clone(),
-                        consumer,
-                        raft_name: detail.raft_group.clone(),
-                    });
+                    groups.push((
+                        Group {
+                            account: account.id.clone(),
+                            account_name: if has_own_name { &account.name } else { &account.id }.clone(),
+                            stream: stream.name.clone(),
+                            consumer,
+                            raft_name: detail.raft_group.clone(),
+                        },
+                        detail.state,
+                    ));
                     check_count(groups.len(), 2 * GROUPS_MAX, "streams and consumers")?;
                 }
             }

@@ -25,6 +25,7 @@ pub(crate) struct RaftzGroup {
     pub(super) committed: u64,
     applied: u64,
     pub(super) leader: Option<String>,
+    pub(super) leader_since: Option<String>,
     pub(super) term: u64,
     voted_for: Option<String>,
     pterm: u64,
@@ -34,9 +35,15 @@ pub(crate) struct RaftzGroup {
     /// Whether the replica has paused applying entries to copy messages from the leader.
     #[serde(default)]
     paused: bool,
+    wal: Option<Wal>,
     wal_error: Option<Box<RawValue>>,
     #[serde(default)]
     peers: BTreeMap<String, Peer>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct Wal {
+    last_ts: Option<String>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -96,6 +103,11 @@ pub(crate) fn peer_id(name: &str) -> String {
 }
 
 impl RaftzGroup {
+    /// Returns when the last entry was stored, in RFC 3339.
+    pub(super) fn written_at(&self) -> Option<&str> {
+        self.wal.as_ref()?.last_ts.as_deref()
+    }
+
     pub(super) fn peer_ids(&self) -> impl Iterator<Item = &String> {
         self.peers.keys()
     }

@@ -9,12 +9,15 @@ use tokio::time::Instant;
 
 use super::monitor::{Group, Monitor, Settings};
 use super::read::{RaftzGroup, Routes, Routez, peer_id};
+use super::signals::{ROUND_TRIP, SLOW_ROUND_TRIPS};
 use super::{META, NO_JETSTREAM};
 use crate::engine::EngineOptions;
 use crate::engine::polled::Source;
 use crate::engine::polled::json::go_duration;
 use crate::engine::polled::reading::{CounterSample, SourceError, SourceReading, gauges};
 use crate::engine::polled::track::{SourceRole, SourceSpec};
+use crate::engine::signals::SLOW_LINK;
+use crate::model::signal::{Reading, Value};
 use crate::model::{Cause, ConnectFailure, Figure};
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
@@ -125,6 +128,25 @@ impl Traffic {
     }
 }
 
+/// Returns the readings of the last round trips to each peer, of which each route has one.
+fn round_trips(routez: &Routez) -> Vec<Reading> {
+    let mut by_peer = BTreeMap::<_, Vec<f64>>::new();
+    for route in &routez.routes {
+        if let Some(us) = go_duration(&route.rtt) {
+            by_peer.entry(peer_id(&route.remote_name)).or_default().push(us as f64);
+        }
+    }
+    let mut readings = Vec::new();
+    for (peer, times) in by_peer {
+        let least = times.iter().copied().fold(f64::MAX, f64::min);
+        let slow = times.iter().filter(|us| **us >= SLOW_LINK).count() as f64 / times.len() as f64;
+        for (source, value) in [(ROUND_TRIP, least), (SLOW_ROUND_TRIPS, slow)] {
+            readings.push(Reading::Value { source, peer: Some(peer.clone()), value: Value::Gauge(value) });
+        }
+    }
+    readings
+}
+
 pub(super) struct Server {
     cluster: Arc<Cluster>,
     monitor: Monitor,
@@ -193,6 +215,9 @@ impl Server {
         reading.group = Some(group);
         let round_trip_us = routez.routes.iter().filter_map(|route| go_duration(&route.rtt)).max();
         reading.measurements = gauges([(Figure::PeerRoundTrip, round_trip_us)]);
+        reading.signals = round_trips(&routez);
+        let led_ms = state.leader_since.as_ref().and_then(|time| reply.age_ms(time));
+        reading.signals.extend(led_ms.map(|ms| Reading::LeaderAge { ms }));
         // Ignore an incomplete member list. A server lists only the peers that it has contacted.
         reading.members.take_if(|members| members.len() < state.quorum_needed);
         reading.counters = Some(CounterSample {

@@ -19,11 +19,13 @@ use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, So
 use crate::engine::polled::token::BearerToken;
 use crate::engine::polled::track::{SourceRole, SourceSpec};
 use crate::engine::secret;
+use crate::model::signal::Reading;
 use crate::model::{Cause, ConnectFailure, PeerContact};
 use crate::raft::Role;
 use crate::transport::address;
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
+use crate::util::text::list_with_and;
 
 /// The timeout for reading autopilot's report. Followers forward this call to the leader, so it
 /// hangs on an isolated follower. The timeout is short for that reason.
@@ -40,8 +42,8 @@ const QUICK_RETRIES: u32 = 5;
 
 pub(super) struct Cluster {
     product: &'static Product,
-    options: EngineOptions,
-    token: BearerToken,
+    pub(super) options: EngineOptions,
+    pub(super) token: Arc<BearerToken>,
     known: Mutex<SharedState>,
 }
 
@@ -53,9 +55,36 @@ struct SharedState {
     responded_at: BTreeMap<String, Instant>,
     /// The number of gossip members seen by each server that has not joined a Raft cluster.
     unjoined: BTreeMap<String, u64>,
+    /// The servers that have just responded, in the order of their first replies.
+    responders: Vec<Responder>,
+}
+
+struct Responder {
+    name: String,
+    id: String,
+    at: Instant,
 }
 
 impl SharedState {
+    /// Notes that a server has responded, and adds a problem if another one has the same ID.
+    fn note_responder(&mut self, reading: &mut SourceReading) {
+        let (Some(id), Some(name)) = (reading.member.clone(), reading.name.clone()) else { return };
+        self.responders.retain(|responder| responder.at.elapsed() <= SILENT_AFTER);
+        match self.responders.iter_mut().find(|responder| responder.name == name && responder.id == id) {
+            Some(responder) => responder.at = Instant::now(),
+            None => self.responders.push(Responder { name: name.clone(), id: id.clone(), at: Instant::now() }),
+        }
+        let mut names: Vec<_> = self.responders.iter().filter(|it| it.id == id).map(|it| it.name.as_str()).collect();
+        if names.len() > 1 {
+            // A session keeps only one address of a member, unless the others are marked as shared.
+            reading.is_shared_address |= names[0] != name;
+            names.sort_unstable();
+            reading
+                .problems
+                .push((Cause::SharedId, format!("{} respond with the node id {id}", list_with_and(&names))));
+        }
+    }
+
     fn is_silent(&self, id: &str) -> bool {
         self.responded_at.get(id).is_none_or(|at| at.elapsed() > SILENT_AFTER)
     }
@@ -70,7 +99,7 @@ impl SharedState {
 
 impl Cluster {
     pub(super) fn new(product: &'static Product, options: EngineOptions) -> Self {
-        Self { product, token: BearerToken::new(&options), options, known: Mutex::default() }
+        Self { product, token: Arc::new(BearerToken::new(&options)), options, known: Mutex::default() }
     }
 }
 
@@ -84,6 +113,7 @@ pub(super) struct Agent {
     upstream: Upstream,
     autopilot: Autopilot,
     autopilot_denied_at: Option<Instant>,
+    has_polled: bool,
 }
 
 impl Agent {
@@ -97,17 +127,20 @@ impl Agent {
             upstream: Upstream::default(),
             autopilot: Autopilot::default(),
             autopilot_denied_at: None,
+            has_polled: false,
         }
     }
 
     /// Reads autopilot's report to learn about unresponsive servers. The leader is asked if any
-    /// server is unresponsive. A follower is asked only if the leader is unresponsive.
-    async fn read_autopilot(&mut self, reading: &SourceReading) -> Option<BTreeMap<String, PeerContact>> {
+    /// server is unresponsive, and once for the age of its leadership. A follower is asked only if
+    /// the leader is unresponsive.
+    async fn read_autopilot(&mut self, reading: &mut SourceReading) -> Option<BTreeMap<String, PeerContact>> {
+        let is_first = !std::mem::replace(&mut self.has_polled, true);
         let mut autopilot = std::mem::take(&mut self.autopilot);
         let position = reading.position.as_ref()?;
         let is_silent = |id: &str| lock(&self.cluster.known).is_silent(id);
         let is_needed = match position.role {
-            Role::Leader => reading.members.iter().flatten().any(|member| is_silent(&member.id)),
+            Role::Leader => is_first || reading.members.iter().flatten().any(|member| is_silent(&member.id)),
             _ => is_silent(position.leader.as_ref()?),
         };
         if !is_needed || self.autopilot_denied_at.is_some_and(|at| at.elapsed() < AUTOPILOT_DENIED_INTERVAL) {
@@ -125,6 +158,9 @@ impl Agent {
         let health: Value = json::parse(&reply.body).unwrap_or_default();
         let servers = health["Servers"].as_array().map_or(&[][..], Vec::as_slice);
         check_member_count(servers.len()).ok()?;
+        let leader = servers.iter().find(|server| server["Leader"] == true);
+        let led_ms = leader.and_then(|leader| reply.age_ms(leader["StableSince"].as_str()?));
+        reading.signals.extend(led_ms.map(|ms| Reading::LeaderAge { ms }));
         let named = |server: &Value| {
             Some((server["ID"].as_str()?.to_owned(), server["Name"].as_str().filter(|it| !it.is_empty())?.to_owned()))
         };
@@ -194,6 +230,7 @@ impl Agent {
         let mut reading = read::agent(&body)?;
         let id = reading.member.clone().unwrap_or_default();
         let mut known = lock(&self.cluster.known);
+        known.note_responder(&mut reading);
         known.unjoined.remove(&id);
         if let Some(size) = read::gossip_size(&body).filter(|_| reading.members.as_ref().is_some_and(Vec::is_empty)) {
             known.unjoined.insert(id, size);
@@ -235,11 +272,13 @@ impl Agent {
         self.denials = 0;
         self.id = reading.member.clone().filter(|_| !reading.is_shared_address);
         lock(&self.cluster.known).responded_at.extend(reading.member.clone().map(|id| (id, Instant::now())));
-        reading.peers = self.read_autopilot(&reading).await.unwrap_or_default();
+        reading.peers = self.read_autopilot(&mut reading).await.unwrap_or_default();
         self.autopilot.progress.apply(&mut reading);
 
         let mut known = lock(&self.cluster.known);
-        known.names.extend(reading.member.clone().zip(reading.name.clone()));
+        if reading.problems.iter().all(|(cause, _)| *cause != Cause::SharedId) {
+            known.names.extend(reading.member.clone().zip(reading.name.clone()));
+        }
         for member in reading.members.iter_mut().flatten() {
             member.name.clone_from(known.names.get(&member.id).unwrap_or(&member.peer_address));
         }

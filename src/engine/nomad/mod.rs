@@ -7,13 +7,19 @@ mod agent;
 mod autopilot;
 mod client_agent;
 mod read;
+mod signals;
 
 use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::Method;
 
 use super::addressing::{Addressing, BYPASS_REVERSE_PROXY};
 use super::dial::ClientProxy;
 use super::polled::directory::Directory;
+use super::polled::pulse::{IdleCall, Pulse};
 use super::polled::track::TrackerConfig;
+use super::telemetry::{Endpoint, Telemetry};
 use super::{ClientVariables, EngineDescriptor, EngineOptions, polled};
 use crate::model::{Cause, Procedure, Repair};
 use crate::session::member::Dial;
@@ -21,6 +27,7 @@ use agent::{Agent, Cluster};
 
 pub static ENGINE: EngineDescriptor = EngineDescriptor {
     advice: |options| procedures(&NOMAD, options),
+    signals: &signals::TABLE,
     variables: NOMAD.variables,
     addressing: Addressing {
         default_url: "http://127.0.0.1:4646",
@@ -34,7 +41,11 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
     ..EngineDescriptor::new("nomad", NOMAD.name, 4646, |options| connect(&NOMAD, options))
 };
 
-const JOIN: &str = "check that {node} has the same gossip key (`encrypt` and its keyring files), region or datacenter, CA and bootstrap_expect as the others, and can reach its retry_join addresses; its log names the error. Then restart it";
+/// With `stale`, a server answers this by itself.
+const PULSE: IdleCall =
+    IdleCall { method: Method::GET, path: "/v1/status/leader?stale=true", interval: Duration::from_secs(1) };
+
+const JOIN: &str = "check that the gossip and RPC ports of {node} are open in both directions, and that {node} has the same gossip key (`encrypt` and its keyring files), region or datacenter, CA and bootstrap_expect as the others; its log names the error. Then restart it";
 
 /// The differences between Nomad and Consul.
 pub(super) struct Product {
@@ -46,6 +57,8 @@ pub(super) struct Product {
     /// A hint that is shown when a server without a leader rejects the token.
     pub(super) recovery_hint: &'static str,
     pub(super) remove_peer: &'static str,
+    pub(super) transfer: &'static str,
+    pub(super) telemetry: &'static Endpoint,
     /// The path of the `peers.json` recovery file, relative to the data directory.
     pub(super) peers_file: &'static str,
     pub(super) variables: ClientVariables,
@@ -58,6 +71,8 @@ const NOMAD: Product = Product {
     api_setting: "addresses.http",
     recovery_hint: "",
     remove_peer: "nomad operator raft remove-peer -peer-id {id}",
+    transfer: "nomad operator raft transfer-leadership -peer-id {id}",
+    telemetry: &signals::TELEMETRY,
     peers_file: "server/raft/peers.json",
     variables: ClientVariables {
         endpoints: "NOMAD_ADDR",
@@ -75,6 +90,11 @@ const NOMAD: Product = Product {
 pub(super) fn procedures(product: &Product, options: &EngineOptions) -> Vec<Procedure> {
     let peers_file = format!("{} (docs/guide/vault-nomad-consul.md has the format)", product.peers_file);
     vec![
+        Procedure::new(
+            Repair::MoveLeader,
+            "make {node} the leader, or restart the leader if your release lacks this command",
+            Some(&product.variables.command(options, ClientProxy::HTTP, "{leader_address}", product.transfer)),
+        ),
         Procedure::new(
             Repair::Replace,
             "remove {node}, and start a new server with an empty data directory",
@@ -114,6 +134,10 @@ pub(super) fn procedures(product: &Product, options: &EngineOptions) -> Vec<Proc
         ),
         Procedure::fix(Cause::Disconnected, JOIN),
         Procedure::fix(
+            Cause::SharedId,
+            "stop the server that was set up later, probably from a copy of the other's disk. Give it an empty data directory and no fixed node id, and start it again",
+        ),
+        Procedure::fix(
             Cause::Stuck,
             "{node} is in contact with the leader but stores no entries: check whether its disk is full or failing, and read its log",
         ),
@@ -123,5 +147,11 @@ pub(super) fn procedures(product: &Product, options: &EngineOptions) -> Vec<Proc
 pub(super) fn connect(product: &'static Product, options: &EngineOptions) -> Dial {
     let cluster = Arc::new(Cluster::new(product, options.clone()));
     let spec = TrackerConfig::new(product.name, options, product.election_timeout_us, product.oldest_version);
-    polled::dial(spec, Directory::new(options), move |address| vec![Box::new(Agent::new(&cluster, address))])
+    polled::dial(spec, Directory::new(options), move |address| {
+        vec![
+            Box::new(Agent::new(&cluster, address)),
+            Box::new(Telemetry::new(&cluster.options, address, product.telemetry, Arc::clone(&cluster.token))),
+            Box::new(Pulse::new(&cluster.options, address, PULSE)),
+        ]
+    })
 }

@@ -3,13 +3,13 @@
 
 use std::error::Error;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::{http1, http2};
-use hyper::header::{ACCEPT_ENCODING, AUTHORIZATION, HOST, HeaderMap, HeaderValue};
-use hyper::{Request, Response, StatusCode};
+use hyper::header::{ACCEPT_ENCODING, AUTHORIZATION, DATE, HOST, HeaderMap, HeaderValue};
+use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -119,6 +119,25 @@ impl Reply {
         }
     }
 
+    /// Returns the server's time in milliseconds since 1970, to within half a second.
+    pub(in crate::engine) fn server_time_ms(&self) -> Option<u64> {
+        let time = httpdate::parse_http_date(self.headers.get(DATE)?.to_str().ok()?).ok()?;
+        Some(time.duration_since(UNIX_EPOCH).ok()?.as_millis() as u64 + 500)
+    }
+
+    /// Returns how far the server's clock is from this machine's.
+    pub(in crate::engine) fn clock_offset_ms(&self) -> Option<u64> {
+        let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_millis() as u64;
+        Some(self.server_time_ms()?.abs_diff(now_ms))
+    }
+
+    /// Returns how long before this reply something happened, given its time in RFC 3339.
+    pub(in crate::engine) fn age_ms(&self, time: &str) -> Option<u64> {
+        let time = time::OffsetDateTime::parse(time, &time::format_description::well_known::Rfc3339).ok()?;
+        let then_ms = u64::try_from(time.unix_timestamp_nanos() / 1_000_000).ok()?;
+        Some(self.server_time_ms()?.saturating_sub(then_ms))
+    }
+
     /// The body of a successful reply.
     pub(in crate::engine) fn content(&self) -> Result<&[u8], SourceError> {
         let error = |failure| SourceError::new(failure, format!("HTTP status {}", self.status));
@@ -210,7 +229,51 @@ impl Channel {
         limit: ReplyLimit,
         time_limit: Duration,
     ) -> Result<Reply, SourceError> {
-        self.call(self.get_request(path, None)?, limit, time_limit).await
+        self.get_with_token_within(path, None, limit, time_limit).await
+    }
+
+    pub(in crate::engine) async fn get_with_token_within(
+        &mut self,
+        path: &str,
+        token: Option<&Secret>,
+        limit: ReplyLimit,
+        time_limit: Duration,
+    ) -> Result<Reply, SourceError> {
+        self.call(self.get_request(path, token)?, limit, time_limit).await
+    }
+
+    /// Sends a request without a body, a token or compression.
+    pub(in crate::engine) async fn request(
+        &mut self,
+        method: Method,
+        path: &str,
+        time_limit: Duration,
+    ) -> Result<Reply, SourceError> {
+        let request = Request::builder().method(method).uri(path).header(HOST, authority(&self.address));
+        self.call(request.body(Full::default()).map_err(invalid)?, limits::STATE, time_limit).await
+    }
+
+    /// Returns a future that opens another connection, closes it, and tells how long that took. It
+    /// gives up after `time_limit`, and gives `None` if the attempt fails before.
+    pub(in crate::engine) fn time_connecting(
+        &self,
+        time_limit: Duration,
+    ) -> impl Future<Output = Option<Duration>> + use<> {
+        let (address, dialer, interceptor) = (self.address.clone(), self.dialer.clone(), self.interceptor.clone());
+        async move {
+            let began = Instant::now();
+            let call: PendingCall<'_> = Box::pin(async {
+                match timeout(time_limit, dialer.connect(&address)).await {
+                    Ok(Err(error)) => Err(SourceError::new(error.failure, error.message)),
+                    Ok(Ok(_)) | Err(_) => Ok(Reply::default()),
+                }
+            });
+            match &interceptor {
+                Some(interceptor) => interceptor.intercept(&address, "connect", call).await.ok()?,
+                None => call.await.ok()?,
+            };
+            Some(began.elapsed())
+        }
     }
 
     /// Sends a GET request. It has the bearer token only if secrets may go to this address.
@@ -220,7 +283,7 @@ impl Channel {
         token: Option<&Secret>,
         time_limit: Duration,
     ) -> Result<Reply, SourceError> {
-        self.call(self.get_request(path, token)?, limits::STATE, time_limit).await
+        self.get_with_token_within(path, token, limits::STATE, time_limit).await
     }
 
     fn get_request(&self, path: &str, token: Option<&Secret>) -> Result<Request<Full<Bytes>>, SourceError> {

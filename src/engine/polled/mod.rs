@@ -8,15 +8,16 @@ pub(super) mod addresses;
 pub mod certificate;
 mod counters;
 pub mod directory;
-mod growth;
 mod gzip;
 pub mod http;
 pub mod json;
 pub(super) mod limits;
 pub(super) mod operable;
 mod outage;
+pub(super) mod page;
 pub(super) mod progress;
 pub(super) mod prometheus;
+pub(super) mod pulse;
 mod rates;
 pub mod reading;
 pub mod snapshot;
@@ -55,12 +56,23 @@ const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 /// however short the election timeout is.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(400);
 
+/// Each member is watched closely for this long at first, so that a command can judge its speed.
+const FIRST_LOOK: Duration = Duration::from_micros(crate::model::timing::FIRST_LOOK_US);
+
+/// How long one request to watch closely lasts.
+const CLOSE_WATCH: Duration = Duration::from_secs(3);
+
 /// An API call that is made periodically to one member.
 pub trait Source: Send {
     fn spec(&self) -> SourceSpec;
 
     /// Returns the polling interval for a healthy cluster.
     fn interval(&self) -> Duration;
+
+    /// Returns the interval while the session watches closely, if that is shorter.
+    fn close_interval(&self) -> Option<Duration> {
+        None
+    }
 
     /// Makes the call once. The implementation must enforce its own timeout.
     fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>>;
@@ -85,6 +97,8 @@ struct Alert {
     suspects: BTreeSet<u64>,
     /// The member that went down most recently, and when.
     last_loss: Option<(u64, Instant)>,
+    /// Until when the session wants frequent readings.
+    close_until: Instant,
 }
 
 struct Cluster {
@@ -97,6 +111,7 @@ struct Cluster {
 struct Member {
     number: u64,
     address: String,
+    opened: Instant,
     cluster: Arc<Cluster>,
     inner: Mutex<Inner>,
     outage: watch::Sender<Option<Outage>>,
@@ -123,7 +138,12 @@ pub fn dial(
     sources: impl Fn(&str) -> Vec<Box<dyn Source>> + Send + Sync + 'static,
 ) -> Dial {
     let started = Instant::now();
-    let alert = watch::Sender::new(Alert { changed_at: started, suspects: BTreeSet::new(), last_loss: None });
+    let alert = watch::Sender::new(Alert {
+        changed_at: started,
+        suspects: BTreeSet::new(),
+        last_loss: None,
+        close_until: started,
+    });
     let cluster = Arc::new(Cluster { started, directory: Mutex::new(directory), alert, members: AtomicU64::new(0) });
     Arc::new(move |address| {
         let sources = sources(address);
@@ -143,6 +163,7 @@ pub fn dial(
         let member = Arc::new(Member {
             number,
             address: address.to_owned(),
+            opened: Instant::now(),
             cluster: Arc::clone(&cluster),
             inner,
             outage: watch::Sender::default(),
@@ -230,6 +251,10 @@ impl Member {
         if inner.track.has_doubt(index) {
             interval = interval.min(Duration::from_micros(SECOND_LOOK_US) / 2);
         }
+        let is_close = Instant::now() < alert.close_until;
+        if let Some(close) = source.close_interval().filter(|_| is_close || began < self.opened + FIRST_LOOK) {
+            interval = interval.min(close);
+        }
         let election_timeout_us = inner.track.election_timeout_us();
         drop(inner);
         let timeouts = |timeouts: Timeouts| Duration::from_micros(timeouts.of(election_timeout_us));
@@ -243,10 +268,14 @@ impl Member {
             SourceRole::Counters | SourceRole::Members if is_recent => {
                 began + interval.min(POLL_INTERVAL_MIN.max(timeouts(FAST_POLL)))
             }
-            SourceRole::Counters if !alert.suspects.is_empty() => {
+            SourceRole::Counters if is_close || !alert.suspects.is_empty() => {
                 began + interval.min(POLL_INTERVAL_MIN.max(timeouts(SUSPECT_POLL)))
             }
-            SourceRole::Counters | SourceRole::Members | SourceRole::Probe | SourceRole::Details => began + interval,
+            SourceRole::Counters
+            | SourceRole::Members
+            | SourceRole::Probe
+            | SourceRole::Details
+            | SourceRole::Timing => began + interval,
         }
     }
 
@@ -323,7 +352,18 @@ impl NodeHandle for Polled {
         let Some(node) = inner.snapshot.identity.as_ref().map(|identity| identity.node) else { return Vec::new() };
         let event =
             |(at_us, change)| ClusterEvent { number: 0, at_us, kind: ClusterEventKind::Polled { node, change } };
-        changes.into_iter().map(event).map(NodeEvent::Event).collect()
+        let mut events: Vec<_> = changes.into_iter().map(event).map(NodeEvent::Event).collect();
+        let now_us = self.member.cluster.us(Instant::now());
+        events.push(NodeEvent::Readings(inner.track.take_readings(&self.member.address, now_us)));
+        events
+    }
+
+    fn watch_closely(&self) {
+        let now = Instant::now();
+        self.member
+            .cluster
+            .alert
+            .send_if_modified(|alert| std::mem::replace(&mut alert.close_until, now + CLOSE_WATCH) < now);
     }
 }
 

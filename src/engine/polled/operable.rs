@@ -46,6 +46,10 @@ impl<Api: EngineApi> NodeHandle for Operable<Api> {
         self.polled.take_events()
     }
 
+    fn watch_closely(&self) {
+        self.polled.watch_closely();
+    }
+
     fn capabilities(&self) -> MemberCapabilities {
         MemberCapabilities { clients: true, admin: true, ..MemberCapabilities::NONE }
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::check::revisions::RevisionSample;
+use crate::model::signal::Reading;
 use crate::model::{AlarmKind, Cause, ConnectFailure, Figure, PeerContact};
 use crate::raft::Role;
 use crate::raft::event::ProgressMode;
@@ -50,6 +51,14 @@ pub struct SourceReading {
     pub counters: Option<CounterSample>,
     /// The raw values of the figures that the dashboard shows.
     pub measurements: Vec<(Figure, Measurement)>,
+    /// The values for the engine's table of signals.
+    pub signals: Vec<Reading>,
+    /// The time of the fastest recent call that needed neither Raft nor the disk.
+    pub route_us: Option<u64>,
+    /// Whether that call hung, and a new connection beside it got no response either.
+    pub is_host_silent: bool,
+    /// Whether the duration of this call is a signal, like that of a successful `probe`.
+    pub is_timed_read: bool,
     /// The size of the database, and how much of it is in use.
     pub database: Option<(u64, Option<u64>)>,
     pub quota_bytes: Option<u64>,

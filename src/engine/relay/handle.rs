@@ -61,6 +61,10 @@ impl NodeHandle for Relayed {
         self.member.take_events()
     }
 
+    fn watch_closely(&self) {
+        self.member.watch_closely();
+    }
+
     fn capabilities(&self) -> MemberCapabilities {
         MemberCapabilities { faults: true, ..self.member.capabilities() }
     }

@@ -2,7 +2,7 @@
 //! because a standby does not report its own ID.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
@@ -43,7 +43,7 @@ pub(super) const RATE_LIMITED: &str = "a rate limit quota rejects this console's
 
 pub(super) struct Cluster {
     pub(super) options: EngineOptions,
-    token: BearerToken,
+    pub(super) token: Arc<BearerToken>,
     pub(super) list: Mutex<List>,
     /// Set after the first attempt to read the member list. Each poller needs that list to identify
     /// its member.
@@ -220,7 +220,7 @@ impl List {
 impl Cluster {
     pub(super) fn new(options: EngineOptions) -> Self {
         Self {
-            token: BearerToken::new(&options),
+            token: Arc::new(BearerToken::new(&options)),
             options,
             list: Mutex::default(),
             first_attempt: OnceCell::new(),

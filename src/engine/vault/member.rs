@@ -16,6 +16,7 @@ use crate::engine::polled::http::{Channel, Reply};
 use crate::engine::polled::json::{self, TIMEOUT};
 use crate::engine::polled::reading::{ListedFollower, RaftPosition, SourceError, SourceReading};
 use crate::engine::polled::track::{SourceRole, SourceSpec};
+use crate::model::signal::Reading;
 use crate::model::{Cause, ConnectFailure, PeerContact};
 use crate::raft::Role;
 use crate::transport::net::BoxFuture;
@@ -272,6 +273,8 @@ impl Member {
             lock(&cluster.active).insert(cluster_id.cloned(), active);
         }
         reading.problems.extend(problem);
+        let active_for_ms = state.leader["active_time"].as_str().and_then(|time| reply.age_ms(time));
+        reading.signals.extend(active_for_ms.filter(|_| state.is_active()).map(|ms| Reading::LeaderAge { ms }));
         reading.warning = reading.warning.or_else(|| self.rate_limited_at.map(|_| RATE_LIMITED.to_owned()));
         Ok(reply.annotate(reading))
     }

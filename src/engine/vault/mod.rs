@@ -1,18 +1,21 @@
 //! Vault with integrated storage, read-only.
 //!
 //! Every member is asked for its own state, without a token. The token is used only for the member
-//! list. Nothing here accepts or sends an unseal key.
+//! list and the telemetry. Nothing here accepts or sends an unseal key.
 
 mod list;
 mod member;
 mod read;
+mod signals;
 
 use std::sync::Arc;
 
 use super::addressing::{Addressing, BYPASS_REVERSE_PROXY};
 use super::dial::ClientProxy;
 use super::polled::directory::Directory;
+use super::polled::pulse::Pulse;
 use super::polled::track::TrackerConfig;
+use super::telemetry::Telemetry;
 use super::{ClientVariables, EngineDescriptor, EngineOptions, polled};
 use crate::model::{Cause, Procedure, Repair};
 use crate::session::member::Dial;
@@ -21,6 +24,7 @@ use member::Member;
 
 pub static ENGINE: EngineDescriptor = EngineDescriptor {
     advice: procedures,
+    signals: &signals::TABLE,
     variables: VARIABLES,
     addressing: Addressing {
         default_url: "https://127.0.0.1:8200",
@@ -72,7 +76,9 @@ fn procedures(options: &EngineOptions) -> Vec<Procedure> {
     let unseal = VARIABLES.command(options, PROXY, "{address}", &format!("{vault} operator unseal"));
     let remove =
         VARIABLES.command(options, PROXY, "{leader_address}", &format!("{vault} operator raft remove-peer {{name}}"));
+    let step_down = VARIABLES.command(options, PROXY, "{leader_address}", &format!("{vault} operator step-down"));
     vec![
+        Procedure::new(Repair::MoveLeader, "let a standby take over", Some(&step_down)),
         Procedure::new(Repair::Unseal, "unseal {node}", Some(&unseal)),
         Procedure::new(
             Repair::UnsealLearner,
@@ -116,5 +122,12 @@ fn connect(options: &EngineOptions) -> Dial {
     let cluster = Arc::new(Cluster::new(options.clone()));
     let mut spec = TrackerConfig::new(ENGINE.name, options, HEARTBEAT_US, OLDEST_VERSION);
     spec.election_timeout_us = spec.election_timeout_us.max(Some(HEARTBEAT_US));
-    polled::dial(spec, Directory::new(options), move |address| vec![Box::new(Member::new(&cluster, address))])
+    polled::dial(spec, Directory::new(options), move |address| {
+        let options = &cluster.options;
+        vec![
+            Box::new(Member::new(&cluster, address)),
+            Box::new(Telemetry::new(options, address, &signals::TELEMETRY, Arc::clone(&cluster.token))),
+            Box::new(Pulse::new(options, address, signals::PULSE)),
+        ]
+    })
 }

@@ -17,12 +17,11 @@ impl Evidence<'_> {
         let is_survivor = || self.view.nodes.len() > 1 && self.reporting().all(|other| other.id == node.id);
         let mut causes = Vec::new();
         for alarm in self.view.alarms.iter().filter(|alarm| alarm.about == node.id) {
-            match alarm.kind {
-                AlarmKind::Reported(Cause::Disconnected) if is_survivor() => {}
+            match alarm.kind.cause() {
+                Some(Cause::Disconnected) if is_survivor() => {}
                 // Slow syncs make slow commits, and the user's threshold accepts these syncs.
-                AlarmKind::Reported(Cause::SlowCommits)
-                    if self.slow_median_us(node).is_some() && self.slow_syncs(node).is_none() => {}
-                AlarmKind::Reported(cause) => causes.push(cause),
+                Some(Cause::SlowCommits) if self.slow_median_us(node).is_some() && self.slow_syncs(node).is_none() => {}
+                Some(cause) if !causes.contains(&cause) => causes.push(cause),
                 _ => {}
             }
         }
@@ -62,6 +61,13 @@ impl Evidence<'_> {
     }
 
     pub(super) fn step_for_cause(&self, cause: Cause, node: NodeId) -> NextStep {
+        for alarm in self.view.alarms.iter().filter(|alarm| alarm.about == node) {
+            if let AlarmKind::Signal { cause: failed, step } = &alarm.kind
+                && *failed == cause
+            {
+                return if cause.is_about_speed() { self.with_other_leader(node, step) } else { NextStep::new(step) };
+            }
+        }
         // The engine's advice for `NotReady` assumes that the member cannot reach its peers. It
         // does not apply to a member that is up.
         let is_up = self.view.node(node).is_some_and(|member| self.presence(member) == Presence::Up);

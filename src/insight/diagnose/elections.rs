@@ -32,6 +32,9 @@ const FREQUENT_CHANGES: u64 = 3;
 
 const FREQUENT_INTERVAL_US: u64 = 600_000_000;
 
+/// Members whose uptimes differ by less have seen the same elections.
+const TOGETHER_US: u64 = 10_000_000;
+
 /// The winner and the age of one election.
 #[derive(Clone, Copy)]
 pub(super) struct Election {
@@ -72,10 +75,17 @@ impl Evidence<'_> {
     }
 
     /// Each member counts the leader changes since its process started. Returns the highest count,
-    /// and that member's uptime in microseconds.
+    /// and that member's uptime in microseconds. A member also counts a change when it finds the
+    /// same leader again, so its count is limited by those of members that have run as long.
     fn counted_changes(&self) -> Option<(u64, u64)> {
-        let counts = self.view.nodes.iter().filter_map(|node| node.vitals.leaders_seen);
-        counts.max().map(|(leaders, within_us)| (leaders.saturating_sub(1), within_us))
+        let counts: Vec<_> = self.view.nodes.iter().filter_map(|node| node.vitals.leaders_seen).collect();
+        let mut highest = None;
+        for (_, uptime_us) in &counts {
+            let as_old = counts.iter().filter(|(_, other_us)| other_us.saturating_add(TOGETHER_US) >= *uptime_us);
+            let leaders = as_old.map(|(leaders, _)| *leaders).min()?;
+            highest = highest.max(Some((leaders.saturating_sub(1), *uptime_us)));
+        }
+        highest
     }
 
     /// Explains recent leader changes, or reports a stable leader. Returns `None` if neither

@@ -6,7 +6,7 @@
 use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::{Evidence, age_us, is_confirmed_by_peers};
 use crate::model::timing::BLOCKED_LINK;
-use crate::model::{AlarmKind, ClusterView, Hosting, LinkMeasurements, NodeView, ProbeLoss, RunState};
+use crate::model::{AlarmKind, Cause, ClusterView, Hosting, LinkMeasurements, NodeView, ProbeLoss, RunState};
 use crate::raft::{NodeId, Role};
 
 /// A link counts as closed if no probe arrives for this long, in cluster time. Probes are sent
@@ -189,13 +189,22 @@ impl Evidence<'_> {
     }
 
     /// Returns `NodeProblem::Late` if messages to or from `node` are often late. Each slow link is
-    /// blamed on only one of its ends: the node that has more slow links.
+    /// blamed on only one of its ends: the node that has more slow links, or else the receiver,
+    /// unless the sender's other links look bad too.
     pub(super) fn lateness(&self, node: NodeId) -> Option<NodeProblem> {
         let alarms = || self.view.alarms.iter().filter(|alarm| alarm.kind == AlarmKind::LateMessages);
         let count = |node: NodeId| alarms().filter(|alarm| alarm.node == node || alarm.about == node).count();
-        let is_inbound = alarms().any(|alarm| alarm.node == node && count(node) >= count(alarm.about));
+        let is_blamed_for = |sender| count(node) >= count(sender) && !self.seems_lossy(sender);
+        let is_inbound = alarms().any(|alarm| alarm.node == node && is_blamed_for(alarm.about));
         let is_outbound = alarms().any(|alarm| alarm.about == node && count(node) > count(alarm.node));
         (is_inbound || is_outbound).then_some(NodeProblem::Late { is_inbound })
+    }
+
+    /// Whether a signal blames or suspects the network of `node`.
+    pub(in crate::insight) fn seems_lossy(&self, node: NodeId) -> bool {
+        let mut suspicions = self.view.coverage.iter().flat_map(|coverage| &coverage.suspicions);
+        suspicions.any(|it| (it.member, it.cause) == (node, Cause::LossyNetwork) && !it.is_faint)
+            || self.view.alarms.iter().any(|it| (it.about, it.kind.cause()) == (node, Some(Cause::LossyNetwork)))
     }
 
     /// Returns the problem for a link that is blocked without an injected fault.

@@ -362,18 +362,25 @@ impl Evidence<'_> {
         }))
     }
 
-    /// Returns advice for a slow disk. A slow disk on the leader delays all writes, so in that case
-    /// the advice includes a leadership transfer.
     fn slow_disk_step(&self, node: NodeId) -> NextStep {
-        let advice = format!("find out why the disk of {node} is slow, or use a faster disk");
+        self.with_other_leader(node, &format!("find out why the disk of {node} is slow, or use a faster disk"))
+    }
+
+    /// Returns `advice` for a slow member. A slow leader delays all writes, so for a leader it adds a
+    /// transfer to a sound follower.
+    pub(super) fn with_other_leader(&self, node: NodeId, advice: &str) -> NextStep {
         let moved = self.leader().filter(|leader| leader.id == node).and_then(|leader| {
             let is_fit = |other: &&NodeView| {
-                !other.is_learner && self.can_acknowledge(leader, other.id) && self.disk_problem(other).is_none()
+                other.id != node
+                    && !other.is_learner
+                    && self.can_acknowledge(leader, other.id)
+                    && self.disk_problem(other).is_none()
+                    && self.causes(other).iter().all(|cause| cause.is_secondary())
             };
             self.procedure(Repair::MoveLeader, self.reporting().find(is_fit)?.id)
         });
         moved.map_or_else(
-            || NextStep::new(&advice),
+            || NextStep::new(advice),
             |moved| NextStep { text: format!("{advice}; meanwhile, {}", moved.text), ..moved },
         )
     }

@@ -54,7 +54,7 @@ impl Evidence<'_> {
         let Some(member) = self.view.node(node) else { return Vec::new() };
         let mut lines = self.observations(member, problem);
         lines.extend(self.alarms_about(node, |kind| match problem {
-            NodeProblem::Reported(cause) => *kind == AlarmKind::Reported(*cause),
+            NodeProblem::Reported(cause) => kind.cause() == Some(*cause),
             NodeProblem::Excluded { .. } => kind.excludes_node(),
             NodeProblem::Diverged => matches!(kind, AlarmKind::Diverged { .. }),
             NodeProblem::OtherCluster => matches!(kind, AlarmKind::OtherCluster { .. }),

@@ -2,6 +2,7 @@
 //!
 //! Every JSON line and document includes `VERSION`. No text contains terminal control characters.
 
+pub mod coverage;
 mod deprecated;
 pub mod finding;
 pub mod forecast;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::coverage::CoverageDocument;
 use super::deprecated::{self, AnswerNodeFields, TopLevelFields};
 use super::finding::FindingDocument;
 use super::{Number, VERSION};
@@ -30,6 +31,8 @@ pub struct StatusDocument {
     faults: Vec<String>,
     nodes: Vec<NodeStatus>,
     findings: Vec<FindingDocument>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    coverage: Option<CoverageDocument>,
     #[serde(flatten)]
     deprecated: Option<TopLevelFields>,
 }
@@ -274,11 +277,17 @@ impl StatusDocument {
         Self {
             version: VERSION,
             findings: FindingDocument::list(&assessment.findings),
+            coverage: None,
             cluster: ClusterStatus::of(view),
             faults: view.faults.iter().map(|fault| safe(&fault.text)).collect(),
             nodes: view.nodes.iter().map(|node| NodeStatus::of(view, node)).collect(),
             deprecated: None,
         }
+    }
+
+    /// Builds the output of `raft-tui status`, which also says what it covers.
+    pub(crate) fn for_command(view: &ClusterView, assessment: &Assessment) -> Self {
+        Self { coverage: CoverageDocument::of(view), ..Self::with(view, assessment) }
     }
 
     /// Builds the response to the `status` operation, including its deprecated fields.

@@ -212,7 +212,7 @@ fn fault_injection(view: &ClusterView) -> Option<String> {
 }
 
 /// Wraps text at [`COLUMNS`] and indents the continuation lines.
-fn wrap(indent: &str, text: &str) -> Vec<String> {
+pub(crate) fn wrap(indent: &str, text: &str) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = indent.to_owned();
     for word in text.split_whitespace() {

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::VERSION;
+use super::coverage::CoverageDocument;
 use super::finding::FindingDocument;
 use crate::insight::{self, Answer};
 use crate::model::{ClusterView, Topic, grammar};
@@ -26,6 +27,7 @@ pub struct WhyDocument {
     evidence: Vec<String>,
     missing: Vec<MissingNode>,
     findings: Vec<FindingDocument>,
+    coverage: Option<CoverageDocument>,
 }
 
 #[derive(Debug, Serialize)]
@@ -59,6 +61,7 @@ impl WhyDocument {
                 .map(|(node, problem)| MissingNode { node: node.to_string(), problem: problem.name() })
                 .collect(),
             findings: FindingDocument::list(&answer.findings),
+            coverage: CoverageDocument::of(view),
         }
     }
 }

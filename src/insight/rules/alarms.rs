@@ -39,6 +39,7 @@ pub(super) fn of_nodes(evidence: &Evidence<'_>) -> Vec<Finding> {
             | AlarmKind::CertificateExpiry
             | AlarmKind::Diverged { .. }
             | AlarmKind::Reported(_)
+            | AlarmKind::Signal { .. }
             | AlarmKind::Endpoint { .. } => continue,
         };
         let step =

@@ -8,19 +8,22 @@ use crate::insight::evidence::Evidence;
 use crate::insight::finding::{Finding, Severity, Subject};
 use crate::insight::kind::Kind;
 use crate::model::Repair;
+use crate::model::coverage::Repeats;
 use crate::model::timing::SECOND_LOOK_US;
-use crate::util::units::counted;
+use crate::util::units::{age, counted};
 
 pub(super) fn elections(evidence: &Evidence<'_>) -> Vec<Finding> {
-    let Some(times) = flapping(evidence.view) else { return Vec::new() };
+    let view = evidence.view;
+    let text = match (flapping(view), view.coverage.as_ref().and_then(|coverage| coverage.elections)) {
+        (Some(times), _) => format!("the leader changed {times} times in the last minute"),
+        // The journals of native nodes tell elections from transfers, which the readings cannot.
+        (None, Some(Repeats { times, within_us })) if view.is_polled() => {
+            format!("the leader changed at least {times} times in the last {}", age(within_us))
+        }
+        (None, _) => return Vec::new(),
+    };
     let step = evidence.explain_leaders_change().and_then(|reason| evidence.next_step(&reason));
-    let step = step.unwrap_or_else(|| evidence.elections_step());
-    vec![Finding::new(
-        Kind::Elections,
-        Subject::Cluster,
-        format!("the leader changed {times} times in the last minute"),
-        step,
-    )]
+    vec![Finding::new(Kind::Elections, Subject::Cluster, text, step.unwrap_or_else(|| evidence.elections_step()))]
 }
 
 /// Compares the versions of polled members. Native nodes raise their own alarm.

@@ -2,6 +2,7 @@
 
 use crate::insight::diagnose::diagnose_topic;
 use crate::insight::diagnose::next_step::NextStep;
+use crate::insight::evidence::Evidence;
 use crate::insight::finding::{Finding, Severity, Subject, describe_groups};
 use crate::insight::group_list::{GroupList, SurveyResult};
 use crate::insight::kind::Kind;
@@ -21,7 +22,11 @@ pub(in crate::insight) fn add(found: &mut Vec<Finding>, view: &ClusterView, grou
         }
     };
     for finding in list.findings() {
-        let finding = with_session_ids(finding.clone(), list, view);
+        let mut finding = with_session_ids(finding.clone(), list, view);
+        // The session knows better why a server does not respond.
+        if let (Kind::Unreachable, Some((node, problem))) = (finding.kind, finding.problems.first()) {
+            finding.resource = Evidence::of(view).resource_of(*node, problem);
+        }
         let own = found.iter_mut().find(|own| (own.kind, &own.subjects) == (finding.kind, &finding.subjects));
         match own {
             // The session has watched for longer, so its words and evidence are better.

@@ -8,8 +8,9 @@ use crate::insight::evidence::Evidence;
 use crate::insight::finding::{Finding, Subject};
 use crate::insight::kind::{Kind, Resource};
 use crate::insight::text::reason::describe_problems;
-use crate::model::timing::SECOND_LOOK_US;
-use crate::model::{Cause, ConnectFailure, Hosting};
+use crate::model::native_report::HALT_DISK_FULL;
+use crate::model::timing::{SECOND_LOOK_US, SUSPECT_POLL};
+use crate::model::{Cause, ConnectFailure, Hosting, RunState};
 use crate::raft::NodeId;
 
 pub(super) fn finding(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProblem) -> Finding {
@@ -32,7 +33,7 @@ pub(super) fn finding(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProbl
     let mut finding = Finding::new(kind, subject_of(node, problem), text, step)
         .with_evidence(evidence.evidence_of(node, problem))
         .confirmed_after(confirm_us(evidence, node, problem));
-    finding.resource = resource_of(problem);
+    finding.resource = evidence.resource_of(node, problem);
     finding.remedy = evidence.remedy_of(node, problem);
     finding.problems = problems;
     finding
@@ -40,6 +41,12 @@ pub(super) fn finding(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProbl
 
 /// Returns how long a problem must last, if a race between two readings could produce it.
 fn confirm_us(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProblem) -> u64 {
+    // The sender may have begun to send only after the receiver's counters were read.
+    if let NodeProblem::Blocked { from, to } = problem
+        && counters_age_us(evidence, *to) > counters_age_us(evidence, *from)
+    {
+        return evidence.timeouts_us(SUSPECT_POLL) + SECOND_LOOK_US / 4;
+    }
     let may_be_race = match problem {
         // One late report, or a connection that is still being made, looks like these.
         NodeProblem::NoData | NodeProblem::Starting => evidence.view.session.hosting == Hosting::Attached,
@@ -56,6 +63,10 @@ fn confirm_us(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProblem) -> u
         _ => false,
     };
     if may_be_race { SECOND_LOOK_US } else { 0 }
+}
+
+fn counters_age_us(evidence: &Evidence<'_>, node: NodeId) -> Option<u64> {
+    evidence.view.node(node)?.vitals.polling.as_ref()?.counters_age_us
 }
 
 fn has_just_found_leader(evidence: &Evidence<'_>, node: NodeId) -> bool {
@@ -84,13 +95,26 @@ pub(in crate::insight) const fn subject_of(node: NodeId, problem: &NodeProblem) 
     }
 }
 
-pub(super) const fn resource_of(problem: &NodeProblem) -> Option<Resource> {
-    match problem {
-        // The host answers in both cases. After a timeout, it is unknown whether it does.
-        NodeProblem::Unreachable { failure: ConnectFailure::Refused | ConnectFailure::NoAnswer, .. } => {
-            Some(Resource::Process)
+impl Evidence<'_> {
+    pub(super) fn resource_of(&self, node: NodeId, problem: &NodeProblem) -> Option<Resource> {
+        match problem {
+            // Lost packets can keep a reply away just as a frozen process does.
+            NodeProblem::Unreachable { failure: ConnectFailure::NoAnswer, .. } if self.may_lose_packets(node) => None,
+            // The host answers in both cases. After a timeout, it is unknown whether it does.
+            NodeProblem::Unreachable { failure: ConnectFailure::Refused | ConnectFailure::NoAnswer, .. } => {
+                Some(Resource::Process)
+            }
+            NodeProblem::Halted => match &self.view.node(node)?.run_state {
+                RunState::Halted { reason } if reason.contains(HALT_DISK_FULL) => Some(Resource::Space),
+                _ => None,
+            },
+            _ => kind_of(problem).row().resource,
         }
-        _ => kind_of(problem).row().resource,
+    }
+
+    fn may_lose_packets(&self, node: NodeId) -> bool {
+        self.view.coverage.as_ref().is_some_and(|coverage| coverage.responsive.contains(&node))
+            || self.seems_lossy(node)
     }
 }
 
@@ -127,7 +151,7 @@ pub(in crate::insight) const fn kind_of(problem: &NodeProblem) -> Kind {
     }
 }
 
-pub(super) const fn kind_of_cause(cause: Cause) -> Kind {
+pub(in crate::insight) const fn kind_of_cause(cause: Cause) -> Kind {
     match cause {
         Cause::PeerCertificate => Kind::PeerCertificate,
         Cause::PeerAddress => Kind::PeerAddress,
@@ -142,9 +166,9 @@ pub(super) const fn kind_of_cause(cause: Cause) -> Kind {
         Cause::Defragmenting => Kind::Defragmenting,
         Cause::HandshakeError => Kind::HandshakeError,
         Cause::FileDescriptors => Kind::FileDescriptors,
-        Cause::SlowCommits => Kind::SlowDisk,
+        Cause::SlowCommits | Cause::SlowDisk | Cause::DiskStalls => Kind::SlowDisk,
         Cause::SlowRequests => Kind::SlowRequests,
-        Cause::SlowNetwork => Kind::SlowNetwork,
+        Cause::SlowNetwork | Cause::LossyNetwork => Kind::SlowNetwork,
         Cause::SendFailures => Kind::SendFailures,
         Cause::FailedProposals => Kind::FailedProposals,
         Cause::CatchingUp => Kind::CatchingUp,
@@ -154,5 +178,19 @@ pub(super) const fn kind_of_cause(cause: Cause) -> Kind {
         Cause::NoRaft => Kind::NoRaft,
         Cause::Disconnected => Kind::Disconnected,
         Cause::RequestsFail => Kind::RequestsFail,
+        Cause::SlowProcess => Kind::SlowProcess,
+        Cause::Restarts => Kind::Restarts,
+        Cause::Overloaded => Kind::Overloaded,
+        Cause::Late => Kind::Late,
+        Cause::SlowWrites => Kind::SlowWrites,
+        Cause::FailedRequests => Kind::FailedRequests,
+        Cause::Throttled => Kind::Throttled,
+        Cause::Backlog => Kind::Backlog,
+        Cause::Memory => Kind::Memory,
+        Cause::Growth => Kind::Growth,
+        Cause::Clock => Kind::Clock,
+        Cause::Elections => Kind::Elections,
+        Cause::MissingData => Kind::MissingData,
+        Cause::SharedId => Kind::SharedId,
     }
 }

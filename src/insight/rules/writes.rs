@@ -1,6 +1,6 @@
 //! Reports that writes are slow, stalled or cannot be observed.
 
-use super::problems::{kind_of, resource_of};
+use super::problems::kind_of;
 use crate::insight::diagnose::next_step::NextStep;
 use crate::insight::diagnose::reason::{NodeProblem, Reason};
 use crate::insight::diagnose::{Explanation, explain};
@@ -25,13 +25,13 @@ pub(super) fn verdict(evidence: &Evidence<'_>) -> Vec<Finding> {
     // The finding about the data quotes the alarm.
     if let Reason::BlockedByAlarm { kind: AlarmKind::Corrupt, .. } = explanation.reason {
         let text = "writes stalled: the alarm CORRUPT makes the cluster refuse them";
-        return vec![finding(kind, text, explanation).with_severity(severity)];
+        return vec![finding(evidence, kind, text, explanation).with_severity(severity)];
     }
     if let Reason::NodeBehind { problems } = &mut explanation.reason {
         *problems = without_symptoms(problems);
     }
     let text = format!("writes {verdict}: {}", explanation.reason);
-    vec![finding(kind, &text, explanation).with_severity(severity)]
+    vec![finding(evidence, kind, &text, explanation).with_severity(severity)]
 }
 
 /// Keeps only the symptoms of members that have no other problem.
@@ -45,7 +45,7 @@ fn without_symptoms(problems: &[(NodeId, NodeProblem)]) -> Vec<(NodeId, NodeProb
 }
 
 /// Builds the finding for the diagnosis of writes.
-pub(in crate::insight) fn finding(kind: Kind, text: &str, explanation: Explanation) -> Finding {
+pub(in crate::insight) fn finding(of: &Evidence<'_>, kind: Kind, text: &str, explanation: Explanation) -> Finding {
     let Explanation { reason, remedy, next_step, evidence } = explanation;
     let step = next_step.unwrap_or_else(|| {
         NextStep::new(if remedy.is_some() {
@@ -59,7 +59,7 @@ pub(in crate::insight) fn finding(kind: Kind, text: &str, explanation: Explanati
     let mut finding = Finding::new(kind, Subject::Cluster, text, step).with_evidence(evidence);
     finding.resource = match (&reason, reason.problems().first()) {
         (Reason::Partitioned { .. }, _) => Some(Resource::Network),
-        (_, Some((_, problem))) => resource_of(problem),
+        (_, Some((node, problem))) => of.resource_of(*node, problem),
         (_, None) => finding.resource,
     };
     finding.problems = reason.problems().to_vec();

@@ -6,4 +6,5 @@ mod findings;
 mod forecast;
 mod links;
 mod outages;
+mod signals;
 mod verdict;

@@ -30,7 +30,7 @@ use crate::model::LogEntry;
 use crate::model::cluster_view::LinkState;
 use crate::model::event::ClusterEvent;
 pub use crate::model::exchange::{BackupPart, ControlReply, Fault, FaultView, Member, Precondition, SubscriptionLevel};
-use crate::model::native_report::{NativeReport, NodeEnvironment, RunState};
+use crate::model::native_report::{Delays, NativeReport, NodeEnvironment, RunState};
 use crate::model::operation::Access;
 pub use crate::model::operation::ReadLevel;
 pub use crate::model::request::ControlRequest;
@@ -43,8 +43,12 @@ use crate::transport::alarm::AlarmKind;
 pub const MAGIC: [u8; 8] = *b"RAFTCTL1";
 
 /// The oldest and newest supported protocol versions. Version 4 added the journal and
-/// [`NodeState::environment`], and version 5 added [`NodeState::alarm_kinds`].
-pub const VERSIONS: (u16, u16) = (3, 5);
+/// [`NodeState::environment`], version 5 [`NodeState::alarm_kinds`], and version 6
+/// [`NodeState::delays`].
+pub const VERSIONS: (u16, u16) = (3, 6);
+
+/// The protocol version that added [`NodeState::delays`].
+pub(crate) const DELAYS_SINCE: u16 = 6;
 
 /// The protocol version that added [`NodeState::alarm_kinds`].
 pub(crate) const ALARM_KINDS_SINCE: u16 = 5;
@@ -238,6 +242,9 @@ pub struct NodeState {
     /// separately (see `state_parts`).
     #[serde(skip)]
     pub data_bytes: Option<u64>,
+    /// How long the node has waited for the processor, the disk and its links. This is sent separately too.
+    #[serde(skip)]
+    pub delays: Option<Delays>,
 }
 
 impl NodeState {

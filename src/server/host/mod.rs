@@ -10,6 +10,7 @@
 mod address_book;
 mod bootstrap;
 mod command_budget;
+mod delays;
 mod disk_space;
 mod error;
 mod external_store;
@@ -397,6 +398,7 @@ impl Host {
         node.emit(ClusterEventKind::RunState { node: id, run_state: RunState::Running });
         node.emit_store_notes();
         let mut maintenance = std::pin::pin!(run_maintenance(&node, &peers, addresses));
+        let mut delay_meter = std::pin::pin!(node.delays.run());
         let mut lease_shortening = std::pin::pin!(lease.shorten());
         let renewal = node.spec.renewal.clone();
         let mut certificate_watch = std::pin::pin!(async move {
@@ -427,6 +429,7 @@ impl Host {
                 never = &mut certificate_watch => match never {},
                 Ok(()) = report.changed() => node.update_peers(&peers),
                 never = &mut maintenance => match never {},
+                never = &mut delay_meter => match never {},
                 never = &mut lease_shortening => match never {},
             }
         };

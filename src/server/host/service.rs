@@ -3,6 +3,7 @@
 //! No request handler blocks, and the state shown to consoles comes only from the node's reports
 //! and its network.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -12,6 +13,7 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
+use super::delays::DelayMeter;
 use super::disk_space::SpaceMeter;
 use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
@@ -65,6 +67,11 @@ pub(crate) trait Network: Send + Sync {
 
     /// Returns the measurements of the links between the node and its peers.
     fn link_measurements(&self) -> Vec<LinkMeasurements>;
+
+    /// Returns for each peer how many round trips were late. Only real sockets can cause that.
+    fn late_round_trips(&self) -> BTreeMap<NodeId, u64> {
+        BTreeMap::new()
+    }
 
     /// Returns the messages that the node has just sent, for display while in flight. A network
     /// implements this only if its clock can be slowed enough to see them.
@@ -121,6 +128,10 @@ impl Network for Peers {
 
     fn link_measurements(&self) -> Vec<LinkMeasurements> {
         Self::link_measurements(self)
+    }
+
+    fn late_round_trips(&self) -> BTreeMap<NodeId, u64> {
+        Self::late_round_trips(self)
     }
 
     fn problems(&self) -> Vec<Problem> {
@@ -186,6 +197,7 @@ pub(crate) struct HostedNode {
     /// The time at which a client first tried to open a session while sessions were unavailable.
     without_sessions_since: Mutex<Option<Instant>>,
     space: Option<SpaceMeter>,
+    pub(super) delays: DelayMeter,
     tail: LogTail,
 }
 
@@ -194,6 +206,7 @@ impl HostedNode {
         Self {
             space: spec.data_dir.clone().map(SpaceMeter::new),
             spec,
+            delays: DelayMeter::default(),
             tail: LogTail::default(),
             events: EventBus::default(),
             dropped: Arc::default(),
@@ -458,6 +471,8 @@ impl NodeService for HostedNode {
         let network = self.network.get();
         let report = self.report();
         let tail = self.tail.describe(report.as_ref().map_or(&[], |report| &report.tail), self.spec.commands);
+        let late_round_trips = network.map(|network| network.late_round_trips()).unwrap_or_default();
+        let delays = report.as_ref().and_then(|report| self.delays.totals(&report.histograms.sync, late_round_trips));
         let own = report.map(|report| {
             let mut status = report.status.clone();
             status.terms.drain(..status.terms.len().saturating_sub(TERM_RUNS_MAX));
@@ -501,6 +516,7 @@ impl NodeService for HostedNode {
             alarm_kinds,
             tail,
             data_bytes: self.data_bytes(),
+            delays,
             members: self.members(),
             consoles: 0,
             console_bytes: 0,

@@ -25,6 +25,7 @@ pub(super) struct AlarmLog {
 /// Returns whether two alarms have the same kind and concern the same nodes.
 fn is_same_kind(one: &Alarm, other: &Alarm) -> bool {
     (one.node, one.about, discriminant(&one.kind)) == (other.node, other.about, discriminant(&other.kind))
+        && one.kind.cause() == other.kind.cause()
 }
 
 /// Marks an unreachable node as halted if an alarm says why it exited. A halting node sends that
@@ -79,6 +80,7 @@ impl Hub {
         found.extend(super::other_clusters::too_small(self.nodes.all(), &self.launcher.addresses()));
         found.extend(states.iter().flat_map(|state| state.alarms.iter().cloned()));
         found.extend(super::divergence::alarms(states, voters));
+        found.extend_from_slice(self.signals.alarms());
         self.alarms.merge(found, self.real_us(), now_us)
     }
 }

@@ -32,6 +32,7 @@ mod pending;
 mod requests;
 mod safety;
 mod sessions;
+mod signals;
 mod targets;
 mod view;
 
@@ -44,9 +45,11 @@ use tokio::time::Instant;
 use super::Guard;
 use super::clock::SessionClock;
 use super::launcher::{Launcher, ProcessControl};
+use super::past_file::PastFile;
 use crate::machine::{self, CommandSet};
 use crate::model::exchange::SubscriptionLevel;
 use crate::model::request::ControlRequest;
+use crate::model::signal::SignalTable;
 use crate::model::{
     Access, Answer, Capabilities, ClusterEventKind, EngineInfo, Hosting, Operation, OperationId, Request,
 };
@@ -62,10 +65,11 @@ use events::EventStream;
 use faults::{InjectedFaults, ReportedFaults};
 use journals::Journals;
 use load::Load;
-use nodes::Nodes;
+use nodes::{Nodes, Taken};
 use pending::PendingOperations;
 use requests::Continuations;
 use safety::SafetyMonitor;
+use signals::Signals;
 use view::Publisher;
 
 /// The real-time interval at which nodes report their state and the view is updated.
@@ -111,6 +115,9 @@ pub(crate) struct HubConfig {
     /// another machine.
     pub(crate) mask_values: Option<bool>,
     pub(crate) limits: crate::model::Limits,
+    pub(crate) signals: &'static SignalTable,
+    /// The file with the readings of earlier runs. A session that reads journals also writes it.
+    pub(crate) past_file: Option<PastFile>,
     /// The Raft implementation that the nodes run.
     pub(crate) engine: Arc<EngineInfo>,
     /// The state machine's command set, or `None` to use the one that the nodes report.
@@ -136,6 +143,7 @@ pub(crate) struct Hub {
     continuations: Continuations,
     journals: Journals,
     alarms: AlarmLog,
+    signals: Signals,
     safety: SafetyMonitor,
     events: EventStream,
     publisher: Publisher,
@@ -169,6 +177,7 @@ impl Hub {
                 publisher.subscribe(),
                 Arc::clone(safety.checker()),
             ),
+            signals: Signals::new(&config, clock.unix_us()),
             config,
             launcher,
             clock,
@@ -271,6 +280,7 @@ impl Hub {
         }
         let message = self.launcher.shutdown().await;
         self.publish();
+        self.signals.save().await;
         self.events.try_answer(id, Answer::Done(message));
     }
 
@@ -282,7 +292,8 @@ impl Hub {
                 self.emit(ClusterEventKind::Note { node, note });
             }
         }
-        let (events, missed) = self.nodes.take_events(self.clock.cluster_now().0);
+        let Taken { events, missed, readings } = self.nodes.take_events(self.clock.cluster_now().0);
+        let has_readings = self.signals.receive(readings);
         self.events.record_missed(missed);
         lock(self.safety.checker()).record_missed(missed);
         let ends_step = self.ends_step(&events);
@@ -294,7 +305,7 @@ impl Hub {
         self.load.take_if(|load| load.is_finished());
         self.renew_faults();
         self.request_journals();
-        if self.nodes.take_changed() || any || self.publisher.is_stale(self.clock.now()) {
+        if self.nodes.take_changed() || any || has_readings || self.publisher.is_stale(self.clock.now()) {
             self.publish();
         }
         self.resolve_transitions();

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::endpoints;
 use super::other_clusters::{self, Witnesses};
 use crate::model::exchange::{ConnectionState, Member, NodeEvent, Precondition, SubscriptionLevel};
+use crate::model::signal::Reading;
 use crate::model::{
     Alarm, AlarmKind, ClusterEvent, ClusterEventKind, ConnectionInfo, EngineInfo, MemberLabel, NodeView, RunState,
     cluster_view,
@@ -68,6 +69,14 @@ impl Node {
     pub(super) fn configuration(&self) -> Option<&Configuration> {
         self.snapshot.report()?.configuration.as_ref()
     }
+}
+
+/// What the nodes have sent since the hub last asked.
+pub(super) struct Taken {
+    /// The events, in time order.
+    pub events: Vec<ClusterEvent>,
+    pub missed: u64,
+    pub readings: Vec<(NodeId, Reading)>,
 }
 
 /// The connections to all known members.
@@ -383,8 +392,8 @@ impl Nodes {
         self.foreign.iter().map(attribute).chain(endpoints::alarms(&self.open, &self.listed, leader, engine)).collect()
     }
 
-    /// Returns the nodes' new events in time order, and the number of events that were missed.
-    pub(super) fn take_events(&mut self, now_us: u64) -> (Vec<ClusterEvent>, u64) {
+    pub(super) fn take_events(&mut self, now_us: u64) -> Taken {
+        let mut readings = Vec::new();
         let mut events = Vec::new();
         let mut missed = 0_u64;
         let direct: Vec<_> = self.open.iter().filter(|node| node.is_direct()).map(Node::id).collect();
@@ -417,6 +426,11 @@ impl Nodes {
                         events.push(event);
                     }
                     NodeEvent::Missed(count) => missed = missed.saturating_add(count),
+                    NodeEvent::Readings(new) => {
+                        if let Some(id) = node.id() {
+                            readings.extend(new.into_iter().map(|reading| (id, reading)));
+                        }
+                    }
                 }
             }
         }
@@ -432,7 +446,7 @@ impl Nodes {
             )
         });
         events.sort_by_key(|event| event.at_us);
-        (events, missed)
+        Taken { events, missed, readings }
     }
 
     /// Returns whether, since the previous call, any node has sent a report or any connection has

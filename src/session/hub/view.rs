@@ -128,8 +128,6 @@ impl Hub {
             self.emit_at(now_us, ClusterEventKind::Faults { message: text });
         }
         let links = self.links(&states);
-        let alarms = self.collect_alarms(&states, members.voters(), now_us);
-        mark_halted(&mut nodes, &alarms);
         let identities = || self.nodes.all().iter().filter_map(|node| node.snapshot.identity.as_ref());
         let chaos = identities().any(|identity| identity.chaos);
         let chaos_allowed = identities().any(|identity| identity.chaos_allowed);
@@ -156,7 +154,7 @@ impl Hub {
             clients: self.clients.view(now_us),
             data_dir: origin.data_dir,
             dropped_details: dropped,
-            alarms,
+            alarms: Vec::new(),
             safety: SafetyView::default(),
             session: SessionView {
                 hosting: origin.hosting,
@@ -171,7 +169,14 @@ impl Hub {
             forecast_log: Arc::default(),
             limits: self.config.limits,
             doubts: BTreeMap::new(),
+            coverage: None,
         };
+        if self.signals.update(&view) {
+            self.nodes.all().iter().for_each(|node| node.handle.watch_closely());
+        }
+        view.coverage = self.signals.coverage();
+        view.alarms = self.collect_alarms(&states, view.members.voters(), now_us);
+        mark_halted(&mut view.nodes, &view.alarms);
         self.add_safety(&mut view);
         divergence::update_safety(&mut view, &states);
         view

@@ -118,8 +118,12 @@ async fn attach_to_fake_nodes() -> (Session, SharedNode) {
         let index = addresses.iter().position(|known| known == address).expect("the address should be a node's");
         handle(Arc::clone(&nodes[index]))
     });
-    let engine =
-        ExternalEngine { info: EngineInfo::native(), connect: Arc::new(move || Arc::clone(&dial)), groups: None };
+    let engine = ExternalEngine {
+        info: EngineInfo::native(),
+        connect: Arc::new(move || Arc::clone(&dial)),
+        groups: None,
+        signals: &crate::model::signal::SignalTable::EMPTY,
+    };
     let spec = AttachSpec { engine: Some(engine), access: Access::Chaos, ..spec };
     let (session, _guard) = attach(spec).await.expect("attaching should succeed");
     (session, third)

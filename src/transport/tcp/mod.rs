@@ -644,6 +644,11 @@ impl Peers {
         probed.filter_map(|peer| peer.prober().measurements(peer.id, now_us)).collect()
     }
 
+    /// Returns for each peer how many round trips were late.
+    pub(crate) fn late_round_trips(&self) -> BTreeMap<NodeId, u64> {
+        self.shared().roster.all().iter().map(|peer| (peer.id, peer.prober().late_round_trips())).collect()
+    }
+
     /// Returns the state of all peers, ordered by id.
     #[must_use]
     pub fn view(&self) -> Vec<PeerView> {

@@ -76,7 +76,7 @@ fn election_is_marked_at_its_time_in_every_chart() {
 fn stopped_node_has_no_samples_and_is_named_as_the_cause() {
     let screen = watch(80, 24, 45);
     let sample = screen.state.panels.charts.trends.between(45 * SECOND, u64::MAX).next().unwrap();
-    assert_eq!(Metric::ALL.map(|metric| sample.value(NodeId(1), metric)), [None; 6]);
+    assert_eq!(Metric::ALL.map(|metric| sample.value(NodeId(1), metric)), [None; 7]);
     assert_eq!(sample.value(NodeId(2), Metric::Commits), Some(40.0));
     assert!(screen.shows(&["cause", "n1 is down"]) && screen.shows(&["next", "n1"]), "{}", screen.text());
 }

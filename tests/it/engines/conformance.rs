@@ -62,6 +62,7 @@ async fn minimal(step: &Arc<AtomicU64>) -> Session {
     let connect = move || {
         let spec = TrackerConfig {
             redial_interval: None,
+            possible_balancer: None,
             engine: "minimal".into(),
             interval_us: 500_000,
             election_timeout_us: None,
@@ -74,6 +75,7 @@ async fn minimal(step: &Arc<AtomicU64>) -> Session {
         })
     };
     let engine = ExternalEngine {
+        signals: &raft_tui::model::signal::SignalTable::EMPTY,
         groups: None,
         info: EngineInfo { name: "minimal".into(), procedures: Vec::new() },
         connect: Arc::new(connect),

@@ -76,13 +76,12 @@ fn status_reports_endpoint_as_missing_if_reply_is_huge_slow_or_malformed() {
         (redirected, "307"),
     ];
     for (ran, why) in cases {
-        // The gRPC calls share a note only if they fail alike, which depends on timing.
+        // Calls share a note only if they fail alike, which depends on timing.
         let lacks_grpc = ran.contains_all(&["Status, MemberList are missing"])
             || ran.contains_all(&["Status is missing", "MemberList is missing"]);
-        assert!(
-            ran.code == 0 && lacks_grpc && ran.contains_all(&["leads term 2", "/metrics is missing", why]),
-            "{ran:?}"
-        );
+        let lacks_metrics =
+            ran.contains_all(&["/metrics, /version are missing"]) || ran.contains_all(&["/metrics is missing"]);
+        assert!(ran.code == 0 && lacks_grpc && lacks_metrics && ran.contains_all(&["leads term 2", why]), "{ran:?}");
         assert!(!ran.stdout.contains('\u{1b}') && !ran.contains_all(&["may fail"]), "{ran:?}");
     }
 }

@@ -203,7 +203,9 @@ fn rewrite(recording: &Replies, ports: &Ports, uses_tls: bool) -> RepliesByMembe
         } else if !path.starts_with("/etcdserverpb") {
             reply.body = replace(&String::from_utf8_lossy(&reply.body)).into();
         }
-        replies.insert((address.as_bytes()["10.9.0.".len()] - b'0', path.to_owned()), reply);
+        // A recording can have several logins. Keep one, so that all members give the same token.
+        let member = if path.ends_with("/Authenticate") { 1 } else { address.as_bytes()["10.9.0.".len()] - b'0' };
+        replies.insert((member, path.to_owned()), reply);
     }
     replies
 }

@@ -34,7 +34,7 @@ struct Limit {
 fn limit(path: &str) -> Limit {
     if path.starts_with("/jsz") || (path.starts_with("/raftz") && path.ends_with("group=")) {
         Limit { bytes: 64 * MIB, containers: 500_000, values: 5_000_000 }
-    } else if ["/metrics", "/routez", "/accountz", RANGE].contains(&path) {
+    } else if path.ends_with("/metrics") || ["/routez", "/accountz", RANGE].contains(&path) {
         Limit { bytes: 8 * MIB, containers: 20_000, values: 200_000 }
     } else {
         Limit { bytes: MIB, containers: 5_000, values: 50_000 }
@@ -129,8 +129,9 @@ fn mark_names(value: &mut Value, key: &str) {
 
 /// Returns `real` with as many more items at `pointer` as `limit` allows.
 fn inflate(real: &[u8], pointer: &str, is_small: bool, limit: Limit) -> String {
-    let mut root: Value = serde_json::from_slice(real).expect("the reply should be JSON");
-    let Some(container) = root.pointer_mut(pointer) else { return root.to_string() };
+    // Where the leader replies with JSON, a standby may redirect.
+    let mut root: Value = serde_json::from_slice(real).unwrap_or_default();
+    let Some(container) = root.pointer_mut(pointer) else { return String::from_utf8_lossy(real).into_owned() };
     let original = std::mem::replace(container, json!("@container@"));
     let first = original.get(0).or_else(|| original.as_object()?.values().next());
     let Some(first) = first else { return String::from_utf8_lossy(real).into_owned() };

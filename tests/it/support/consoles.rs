@@ -96,6 +96,7 @@ impl NodeService for FakeNode {
         let number = self.state_count.fetch_add(1, Ordering::Relaxed);
         NodeState {
             data_bytes: None,
+            delays: None,
             alarm_kinds: Vec::new(),
             id: NodeId(3),
             run_state: RunState::Running,

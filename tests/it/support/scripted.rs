@@ -98,6 +98,7 @@ pub fn sample_state(epoch: u64, now_us: u64) -> NodeState {
     own.status.epoch = Epoch(epoch);
     NodeState {
         data_bytes: None,
+        delays: None,
         alarm_kinds: Vec::new(),
         id: NodeId(1),
         run_state: RunState::Running,

@@ -21,6 +21,7 @@ use crate::cli::Exit;
 use crate::cli::lines::LineFormat;
 use crate::cli::thresholds::Thresholds;
 use crate::insight::group_list::GroupList;
+use crate::insight::report::coverage::{self, CoverageDocument};
 use crate::insight::report::finding::FindingDocument;
 use crate::insight::report::{Number, VERSION};
 use crate::insight::{self, Finding, Severity, Verdict, WorstFigures};
@@ -34,6 +35,9 @@ use crate::util::units::or_dash;
 pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui check --expect 3 --lag-critical 100 --seen-critical 2s
   raft-tui check --expect 3 -o json | jq -r .state
+
+Each run keeps its readings under XDG_STATE_HOME, so that the next one sees what
+happened in between. RAFT_TUI_NO_PAST=1 turns that off.
 
 Exit codes follow the monitoring plugin convention:
   0 OK
@@ -83,7 +87,7 @@ pub enum CheckOutput {
 }
 
 impl CheckArguments {
-    fn limits(&self) -> Limits {
+    pub(super) fn limits(&self) -> Limits {
         self.thresholds.limits(Some(self.expect))
     }
 }
@@ -133,6 +137,7 @@ pub struct CheckDocument {
     /// Whether a leader may answer lease reads without asking a majority.
     lease_reads: Option<bool>,
     findings: Vec<FindingDocument>,
+    coverage: Option<CoverageDocument>,
 }
 
 /// Checks the cluster and prints the result.
@@ -230,6 +235,7 @@ impl CheckDocument {
             clock_offset_us: None,
             lease_reads: None,
             findings: Vec::new(),
+            coverage: None,
         }
     }
 }
@@ -275,6 +281,7 @@ fn judge(observation: &Observation, arguments: &CheckArguments) -> CheckResult {
         worst.lag = worst.lag.max(groups.and_then(|list| list.groups().iter().filter_map(|group| group.lag).max()));
     }
     parts.extend(facts(view, groups, &worst, arguments));
+    parts.extend(coverage::lines(view, findings));
     // The message must not contain `|`, which starts the performance data.
     let message = parts.join(", ").replace('|', "/");
     CheckResult {
@@ -361,6 +368,7 @@ impl CheckDocument {
             critical: critical.map(message).collect(),
             warnings: warnings.map(message).collect(),
             findings: FindingDocument::list(findings),
+            coverage: CoverageDocument::of(view),
             ..empty
         }
     }

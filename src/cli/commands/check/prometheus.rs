@@ -43,9 +43,13 @@ fn area(finding: &Finding) -> &'static str {
         Kind::Diverged | Kind::Safety => "safety",
         Kind::OtherCluster | Kind::MemberCount | Kind::MembersUnknown => "membership",
         Kind::Split if finding.severity == Severity::Critical => "membership",
-        Kind::Certificate | Kind::SlowDisk | Kind::DiskFull | Kind::DatabaseFull | Kind::Fragmented | Kind::Clock => {
-            "maintenance"
-        }
+        Kind::Certificate
+        | Kind::SlowDisk
+        | Kind::DiskFull
+        | Kind::DatabaseFull
+        | Kind::Growth
+        | Kind::Fragmented
+        | Kind::Clock => "maintenance",
         Kind::LinkDown | Kind::Isolated => "link",
         Kind::Split | Kind::PeerAlarm | Kind::DiskAlarm | Kind::Access | Kind::Settings | Kind::Alarm => "alarm",
         Kind::StaleLeader => "cluster",

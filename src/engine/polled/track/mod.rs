@@ -4,6 +4,7 @@
 //! last call failed contributes no values.
 
 mod report;
+mod signals;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -11,16 +12,17 @@ use std::time::Duration;
 
 use super::counters::Counters;
 use super::directory::{Directory, LeaderCommit};
-use super::growth::Growth;
 use super::outage::{self, Outage};
 use super::rates::Rates;
 use super::reading::{ListedMember, Measurement, RaftPosition, SourceError, SourceReading};
 use crate::check::revisions::RevisionSample;
 use crate::engine::EngineOptions;
 use crate::model::confirmation::Confirmation;
+use crate::model::growth::Growth;
 use crate::model::timing::{SECOND_LOOK_US, STUCK_US};
 use crate::model::{Cause, ConnectFailure, Figure};
 use crate::raft::{Epoch, NodeId, Role};
+use crate::transport::address::is_loopback;
 use crate::util::text::{clip, safe};
 
 /// The window for the commit rate.
@@ -50,6 +52,8 @@ pub enum SourceRole {
     Probe,
     /// Reports additional problems and warnings.
     Details,
+    /// Is made only to be timed. No command waits for it.
+    Timing,
 }
 
 /// Describes a source, which is an API call that is polled. If several sources provide the same
@@ -136,6 +140,8 @@ pub struct TrackerConfig {
     pub default_election_timeout_us: u64,
     /// The oldest release of the engine that is supported.
     pub oldest_version: &'static str,
+    /// The user's endpoint, if there is only one and it could be a load balancer.
+    pub possible_balancer: Option<String>,
 }
 
 impl TrackerConfig {
@@ -152,6 +158,10 @@ impl TrackerConfig {
             election_timeout_us: options.election_timeout.map(|timeout| timeout.as_micros() as u64),
             default_election_timeout_us,
             oldest_version,
+            possible_balancer: match &options.addresses[..] {
+                [only] if !is_loopback(only) && options.dialer.kube().is_none() => Some(only.clone()),
+                _ => None,
+            },
         }
     }
 
@@ -208,6 +218,7 @@ pub(crate) struct MemberTracker {
     /// When the source of the Raft state last reconnected, possibly to a restarted process.
     connected_us: u64,
     changes: Vec<(u64, String)>,
+    signals: signals::Pending,
 }
 
 impl MemberTracker {
@@ -224,7 +235,15 @@ impl MemberTracker {
             confirmation: Confirmation::default(),
         };
         let slots = sources.into_iter().map(slot).collect();
-        Self { spec, slots, history: History::default(), epoch: Epoch(1), connected_us: 0, changes: Vec::new() }
+        Self {
+            spec,
+            slots,
+            history: History::default(),
+            epoch: Epoch(1),
+            connected_us: 0,
+            changes: Vec::new(),
+            signals: signals::Pending::default(),
+        }
     }
 
     /// Returns a value from the first source that reports it.
@@ -287,6 +306,8 @@ impl MemberTracker {
         slot.last = Some(result);
         let measurements = slot.measurements(self.history.member.as_ref());
         slot.rates.update(now_us, measurements);
+        self.collect_signals(source);
+        let slot = &self.slots[source];
         match slot.reading().cloned() {
             Some(reading) => self.add_reading(source, now_us, reading, directory),
             None if slot.spec.role == SourceRole::Counters => self.history.counters = None,
@@ -305,6 +326,7 @@ impl MemberTracker {
     fn identify(&mut self, member: String) {
         if self.history.member.as_ref().is_some_and(|known| *known != member) {
             self.history = History::default();
+            self.signals.note_other_member();
             for slot in &mut self.slots {
                 slot.last = slot.last.take().filter(Result::is_err);
                 slot.rates = Rates::default();
@@ -404,6 +426,9 @@ impl MemberTracker {
     fn explain(&self, error: &SourceError) -> SourceError {
         let failing_us = self.with_role(SourceRole::Position).filter_map(|slot| slot.failing_us).max();
         let recent = self.slots.iter().filter(|slot| Some(slot.ended_us) >= failing_us).filter_map(Slot::reading);
+        if error.failure == ConnectFailure::NoAnswer && recent.clone().any(|reading| reading.is_host_silent) {
+            return SourceError::new(ConnectFailure::Timeout, "no response, and a new connection gets none either");
+        }
         match recent
             .filter_map(|reading| reading.timeout_cause.as_ref())
             .min_by_key(|(cause, _)| *cause == Cause::NotReady)

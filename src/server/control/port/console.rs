@@ -22,9 +22,10 @@ use crate::model::event::ClusterEvent;
 use crate::model::native_report::NodeEnvironment;
 use crate::node::ClientOutcome;
 use crate::server::control::protocol::{
-    ALARM_KINDS_SINCE, ControlReply, ENVIRONMENT_SINCE, FromConsole, FromNode, NodeState, SubscriptionLevel,
+    ALARM_KINDS_SINCE, ControlReply, DELAYS_SINCE, ENVIRONMENT_SINCE, FromConsole, FromNode, NodeState,
+    SubscriptionLevel,
 };
-use crate::server::control::state_parts::{ALARM_KINDS_PART, FIRST_EXTENSION_PART, PARTS, changes};
+use crate::server::control::state_parts::{ALARM_KINDS_PART, DELAYS_PART, FIRST_EXTENSION_PART, PARTS, changes};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter};
 
 /// A console that reads nothing for this long is disconnected.
@@ -280,6 +281,7 @@ impl Subscription {
         let mut parts = changes(self.last.as_deref(), &state)?;
         let is_whole = self.last.is_none() || parts.len() == usize::from(PARTS);
         parts.retain(|(part, _)| *part < ALARM_KINDS_PART || self.version >= ALARM_KINDS_SINCE);
+        parts.retain(|(part, _)| *part < DELAYS_PART || self.version >= DELAYS_SINCE);
         // Schedule from now, so that a slow console gets one update instead of a backlog.
         self.next = Some(Instant::now() + self.interval);
         if parts.is_empty() {

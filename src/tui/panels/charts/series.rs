@@ -78,7 +78,7 @@ impl Plot {
         let smallest = match metric {
             Metric::Commits => 10.0,
             Metric::Lag => 20.0,
-            Metric::Sync | Metric::RoundTrip => 10_000.0,
+            Metric::Sync | Metric::DiskWrite | Metric::RoundTrip => 10_000.0,
             Metric::LeaderContact => 1_000_000.0,
             Metric::Database => 1_048_576.0,
         };

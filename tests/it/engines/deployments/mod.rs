@@ -3,10 +3,13 @@
 
 mod agreement;
 mod etcd_3_6;
+mod generated;
 #[cfg(target_os = "linux")]
 mod live;
 mod outputs;
 mod recorded;
 pub mod replies;
+#[cfg(target_os = "linux")]
+mod sandbox;
 mod screens;
 mod table;

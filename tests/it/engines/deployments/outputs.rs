@@ -9,9 +9,9 @@ use raft_tui::cli::commands::status::{self, StatusArguments};
 use raft_tui::cli::commands::why::{self, WhyArguments};
 use raft_tui::cli::commands::{Output, OutputArguments, groups};
 use raft_tui::engine::{EngineDescriptor, EngineOptions, attach};
-use raft_tui::model::Limits;
+use raft_tui::model::{Limits, Operation};
 use raft_tui::session::Session;
-use tokio::time::sleep;
+use tokio::time::{sleep, sleep_until};
 
 use super::replies::Tape;
 use super::screens;
@@ -122,6 +122,14 @@ pub async fn diagnose_with(
         }
     };
     let mut subscription = session.subscribe();
+    if let Some(tape) = &tape {
+        // Repeated replies would look like a cluster that has frozen, so no command may watch on.
+        let (session, end) = (session.clone(), tape.end());
+        tokio::spawn(async move {
+            sleep_until(end).await;
+            session.request(Operation::Quit, None).await
+        });
+    }
     let commands = Commands { session, engine, options, tape, members };
     let ((exit, Printed { check, why, status, groups }), (_, json), screens) = tokio::join!(
         Box::pin(commands.run(Output::Table, CheckOutput::Table)),

@@ -80,10 +80,9 @@ impl StoredReply {
                 .any(|start| line.starts_with(start))
                 && (!line.contains("_bucket{") || line.starts_with("etcd_disk_wal_fsync"))
         };
-        let headers = reply
-            .headers
-            .iter()
-            .filter(|(name, _)| name.as_str().starts_with("grpc-") || name.as_str().starts_with("x-"));
+        let headers = reply.headers.iter().filter(|(name, _)| {
+            *name == "date" || name.as_str().starts_with("grpc-") || name.as_str().starts_with("x-")
+        });
         Self {
             status: reply.status.as_u16(),
             headers: headers
@@ -132,6 +131,12 @@ impl Tape {
             list.pop_if(|last| last.outcome.is_none());
         }
         Arc::new(Self { started: self.started, is_replay: true, calls: Mutex::new(calls) })
+    }
+
+    /// Returns when the last recorded call is replayed.
+    pub fn end(&self) -> Instant {
+        let last_ms = lock(&self.calls).values().flatten().map(|call| call.began_ms).max();
+        self.started + Duration::from_millis(last_ms.unwrap_or(0))
     }
 
     fn now_ms(&self) -> u64 {

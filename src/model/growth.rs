@@ -7,10 +7,10 @@ const SAMPLE_INTERVAL_US: u64 = 10_000_000;
 
 /// Recent database sizes, as (time, bytes), oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Growth(VecDeque<(u64, u64)>);
+pub(crate) struct Growth(VecDeque<(u64, u64)>);
 
 impl Growth {
-    pub(super) fn add(&mut self, now_us: u64, bytes: u64) {
+    pub(crate) fn add(&mut self, now_us: u64, bytes: u64) {
         // Larger samples predate a defragmentation, and would distort the growth rate.
         self.0.retain(|(at_us, size)| *size <= bytes && at_us + WINDOW_US > now_us);
         if self.0.back().is_none_or(|(at_us, _)| at_us + SAMPLE_INTERVAL_US <= now_us) {
@@ -20,7 +20,7 @@ impl Growth {
 
     /// Returns the growth as (bytes, interval in microseconds). The slower half of the interval
     /// sets the rate, so that one burst of writes is not mistaken for a trend.
-    pub(super) fn sustained(&self, now_us: u64, bytes: u64) -> Option<(u64, u64)> {
+    pub(crate) fn sustained(&self, now_us: u64, bytes: u64) -> Option<(u64, u64)> {
         let (first_us, first) = self.0.front()?;
         let (_, middle) = self.0.iter().rfind(|(at_us, _)| *at_us <= first_us.midpoint(now_us))?;
         let slower = middle.saturating_sub(*first).min(bytes.saturating_sub(*middle));

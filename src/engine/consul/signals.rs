@@ -1,0 +1,46 @@
+//! Consul's table of signals.
+
+use crate::engine::signals::IDLE_CALL;
+use crate::engine::telemetry::Endpoint;
+use crate::engine::telemetry::signals::{
+    FIGURES, GOSSIP, LATEST_STALLS, RESOURCES, SLOW_WRITES, SYMPTOMS, metric, timer,
+};
+use crate::model::Cause;
+use crate::model::signal::{Fault, Form, SECOND, Signal, SignalTable, Take};
+
+pub(super) static TELEMETRY: Endpoint = Endpoint {
+    path: "/v1/agent/metrics",
+    table: &TABLE,
+    needs: "it needs a token with agent read access",
+    skipped_periods: 0,
+};
+
+const RATE_LIMIT: Fault = Fault {
+    cause: Cause::Throttled,
+    step: "find the clients that exceed the `limits` in the configuration of {node}, or raise them",
+};
+const FAILED_CALLS: Fault =
+    Fault { cause: Cause::FailedRequests, step: "read the log of {node} for the errors of its RPCs" };
+
+const REJECTED: &str = "a rate limit rejects requests, at {}";
+
+const ROWS: &[Signal] = &[
+    Signal::new(
+        metric("rpc.rate_limit.exceeded", Take::Sum).only(&[("mode", &["enforcing"])]),
+        Form::Rate,
+        1.0,
+        RATE_LIMIT,
+        REJECTED,
+    ),
+    Signal::new(metric("client.rpc.exceeded", Take::Sum), Form::Rate, 1.0, RATE_LIMIT, REJECTED),
+    Signal::new(metric("rpc.request_error", Take::Sum), Form::Rate, 5.0, FAILED_CALLS, "RPCs fail, at {}"),
+    Signal::new(timer("kvs.apply", Take::Mean), Form::Level(3), SECOND, SLOW_WRITES, "a key-value write takes {}"),
+    Signal::new(timer("txn.apply", Take::Mean), Form::Level(3), SECOND, SLOW_WRITES, "a transaction takes {}"),
+];
+
+pub(super) static TABLE: SignalTable = SignalTable {
+    rows: &[IDLE_CALL, GOSSIP, RESOURCES, ROWS, SYMPTOMS],
+    figures: FIGURES,
+    blind_spots: &["free disk space", LATEST_STALLS],
+    keeps_history: true,
+};

@@ -1,0 +1,257 @@
+//! etcd's table of signals. It covers the alert rules of etcd's `contrib/mixin`.
+
+use crate::engine::signals::{
+    DISK_STALLS, GIB, IDLE_CALL, LATE, LOSSY_NETWORK, MEMORY, READ_DELAYS, READ_TIME, SLOW_DISK, SLOW_LINK,
+    SLOW_LINK_SHARE, SLOW_PROCESS, STALL,
+};
+use crate::model::signal::{
+    Fault, Form, MS, Peers, Proof, RESTARTING, SECOND, Signal, SignalTable, Source, Take, When,
+};
+use crate::model::{Cause, Figure};
+
+pub(super) const CALL: &str = "/metrics";
+
+const fn metric(name: &'static str, take: Take) -> Source {
+    Source::new(CALL, name, take)
+}
+
+const fn timer(name: &'static str, take: Take) -> Source {
+    metric(name, take).time(SECOND)
+}
+
+pub(super) const DEFRAGMENTING: Fault = Fault {
+    cause: Cause::Defragmenting,
+    step: "wait for the defragmentation of {node} to end, and send clients to the other members meanwhile",
+};
+pub(super) const FILE_DESCRIPTORS: Fault = Fault {
+    cause: Cause::FileDescriptors,
+    step: "raise the limit of open files of {node}, and look for a client that leaks connections",
+};
+const SLOW_COMMITS: Fault = Fault { cause: Cause::SlowCommits, ..SLOW_DISK };
+const OVERLOADED: Fault = Fault {
+    cause: Cause::Overloaded,
+    step: "search the log of {node} for \"took too long\", and limit the clients that read large ranges",
+};
+const SLOW_REQUESTS: Fault = Fault {
+    cause: Cause::SlowRequests,
+    step: "search the log of {node} for \"took too long\", and limit the clients that read large ranges. If small \
+           requests are slow too, check its CPU and disk",
+};
+const SLOW_NETWORK: Fault = Fault {
+    cause: Cause::SlowNetwork,
+    step: "check the network of {node}. If that latency is normal, raise --heartbeat-interval and --election-timeout on \
+           all members",
+};
+const SEND_FAILURES: Fault = Fault {
+    cause: Cause::SendFailures,
+    step: "check that every member listens at its peer URL in `etcdctl member list`, and correct a wrong one with \
+           `etcdctl member update`. Otherwise look for packet loss",
+};
+const FAILED_PROPOSALS: Fault = Fault {
+    cause: Cause::FailedProposals,
+    step: "the cause is unknown: read the log of {node}, and look for clients with very short timeouts",
+};
+const FAILED_REQUESTS: Fault = Fault {
+    cause: Cause::FailedRequests,
+    step: "`grpc_server_handled_total` on {node} shows the methods and codes; read its log and those of its clients",
+};
+const SLOW_WATCHERS: Fault = Fault {
+    cause: Cause::Backlog,
+    step: "find the clients of {node} that read their watches slowly, or that watch from an old revision",
+};
+const GROWTH: Fault = Fault {
+    cause: Cause::Growth,
+    step: "turn on --auto-compaction-retention, or find the keys that grow with `raft-tui snapshot inspect`. To gain \
+           time, raise --quota-backend-bytes",
+};
+const ELECTIONS: Fault = Fault { cause: Cause::Elections, step: "" };
+const LOSES_LEADER: Fault = Fault {
+    cause: Cause::Late,
+    step: "check that {node} has the same --election-timeout and --heartbeat-interval as the others. Then look for \
+           pauses in its log, and for packet loss between it and the leader",
+};
+
+const LEADER_CHANGES: Source = metric("etcd_server_leader_changes_seen_total", Take::Sum);
+
+const KEY_VALUE: &[(&str, &[&str])] = &[("grpc_service", &["etcdserverpb.KV"])];
+const FAILED: &[(&str, &[&str])] = &[
+    KEY_VALUE[0],
+    ("grpc_code", &["Unknown", "ResourceExhausted", "Internal", "Unavailable", "DataLoss", "DeadlineExceeded"]),
+];
+
+const RESIDENT: Source = metric("process_resident_memory_bytes", Take::Gauge).bytes();
+const SLOW_APPLIES: Source = metric("etcd_server_slow_apply_total", Take::Sum);
+const SYNCS: Source = timer("etcd_disk_wal_fsync_duration_seconds", Take::Mean);
+const SYNC_STALLS: Source = SYNCS.taking(Take::Above(STALL));
+const LATE_HEARTBEATS: Source = metric("etcd_server_heartbeat_send_failures_total", Take::Sum);
+const ROUND_TRIPS: Source = timer("etcd_network_peer_round_trip_time_seconds", Take::SparseMean);
+const DISCONNECTS: Source = metric("etcd_network_disconnected_peers_total", Take::Sum).about(Peers::Agreed("Remote"));
+
+/// The states that explain why a member does not respond.
+pub(super) const STATES: &[Signal] = &[
+    Signal::new(
+        metric("etcd_disk_defrag_inflight", Take::Gauge),
+        Form::Level(1),
+        1.0,
+        DEFRAGMENTING,
+        "a defragmentation is in progress",
+    ),
+    Signal::new(
+        metric("process_open_fds", Take::Limited("process_max_fds")),
+        Form::Level(1),
+        0.8,
+        FILE_DESCRIPTORS,
+        "it uses {} of its file descriptors",
+    ),
+];
+
+const ROWS: &[Signal] = &[
+    // The process.
+    Signal::new(
+        DISCONNECTS,
+        Form::Total,
+        3.0,
+        RESTARTING,
+        "it has just started, and its peers have lost it {} time{s}",
+    )
+    .times_peers(2.0)
+    .when(When::Restarted),
+    // The disk. Its median and p99 are judged like those of every engine that reports them.
+    Signal::new(
+        timer("etcd_disk_backend_commit_duration_seconds", Take::Mean),
+        Form::Level(2),
+        250.0 * MS,
+        SLOW_COMMITS,
+        "a backend commit takes {}",
+    ),
+    Signal::new(SYNC_STALLS, Form::Total, 2.0, DISK_STALLS, "{} sync{s} took over a second").times_peers(4.0),
+    Signal::new(SYNC_STALLS, Form::Total, 10.0, DISK_STALLS, "{} sync{s} took over a second"),
+    Signal::new(SYNCS, Form::Level(2), 20.0 * MS, SLOW_DISK, "a sync takes {}").times_peers(4.0).proof(Proof::Hint),
+    Signal::new(SYNCS, Form::Level(2), 80.0 * MS, SLOW_DISK, "a sync takes {}").proof(Proof::Suspicion),
+    // The clients.
+    Signal::new(SLOW_APPLIES, Form::Rate, 15.0, SLOW_REQUESTS, "requests take too long, at {}"),
+    Signal::new(
+        timer("etcd_server_apply_duration_seconds", Take::Mean),
+        Form::Level(2),
+        50.0 * MS,
+        SLOW_REQUESTS,
+        "it applies an entry in {}",
+    )
+    .proof(Proof::Hint),
+    Signal::new(
+        metric("etcd_network_client_grpc_sent_bytes_total", Take::Sum).bytes(),
+        Form::Rate,
+        3e6,
+        OVERLOADED,
+        "it sends {} to its clients",
+    )
+    .proof(Proof::WithDelay),
+    Signal::new(RESIDENT, Form::Level(1), GIB / 5.0, OVERLOADED, "it uses {} of memory")
+        .times_peers(3.0)
+        .proof(Proof::WithDelay),
+    Signal::new(RESIDENT, Form::Level(1), GIB, MEMORY, "it uses {} of memory").times_peers(4.0),
+    Signal::new(
+        metric("etcd_debugging_mvcc_slow_watcher_total", Take::Gauge),
+        Form::Level(3),
+        10.0,
+        SLOW_WATCHERS,
+        "{} watchers are behind",
+    ),
+    // A slow disk delays heartbeats too, so this comes after the disk.
+    Signal::new(LATE_HEARTBEATS, Form::Rate, 2.0, SLOW_PROCESS, "it sends heartbeats late, at {}")
+        .proof(Proof::Excluding(0)),
+    // The network.
+    Signal::new(
+        ROUND_TRIPS.about(Peers::Link("To")),
+        Form::Level(1),
+        SLOW_LINK,
+        SLOW_NETWORK,
+        "a round trip to its nearest peer takes {}",
+    )
+    .or_timeout_share(SLOW_LINK_SHARE)
+    .proof(Proof::Excluding(0)),
+    Signal::new(READ_TIME, Form::Level(8), SLOW_LINK, SLOW_NETWORK, SLOW_READS)
+        .or_timeout_share(SLOW_LINK_SHARE)
+        .when(When::Leader)
+        .proof(Proof::Excluding(4)),
+    Signal::new(READ_TIME, Form::Level(3), SLOW_LINK, SLOW_NETWORK, SLOW_READS)
+        .or_timeout_share(SLOW_LINK_SHARE)
+        .times_peers(3.0)
+        .proof(Proof::Excluding(0)),
+    Signal::new(READ_DELAYS, Form::Level(4), 0.1, LOSSY_NETWORK, DELAYED_READS)
+        .times_peers(4.0)
+        .proof(Proof::Excluding(0)),
+    Signal::new(READ_DELAYS, Form::Level(5), 0.1, LOSSY_NETWORK, DELAYED_READS)
+        .when(When::Leader)
+        .proof(Proof::Excluding(4)),
+    Signal::new(
+        metric("etcd_network_peer_sent_failures_total", Take::Sum),
+        Form::Rate,
+        0.01,
+        SEND_FAILURES,
+        "messages to its peers fail, at {}",
+    ),
+    // What any resource can cause. A read that waits for the network counts as a slow apply too.
+    Signal::new(SLOW_APPLIES, Form::Rate, 0.5, SLOW_REQUESTS, "requests take too long, at {}").proof(Proof::Hint),
+    Signal::new(DISCONNECTS, Form::Total, 3.0, LATE, "its peers have lost it {} time{s}").times_peers(2.0),
+    Signal::new(
+        metric("etcd_server_proposals_failed_total", Take::Sum),
+        Form::Rate,
+        0.01,
+        FAILED_PROPOSALS,
+        "proposals fail, at {}",
+    ),
+    Signal::new(
+        metric("grpc_server_handled_total", Take::Sum).only(FAILED),
+        Form::Rate,
+        1.0,
+        FAILED_REQUESTS,
+        "key-value requests fail, at {}",
+    ),
+    Signal::new(LATE_HEARTBEATS, Form::Total, 2.0, LATE, "it has sent {} heartbeat{s} late").proof(Proof::Hint),
+    Signal::new(ROUND_TRIPS.about(Peers::Link("To")), Form::Level(1), 15.0 * MS, LATE, "a round trip takes {}")
+        .proof(Proof::Hint),
+    Signal::new(ROUND_TRIPS.about(Peers::Agreed("To")), Form::Level(1), 15.0 * MS, LATE, "its peers wait {} for it")
+        .times_peers(4.0)
+        .proof(Proof::Hint),
+    Signal::new(
+        metric("etcd_server_slow_read_indexes_total", Take::Sum),
+        Form::Total,
+        1.0,
+        LATE,
+        "{} read{s} waited half a second for the leader",
+    )
+    .proof(Proof::Hint),
+    // A member also counts a change when it finds the same leader again.
+    Signal::new(LEADER_CHANGES, Form::Total, 10.0, LOSES_LEADER, "it has lost its leader {} time{s}").times_peers(4.0),
+    Signal::new(LEADER_CHANGES, Form::Total, 4.0, ELECTIONS, "it has seen {} change{s} of leader").proof(Proof::Hint),
+    // Space.
+    Signal::new(
+        metric("etcd_mvcc_db_total_size_in_bytes", Take::Limited("etcd_server_quota_backend_bytes")).bytes(),
+        Form::TimeToLimit,
+        3_600.0 * SECOND,
+        GROWTH,
+        "its database reaches the quota in {}",
+    ),
+];
+
+const SLOW_READS: &str = "a read through it waits {} for its peers, although no process or disk is slow";
+const DELAYED_READS: &str = "{} of the reads through it are delayed, although no process or disk is slow";
+
+pub(super) static TABLE: SignalTable = SignalTable {
+    rows: &[IDLE_CALL, STATES, ROWS],
+    figures: &[
+        (Figure::Revision, metric("etcd_debugging_mvcc_current_revision", Take::Gauge)),
+        (Figure::CompactedRevision, metric("etcd_debugging_mvcc_compact_revision", Take::Gauge)),
+        (Figure::Keys, metric("etcd_debugging_mvcc_keys_total", Take::Gauge)),
+        (Figure::Watchers, metric("etcd_debugging_mvcc_watcher_total", Take::Gauge)),
+        (Figure::Memory, RESIDENT),
+        // Only key-value requests count, which leaves out the status calls of this console.
+        (Figure::Requests, metric("grpc_server_started_total", Take::Sum).only(KEY_VALUE)),
+        // etcd exports this histogram only with `--metrics extensive`.
+        (Figure::RequestTime, timer("grpc_server_handling_seconds", Take::Mean).only(KEY_VALUE)),
+        (Figure::PeerRoundTrip, ROUND_TRIPS),
+    ],
+    blind_spots: &["free disk space"],
+    keeps_history: true,
+};

@@ -1,0 +1,66 @@
+//! Takes the values that a table of signals names from a reply, whatever its format.
+
+use serde_json::Value as Json;
+
+use super::reading::{Measurement, SourceReading};
+use crate::model::signal::{Reading, SignalTable, Source, Take, Value};
+
+/// One value of a source, with the peer that it concerns.
+pub(in crate::engine) type PeerValue = (Option<String>, Value);
+
+/// A reply that holds metrics.
+pub(in crate::engine) trait Page {
+    fn values(&self, source: &Source) -> Vec<PeerValue>;
+}
+
+/// A JSON document, whose fields are named by their paths.
+impl Page for Json {
+    fn values(&self, source: &Source) -> Vec<PeerValue> {
+        let field = |path: &str| path.split('.').try_fold(self, |json, name| json.get(name))?.as_f64();
+        let value = field(source.metric).map(|value| value * source.scale).and_then(|value| match source.take {
+            Take::Limited(limit) => Some(Value::Limited { value, limit: field(limit)? }),
+            Take::Sum => Some(Value::Totals { sum: value, count: 0.0 }),
+            _ => Some(Value::Gauge(value)),
+        });
+        value.map(|value| (None, value)).into_iter().collect()
+    }
+}
+
+fn is_valid(value: Value) -> bool {
+    let is_amount = |number: f64| number.is_finite() && number >= 0.0;
+    match value {
+        Value::Gauge(value) => is_amount(value),
+        Value::Limited { value, limit } => is_amount(value) && is_amount(limit) && limit > 0.0,
+        Value::Totals { sum, count } | Value::Period { sum, count, .. } => is_amount(sum) && is_amount(count),
+    }
+}
+
+fn measurement(take: Take, value: Value) -> Measurement {
+    match (take, value) {
+        (_, Value::Gauge(value) | Value::Limited { value, .. }) => Measurement::Gauge(value),
+        (Take::Mean, Value::Totals { sum, count }) => Measurement::Mean { sum, count },
+        (Take::SparseMean, Value::Totals { sum, count }) => Measurement::SparseMean { sum, count },
+        (_, Value::Totals { sum, .. }) => Measurement::Counter(sum),
+        (Take::Sum | Take::Count, Value::Period { sum, span_ms, .. }) => Measurement::Gauge(sum * 1e3 / span_ms as f64),
+        (_, Value::Period { sum, count, .. }) => Measurement::Gauge(sum / count),
+    }
+}
+
+impl SourceReading {
+    /// Adds the signals and figures that `table` takes from the reply to `call`.
+    pub(in crate::engine) fn add_page(&mut self, table: &SignalTable, call: &str, page: &impl Page) {
+        let mut done = Vec::new();
+        for source in table.signals().map(|signal| signal.source).filter(|source| source.call == call) {
+            if !done.contains(&source) {
+                done.push(source);
+                let values = page.values(&source).into_iter().filter(|(_, value)| is_valid(*value));
+                self.signals.extend(values.map(|(peer, value)| Reading::Value { source, peer, value }));
+            }
+        }
+        for (figure, source) in table.figures.iter().filter(|(_, source)| source.call == call) {
+            if let Some((_, value)) = page.values(source).into_iter().find(|(_, value)| is_valid(*value)) {
+                self.measurements.push((*figure, measurement(source.take, value)));
+            }
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! The rows that Vault, Nomad and Consul share, because they use the same libraries for Raft and
+//! for telemetry. They cover the key metrics of the three monitoring guides.
+
+use crate::engine::signals::{
+    DISK_STALLS, GIB, LATE, LOSSY_NETWORK, MEMORY, SLOW_DISK, SLOW_LINK, SLOW_NETWORK, SLOW_PROCESS, STALL,
+};
+use crate::model::signal::{CONSOLE, Fault, Form, MS, Peers, Proof, RESTARTING, SECOND, Signal, Source, Take};
+use crate::model::{Cause, Figure};
+
+pub(in crate::engine) const CALL: &str = "telemetry";
+
+pub(in crate::engine) const fn metric(name: &'static str, take: Take) -> Source {
+    Source::new(CALL, name, take)
+}
+
+pub(in crate::engine) const fn timer(name: &'static str, take: Take) -> Source {
+    metric(name, take).time(MS)
+}
+
+pub(in crate::engine) const OVERLOADED: Fault = Fault {
+    cause: Cause::Overloaded,
+    step: "find the clients that send many or large requests to {node}, and limit them or spread them over the members",
+};
+pub(in crate::engine) const SLOW_WRITES: Fault = Fault {
+    cause: Cause::SlowWrites,
+    step: "the cause is unknown: read the log of {node}, and check the members' disks, their links and the write rate",
+};
+const SNAPSHOT_LOOP: Fault = Fault {
+    cause: Cause::Backlog,
+    step: "the leader drops its log faster than {node} restores a snapshot: raise the number of trailing logs, or give \
+           {node} a faster disk",
+};
+
+/// Go collects garbage at least every two minutes, so only a young process has done it rarely.
+pub(super) const AGE: Source = Source::new(CONSOLE, "garbage collections since the start, up to 30", Take::Gauge);
+pub(super) const AGE_MAX: f64 = 30.0;
+
+const LEADER_STORE: Source = timer("raft.leader.dispatchLog", Take::Mean);
+const FOLLOWER_STORE: Source = timer("raft.rpc.appendEntries.storeLogs", Take::Mean);
+const COMMITS: Source = timer("raft.commitTime", Take::Mean);
+const HEARTBEATS: Source = timer("raft.replication.heartbeat", Take::Mean);
+const LINK: Source = HEARTBEATS.about(Peers::Link("peer_id"));
+pub(in crate::engine) const APPENDS: Source =
+    timer("raft.replication.appendEntries.rpc", Take::Mean).about(Peers::Follower("peer_id"));
+const COLLECTIONS: Source = metric("runtime.gc_pause_ns", Take::Sum).time(1e-3);
+const HEAP: Source = metric("runtime.alloc_bytes", Take::Gauge).bytes();
+
+pub(in crate::engine) const FIGURES: &[(Figure, Source)] = &[
+    (Figure::DiskWrite, LEADER_STORE),
+    (Figure::DiskWrite, FOLLOWER_STORE),
+    (Figure::CommitTime, COMMITS),
+    (Figure::PeerRoundTrip, HEARTBEATS),
+    (Figure::Memory, metric("runtime.sys_bytes", Take::Gauge).bytes()),
+];
+
+/// For the products whose servers gossip. A paused process skips rounds of gossip.
+pub(in crate::engine) const GOSSIP: &[Signal] = &[Signal::new(
+    metric("memberlist.gossip", Take::Count),
+    Form::Shortfall,
+    0.09,
+    SLOW_PROCESS,
+    "it has skipped {} of its rounds of gossip",
+)
+.proof(Proof::Suspicion)];
+
+/// A period is reported only once it has ended.
+pub(in crate::engine) const LATEST_STALLS: &str = "disk stalls of the last ten seconds";
+
+const SLOW_STORE: &str = "it takes {} to store new entries";
+const STALLED_STORE: &str = "storing entries took over a second in {} period{s} of ten seconds";
+
+/// The rows that point to one resource.
+pub(in crate::engine) const RESOURCES: &[Signal] = &[
+    // The process. The guides call five seconds of collection in a minute critical.
+    Signal::new(COLLECTIONS, Form::Rate, 5.0 * SECOND / 60.0, SLOW_PROCESS, "garbage collection stops it for {}"),
+    Signal::new(HEAP, Form::Level(1), GIB, MEMORY, "it uses {} of memory").times_peers(4.0),
+    // The clients.
+    Signal::new(
+        metric("runtime.gc_pause_ns", Take::Count),
+        Form::Rate,
+        0.5,
+        OVERLOADED,
+        "it allocates so much that it collects garbage at {}",
+    )
+    .times_peers(3.0)
+    .proof(Proof::WithDelay),
+    // The disk.
+    Signal::new(LEADER_STORE, Form::Level(3), 100.0 * MS, SLOW_DISK, SLOW_STORE),
+    Signal::new(FOLLOWER_STORE, Form::Level(3), 100.0 * MS, SLOW_DISK, SLOW_STORE),
+    Signal::new(LEADER_STORE.taking(Take::Above(STALL)), Form::Total, 2.0, DISK_STALLS, STALLED_STORE),
+    Signal::new(FOLLOWER_STORE.taking(Take::Above(STALL)), Form::Total, 2.0, DISK_STALLS, STALLED_STORE),
+    // The network. A follower answers heartbeats without touching its disk.
+    Signal::new(
+        LINK.taking(Take::Least),
+        Form::Level(3),
+        SLOW_LINK,
+        SLOW_NETWORK,
+        "even its fastest heartbeat takes {}",
+    )
+    .proof(Proof::Excluding(0)),
+    Signal::new(
+        LINK.taking(Take::Above(SLOW_LINK)),
+        Form::Often,
+        2.0,
+        LOSSY_NETWORK,
+        "heartbeats were delayed in {} of the last three periods, although its process responds at once",
+    )
+    .proof(Proof::Excluding(10)),
+    Signal::new(
+        HEARTBEATS.taking(Take::Above(SLOW_LINK)).about(Peers::Follower("peer_id")),
+        Form::Total,
+        1.0,
+        LOSSY_NETWORK,
+        "heartbeats were delayed in {} period{s} of ten seconds",
+    )
+    .proof(Proof::Hint),
+];
+
+/// The rows for what any resource can cause.
+pub(in crate::engine) const SYMPTOMS: &[Signal] = &[
+    Signal::new(
+        LINK.taking(Take::Above(500.0 * MS)),
+        Form::Total,
+        3.0,
+        LATE,
+        "heartbeats took half a second or more in {} period{s} of ten seconds",
+    ),
+    Signal::new(
+        APPENDS.taking(Take::Gaps),
+        Form::Total,
+        3.0,
+        LATE,
+        "it took hardly any entries from its leader in {} period{s} of ten seconds",
+    ),
+    Signal::new(
+        metric("raft.transition.heartbeat_timeout", Take::Sum),
+        Form::Total,
+        3.0,
+        LATE,
+        "its election timer ran out {} time{s}",
+    )
+    .times_peers(3.0),
+    Signal::new(
+        APPENDS.taking(Take::Above(SLOW_LINK)),
+        Form::Often,
+        2.0,
+        LATE,
+        "entries reached it late in {} period{s}",
+    )
+    .proof(Proof::Hint),
+    Signal::new(
+        metric("raft.state.follower", Take::Sum),
+        Form::Total,
+        1.0,
+        LATE,
+        "it has started or stepped down {} time{s}",
+    )
+    .proof(Proof::Hint),
+    Signal::new(AGE, Form::Shortfall, 0.25, RESTARTING, "its process is younger than the others").proof(Proof::Hint),
+    Signal::new(
+        metric("raft.thread.main.saturation", Take::Mean).share(),
+        Form::Level(3),
+        0.5,
+        LATE,
+        "its Raft loop is busy for {} of the time",
+    )
+    .proof(Proof::Hint),
+    Signal::new(
+        metric("raft.rpc.installSnapshot", Take::Count),
+        Form::Total,
+        3.0,
+        SNAPSHOT_LOOP,
+        "it has installed {} snapshot{s}",
+    ),
+    Signal::new(COMMITS, Form::Level(3), 500.0 * MS, SLOW_WRITES, "a commit takes {}"),
+];

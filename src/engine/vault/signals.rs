@@ -1,0 +1,121 @@
+//! Vault's table of signals. Only the active member serves its telemetry.
+
+use std::time::Duration;
+
+use hyper::Method;
+
+use crate::engine::polled::pulse::IdleCall;
+use crate::engine::signals::{DISK_STALLS, IDLE_CALL, SLOW_DISK, STALL};
+use crate::engine::telemetry::Endpoint;
+use crate::engine::telemetry::signals::{
+    APPENDS, FIGURES, LATEST_STALLS, OVERLOADED, RESOURCES, SYMPTOMS, metric, timer,
+};
+use crate::model::Cause;
+use crate::model::signal::{Fault, Form, MS, Proof, SECOND, Signal, SignalTable, Take};
+
+/// Rate limits do not apply to this path. The other calls to Vault are small, so this one is made
+/// rarely and without a body.
+pub(super) const PULSE: IdleCall =
+    IdleCall { method: Method::HEAD, path: "/v1/sys/health?standbyok=true", interval: Duration::from_secs(2) };
+
+pub(super) static TELEMETRY: Endpoint = Endpoint {
+    path: "/v1/sys/metrics",
+    table: &TABLE,
+    needs: "it needs a token that can read sys/metrics",
+    skipped_periods: 5,
+};
+
+const AUDIT: Fault = Fault {
+    cause: Cause::FailedRequests,
+    step: "read the log of {node}, and check its audit devices: Vault serves no request that it cannot audit",
+};
+const SERVER_ERRORS: Fault = Fault {
+    cause: Cause::FailedRequests,
+    step: "read the log of {node} for the errors. A secrets engine or an auth method may have lost its backend",
+};
+const SLOW_REQUESTS: Fault = Fault {
+    cause: Cause::SlowWrites,
+    step: "the `vault.route` timers in the telemetry of {node} show the slow mount. Check its backend, and the audit devices",
+};
+const RATE_LIMIT: Fault = Fault {
+    cause: Cause::Throttled,
+    step: "find the clients that exceed a quota in `vault list sys/quotas/rate-limit`, or raise it",
+};
+const LEASE_LIMIT: Fault = Fault {
+    cause: Cause::Throttled,
+    step: "find the clients that exceed a quota in `vault list sys/quotas/lease-count`, or raise it",
+};
+const LEASES: Fault = Fault {
+    cause: Cause::Backlog,
+    step: "find the clients that log in or request secrets in a loop, and shorten their TTLs or give them batch tokens",
+};
+const IRREVOCABLE: Fault = Fault {
+    cause: Cause::Backlog,
+    step: "list them with `vault read sys/leases type=irrevocable`, repair their backend, and revoke them again",
+};
+
+const REQUESTS: crate::model::signal::Source = timer("core.handle_request", Take::Mean);
+
+const ROWS: &[Signal] = &[
+    // A standby's disk shows in how long the leader waits for it, if its heartbeats are prompt.
+    Signal::new(APPENDS, Form::Level(3), 150.0 * MS, SLOW_DISK, "it takes {} to store new entries")
+        .times_peers(4.0)
+        .proof(Proof::Excluding(0)),
+    Signal::new(
+        APPENDS.taking(Take::Above(STALL)),
+        Form::Total,
+        2.0,
+        DISK_STALLS,
+        "storing entries took over a second in {} period{s} of ten seconds",
+    )
+    .times_peers(4.0)
+    .proof(Proof::Excluding(0)),
+    Signal::new(metric("core.handle_request", Take::Count), Form::Rate, 200.0, OVERLOADED, "it serves requests at {}")
+        .proof(Proof::WithDelay),
+    Signal::new(REQUESTS, Form::Level(5), SECOND, SLOW_REQUESTS, "a request takes {}"),
+    Signal::new(
+        timer("core.handle_login_request", Take::Mean),
+        Form::Level(5),
+        2.0 * SECOND,
+        SLOW_REQUESTS,
+        "a login takes {}",
+    ),
+    Signal::new(metric("audit.log_request_failure", Take::Sum), Form::Rate, 0.1, AUDIT, "audit entries fail, at {}"),
+    Signal::new(
+        metric("core.response_status_code", Take::Sum).only(&[("code", &["500"])]),
+        Form::Rate,
+        1.0,
+        SERVER_ERRORS,
+        "requests end with an internal error, at {}",
+    ),
+    Signal::new(
+        metric("quota.rate_limit.violation", Take::Sum),
+        Form::Rate,
+        1.0,
+        RATE_LIMIT,
+        "a rate limit rejects requests, at {}",
+    ),
+    Signal::new(
+        metric("quota.lease_count.violation", Take::Sum),
+        Form::Rate,
+        1.0,
+        LEASE_LIMIT,
+        "a limit on leases rejects requests, at {}",
+    ),
+    // Vault itself logs a warning from this number on.
+    Signal::new(metric("expire.num_leases", Take::Gauge), Form::Level(1), 256_000.0, LEASES, "it holds {} leases"),
+    Signal::new(
+        metric("expire.num_irrevocable_leases", Take::Gauge),
+        Form::Level(1),
+        100.0,
+        IRREVOCABLE,
+        "{} leases cannot be revoked",
+    ),
+];
+
+pub(super) static TABLE: SignalTable = SignalTable {
+    rows: &[IDLE_CALL, RESOURCES, ROWS, SYMPTOMS],
+    figures: FIGURES,
+    blind_spots: &["free disk space", LATEST_STALLS, "restarts of standbys between two runs"],
+    keeps_history: false,
+};

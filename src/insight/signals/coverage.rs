@@ -1,0 +1,172 @@
+//! Says what the table has measured, what it could not, and which recent changes deserve a closer
+//! look.
+
+use std::fmt::Write as _;
+
+use super::measure::is_read_since;
+use super::series::{QUIET_MIN_MS, State};
+use super::{Evaluator, resource};
+use crate::insight::kind::Resource;
+use crate::model::coverage::{Coverage, Suspicion};
+use crate::model::narrate::safe;
+use crate::model::signal::{Proof, SignalTable};
+use crate::model::{Cause, ClusterView, NodeView};
+use crate::raft::format_node_ids;
+use crate::util::text::list_with_and;
+use crate::util::units::age;
+
+/// A start or an election is mentioned for this long.
+const NOTEWORTHY_MS: u64 = 600_000;
+/// Members that start within this time of each other have started together.
+const TOGETHER_MS: u64 = 10_000;
+/// A cluster with fewer entries has just been founded, so its leader is new for a good reason.
+const FOUNDED_ENTRIES: u64 = 100;
+
+/// An answer shows for this long that a process runs. Other calls time out later.
+const RESPONSIVE_MS: u64 = 1_200;
+
+/// How long `why` watches servers that keep no history.
+const FIRST_WATCH_MS: f64 = 10_000.0;
+
+/// The resources that are reported on, each with its plural.
+const RESOURCES: [(Resource, &str); 4] = [
+    (Resource::Process, "processes"),
+    (Resource::Disk, "disks"),
+    (Resource::Network, "links"),
+    (Resource::Clients, "client load"),
+];
+
+pub(super) fn of(table: &SignalTable, evaluator: &Evaluator<'_>, session_ms: u64) -> Coverage {
+    let Evaluator { view, past, now_ms, .. } = *evaluator;
+    let has_past = past.since_ms < session_ms;
+    let mut coverage = Coverage {
+        past_us: has_past.then(|| (now_ms - past.since_ms).min(NOTEWORTHY_MS) * 1_000),
+        ..Coverage::default()
+    };
+    add_resources(evaluator, session_ms, &mut coverage);
+    coverage.not_checked.extend(table.blind_spots.iter().map(|text| (*text).to_owned()));
+    if !has_past && now_ms.saturating_sub(past.since_ms) < QUIET_MIN_MS {
+        coverage.not_checked.push("brief faults before this run".to_owned());
+    }
+    for node in &view.nodes {
+        if evaluator.member(node.id).is_some_and(|member| now_ms.saturating_sub(member.answered_ms) <= RESPONSIVE_MS) {
+            coverage.responsive.push(node.id);
+        }
+    }
+    add_recent_changes(evaluator, has_past, &mut coverage);
+    if !table.keeps_history {
+        coverage.suspicions.extend(unwatched(evaluator));
+    }
+    coverage
+}
+
+/// Whether this session has measured a resource of a member. Earlier runs may have had another
+/// token, or have reached other members through a load balancer.
+fn is_measured(evaluator: &Evaluator<'_>, checked: Resource, node: &NodeView, session_ms: u64) -> bool {
+    evaluator.outcomes.iter().any(|outcome| {
+        outcome.member == node.id
+            && resource(outcome.signal.fault.cause) == Some(checked)
+            && !matches!(outcome.signal.proof, Proof::Veto | Proof::Hint | Proof::Suspicion)
+            && outcome.signal.fault.cause.is_about_speed()
+            && outcome.measured.state != State::Doubtful
+            && is_read_since(outcome.signal, node, evaluator.past, session_ms)
+    })
+}
+
+/// Says what would allow a resource of these members to be measured, if that is known.
+fn obstacle(view: &ClusterView, checked: Resource, members: &[&NodeView]) -> Option<String> {
+    if view.nodes.iter().any(|node| node.indirect().is_out_of_reach) {
+        return Some("give the address of each member".to_owned());
+    }
+    if members.iter().all(|node| !node.is_running()) {
+        return Some("no answer".to_owned());
+    }
+    let mut missing_sources = view.nodes.iter().filter(|node| node.is_running()).flat_map(NodeView::missing_sources);
+    match missing_sources.next() {
+        Some(source) => Some(safe(&format!("{}: {}", source.name, source.missing.as_deref()?))),
+        None if checked == Resource::Disk => Some("no write was timed".to_owned()),
+        None => None,
+    }
+}
+
+/// Resources that were not measured on the same members, for the same reason.
+struct Gap {
+    resources: Vec<&'static str>,
+    /// The text after the resources.
+    detail: String,
+}
+
+fn add_resources(evaluator: &Evaluator<'_>, session_ms: u64, coverage: &mut Coverage) {
+    let view = evaluator.view;
+    let mut gaps: Vec<Gap> = Vec::new();
+    for (checked, plural) in RESOURCES {
+        let missing: Vec<_> =
+            view.nodes.iter().filter(|node| !is_measured(evaluator, checked, node, session_ms)).collect();
+        let mut detail = String::new();
+        if missing.len() < view.nodes.len() {
+            coverage.measured.push(plural);
+            detail = format!(" of {}", format_node_ids(missing.iter().map(|node| &node.id)));
+        }
+        if missing.is_empty() || (checked == Resource::Network && view.nodes.len() == 1) {
+            continue;
+        }
+        if let Some(obstacle) = obstacle(view, checked, &missing) {
+            let _ = write!(detail, " ({obstacle})");
+        }
+        match gaps.iter_mut().find(|gap| gap.detail == detail) {
+            Some(gap) => gap.resources.push(plural),
+            None => gaps.push(Gap { resources: vec![plural], detail }),
+        }
+    }
+    for Gap { resources, detail } in gaps {
+        coverage.not_checked.push(format!("the {}{detail}", list_with_and(&resources)));
+    }
+}
+
+/// If the servers keep no record of pauses and stalls, only watching can rule them out.
+fn unwatched(evaluator: &Evaluator<'_>) -> Option<Suspicion> {
+    let Evaluator { view, now_ms, .. } = *evaluator;
+    let members = view.nodes.iter().filter_map(|node| evaluator.member(node.id));
+    let watched_ms = members.clone().map(|member| member.watched.events(now_ms).count).reduce(f64::max)?;
+    let is_new = members.clone().all(|member| member.has_restarted_within(now_ms, QUIET_MIN_MS));
+    (watched_ms > 0.0 && watched_ms < FIRST_WATCH_MS && !is_new).then(|| Suspicion {
+        member: view.nodes[0].id,
+        cause: Cause::Late,
+        text: "these servers keep no record of pauses".to_owned(),
+        is_faint: true,
+    })
+}
+
+/// Notes young processes and a young leadership. Without a past, they may be the latest of many.
+fn add_recent_changes(evaluator: &Evaluator<'_>, has_past: bool, coverage: &mut Coverage) {
+    let Evaluator { view, past, now_ms, .. } = *evaluator;
+    let started_ms = |id| evaluator.member(id)?.started_ms;
+    let first_ms = view.nodes.iter().filter_map(|node| started_ms(node.id)).min().unwrap_or(0);
+    let mut changes = Vec::new();
+    for node in &view.nodes {
+        let has_restarted = past.restarts(node, now_ms).count > 0.0;
+        if let Some(at_ms) = evaluator.member(node.id).and_then(|member| member.restarted_after_ms) {
+            changes.push((node.id, Cause::Restarts, "restarted at most", at_ms));
+        } else if let Some(at_ms) =
+            started_ms(node.id).filter(|at_ms| at_ms.saturating_sub(first_ms) > TOGETHER_MS || has_restarted)
+        {
+            changes.push((node.id, Cause::Restarts, "started", at_ms));
+        }
+    }
+    if let Some((leader, at_ms)) = view.leader().zip(past.elected_ms)
+        && at_ms.saturating_sub(first_ms) > TOGETHER_MS
+        && leader.commit.is_some_and(|commit| commit.0 > FOUNDED_ENTRIES)
+    {
+        changes.push((leader.id, Cause::Elections, "was elected", at_ms));
+    }
+    for (member, cause, verb, at_ms) in changes {
+        let ago_ms = now_ms.saturating_sub(at_ms);
+        let text = format!("{member} {verb} {} ago", age(ago_ms * 1_000));
+        if ago_ms <= QUIET_MIN_MS && !has_past {
+            coverage.suspicions.push(Suspicion { member, cause, text: text.clone(), is_faint: true });
+        }
+        if ago_ms <= NOTEWORTHY_MS {
+            coverage.notes.push(text);
+        }
+    }
+}

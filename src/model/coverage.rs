@@ -1,0 +1,36 @@
+//! What a session has measured and what it could not, so that a healthy answer can say so.
+
+use super::alarm::Cause;
+use crate::raft::NodeId;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Coverage {
+    /// How far back the readings of earlier runs reach, or `None` if there are none.
+    pub past_us: Option<u64>,
+    /// The resources that were measured on at least one member.
+    pub measured: Vec<&'static str>,
+    pub not_checked: Vec<String>,
+    /// Facts that are not a problem by themselves, such as a recent restart.
+    pub notes: Vec<String>,
+    pub suspicions: Vec<Suspicion>,
+    /// The members that have just answered a call that needs neither Raft nor the disk.
+    pub responsive: Vec<NodeId>,
+    /// The recent changes of leader that no restart explains, if they are worth a warning.
+    pub elections: Option<Repeats>,
+}
+
+/// A sign of a problem that needs more watching.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Suspicion {
+    pub member: NodeId,
+    pub cause: Cause,
+    pub text: String,
+    /// Whether healthy clusters show it too often for it to delay a `check`.
+    pub is_faint: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Repeats {
+    pub times: usize,
+    pub within_us: u64,
+}

@@ -1,0 +1,7 @@
+//! Incidents and healthy clusters that a seed chooses. See `docs/internals/generated-incidents.md`.
+
+mod case;
+#[cfg(target_os = "linux")]
+mod live;
+mod recorded;
+mod score;
