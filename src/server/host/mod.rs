@@ -398,6 +398,7 @@ impl Host {
         node.emit(ClusterEventKind::RunState { node: id, run_state: RunState::Running });
         node.emit_store_notes();
         let mut maintenance = std::pin::pin!(run_maintenance(&node, &peers, addresses));
+        let mut last_index = None;
         let mut delay_meter = std::pin::pin!(node.delays.run());
         let mut lease_shortening = std::pin::pin!(lease.shorten());
         let renewal = node.spec.renewal.clone();
@@ -427,7 +428,13 @@ impl Host {
                     }
                 },
                 never = &mut certificate_watch => match never {},
-                Ok(()) = report.changed() => node.update_peers(&peers),
+                Ok(()) = report.changed() => {
+                    node.update_peers(&peers);
+                    let last = report.borrow().as_ref().map(|report| report.status.last.index);
+                    if std::mem::replace(&mut last_index, last) != last {
+                        node.delays.keep_running();
+                    }
+                }
                 never = &mut maintenance => match never {},
                 never = &mut delay_meter => match never {},
                 never = &mut lease_shortening => match never {},
