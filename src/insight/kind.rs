@@ -156,7 +156,7 @@ kinds! {
     Restarts: "restarts", Some(Process), Fault, Measured, "{} has stopped restarting";
     /// A member is slow under the load of its clients.
     Overloaded: "overloaded", Some(Clients), Fault, Measured, "{} is no longer overloaded";
-    /// A member's process gets too little processor time, or pauses.
+    /// A member's process gets too little CPU time, or pauses.
     SlowProcess: "slow-process", Some(Process), Fault, Measured, "the process of {} is no longer slow";
     /// A member's disk completes no sync.
     DiskStuck: "disk-stuck", Some(Disk), Fault, Measured, "the disk of {} works again";

@@ -144,7 +144,7 @@ pub enum Cause {
     Disconnected,
     /// The member passes its health check, but ordinary requests hang or fail.
     RequestsFail,
-    /// The member's process gets too little processor time, or pauses.
+    /// The member's process gets too little CPU time, or pauses.
     SlowProcess,
     Restarts,
     SlowDisk,

@@ -41,7 +41,7 @@ impl Observation {
 
 /// Whether a finding says which resource is at fault, or that writes do not work.
 fn is_cause(finding: &Finding, view: &ClusterView) -> bool {
-    // A member that is overloaded is also late with the figures that would show it.
+    // A member that is overloaded is also late with the metrics that would show it.
     let mut suspicions = view.coverage.iter().flat_map(|coverage| &coverage.suspicions);
     if finding.kind == Kind::SlowProcess && suspicions.any(|it| it.cause == Cause::Overloaded && !it.is_faint) {
         return false;

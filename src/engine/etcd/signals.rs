@@ -116,7 +116,7 @@ const ROWS: &[Signal] = &[
     )
     .times_peers(2.0)
     .when(When::Restarted),
-    // The disk. Its median and p99 are judged like those of every engine that reports them.
+    // The disk. Its median and p99 are checked like those of every engine that reports them.
     Signal::new(
         timer("etcd_disk_backend_commit_duration_seconds", Take::Mean),
         Form::Level(2),

@@ -25,7 +25,7 @@ impl Counts {
     }
 }
 
-/// The replicas that lacked messages at the last look, with their counts when that was first seen.
+/// The replicas that lacked messages at the last poll, with their counts when that was first seen.
 #[derive(Debug, Default)]
 pub(super) struct Suspects {
     before: BTreeMap<(String, String), Counts>,
@@ -67,7 +67,7 @@ impl Suspects {
 mod tests {
     use super::*;
 
-    /// Each look has the messages and the last sequence of one replica, and of both others.
+    /// Each sample has the messages and the last sequence of one replica, and of both others.
     fn is_suspect_after(looks: &[[(u64, u64); 2]]) -> bool {
         let mut suspects = Suspects::default();
         for look in looks {

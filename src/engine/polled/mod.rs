@@ -56,7 +56,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 /// however short the election timeout is.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(400);
 
-/// Each member is watched closely for this long at first, so that a command can judge its speed.
+/// Each member is watched closely for this long at first, so that a command can check its speed.
 const FIRST_LOOK: Duration = Duration::from_micros(crate::model::timing::FIRST_LOOK_US);
 
 /// How long one request to watch closely lasts.
