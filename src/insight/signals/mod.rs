@@ -239,8 +239,34 @@ impl Evaluator<'_> {
         let is_seen_by_leader = outcome.signal.source.peers != Peers::Own && !is_leader(outcome.member);
         self.outcomes[..position].iter().any(is_suspect)
             || (is_seen_by_leader && self.outcomes.iter().any(is_leader_suspect))
+            || (own == Some(Resource::Network) && self.is_explained_by_other_network(outcome))
             || self.has_just_restarted(outcome.member)
             || self.view.node(outcome.member).is_some_and(is_away)
+    }
+
+    fn network_outcomes(&self) -> impl Iterator<Item = &Outcome> {
+        self.outcomes.iter().filter(|outcome| resource(outcome.signal.fault.cause) == Some(Resource::Network))
+    }
+
+    /// Whether the network of another member explains an outcome. Everything that a follower does
+    /// crosses the leader's network.
+    fn is_explained_by_other_network(&self, outcome: &Outcome) -> bool {
+        let blames_leader = |other: &Outcome| {
+            other.member != outcome.member
+                && self.view.node(other.member).is_some_and(NodeView::is_leader)
+                && other.measured.state == State::Failed
+                && other.signal.proof != Proof::Hint
+                && !self.is_explained_by_far_end(other)
+        };
+        self.is_explained_by_far_end(outcome) || self.network_outcomes().any(blames_leader)
+    }
+
+    /// Whether an outcome is about a member's links, and the console sees trouble only at their
+    /// other ends.
+    fn is_explained_by_far_end(&self, outcome: &Outcome) -> bool {
+        let is_seen = |other: &&Outcome| other.signal.source.call == CONSOLE && other.measured.state >= State::Suspect;
+        let seen: Vec<_> = self.network_outcomes().filter(is_seen).map(|other| other.member).collect();
+        matches!(outcome.signal.source.peers, Peers::Link(_)) && !seen.is_empty() && !seen.contains(&outcome.member)
     }
 
     fn has_just_restarted(&self, id: NodeId) -> bool {
