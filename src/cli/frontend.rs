@@ -60,8 +60,8 @@ pub struct AppearanceArguments {
     #[arg(long)]
     pub no_mouse: bool,
 
-    /// Let `y` and `Y` copy to the terminal's clipboard; the terminal must allow it (OSC 52)
-    #[arg(long)]
+    /// Let `y` copy to the terminal's clipboard (OSC 52), even if the settings say `clipboard = false`
+    #[arg(long, default_value_t = true)]
     pub clipboard: bool,
 
     #[arg(skip)]

@@ -339,6 +339,12 @@ fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsStrin
             .ok()
             .map(|()| Exit::Success);
     }
+    let is_for_attach = |word: &&str| matches!(word.split('=').next(), Some("--endpoints" | "--context"));
+    if let Some(flag) = words.iter().copied().find(is_for_attach).filter(|_| first.starts_with('-')) {
+        let flag = flag.split('=').next().unwrap_or_default();
+        stdio::report(&format!("{flag} needs a command: to watch a running cluster, try `raft-tui attach {flag} ...`"));
+        return Some(Exit::Usage);
+    }
     let hint = help::hint(&words).filter(|_| !first.starts_with('-'))?;
     stdio::report(&format!("`{first}` is not a command; try `{hint}`"));
     Some(Exit::Usage)

@@ -111,7 +111,10 @@ impl Preferences {
                 return Err(invalid(name, format!("unknown setting `{}`: {suggestion}", sanitize_str(name))));
             };
             let value = match value {
-                Value::Boolean(false) if *example == "true" => continue,
+                Value::Boolean(false) if *example == "true" => {
+                    preferences.flags.push((flag, String::from("false")));
+                    continue;
+                }
                 Value::Boolean(true) if *example == "true" => None,
                 Value::String(text) if *flag == "theme" => {
                     let (theme, warning) = tui::theme::resolve_name(path, text);

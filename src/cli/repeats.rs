@@ -76,6 +76,7 @@ impl EventCollapser {
             | ClusterEventKind::Clock { .. }
             | ClusterEventKind::Finding { .. }
             | ClusterEventKind::Polled { .. }
+            | ClusterEventKind::LostElection { .. }
             | ClusterEventKind::Outage(_) => None,
         };
         let mut lines = node.map(|node| self.end(Some(node))).unwrap_or_default();

@@ -33,6 +33,7 @@ use crate::util::process::ProcessGroup;
 use crate::util::text::{clip, sanitize};
 
 const CAPABILITIES: Capabilities = Capabilities {
+    nudge: Supported::No("only raft-tui's own nodes can be made to time out or take a snapshot"),
     restart: Supported::Yes,
     pause: Supported::Yes,
     links: if cfg!(target_os = "linux") {
@@ -40,7 +41,7 @@ const CAPABILITIES: Capabilities = Capabilities {
     } else {
         Supported::No("link faults on other engines require Linux")
     },
-    clock: Supported::No("this engine runs in real time; `pause` freezes a member"),
+    clock: Supported::No("this engine runs in real time; `freeze` stops a member"),
     pace: Supported::No("this engine runs in real time; on etcd, a longer --election-timeout slows elections down"),
     disks: Supported::No("the disks and clocks of this engine cannot be changed from outside"),
     files: Supported::No("the files of this engine cannot be damaged from here"),

@@ -161,7 +161,7 @@ impl<'a> Evidence<'a> {
         // Neither is one that reports, because `self.leader()` would have returned it.
         let leads = |leader| match self.view.node(leader) {
             Some(leader) => may_run(leader) && !self.is_reporting(leader),
-            None => true,
+            None => !self.view.members.has_removed(leader),
         };
         let follows = |node: &&NodeView| node.leader.is_some_and(leads);
         self.leader().or_else(|| self.reporting().filter(follows).max_by_key(|node| (node.term, node.commit)))
@@ -205,8 +205,9 @@ impl<'a> Evidence<'a> {
             RunState::Halted { .. } => return Presence::Halted,
             RunState::Sealed => return Presence::Sealed,
             RunState::Paused => return Presence::Paused,
-            RunState::Starting | RunState::Connecting if node.role.is_none() => return Presence::Starting,
-            RunState::Starting | RunState::Connecting | RunState::Running | RunState::Unreachable { .. } => {}
+            RunState::Starting => return Presence::Starting,
+            RunState::Connecting if node.role.is_none() => return Presence::Starting,
+            RunState::Connecting | RunState::Running | RunState::Unreachable { .. } => {}
         }
         if self.has_not_joined(node) {
             return Presence::Down;
@@ -425,10 +426,7 @@ impl<'a> Evidence<'a> {
 
 /// Whether the node is running or may be running.
 const fn may_run(node: &NodeView) -> bool {
-    matches!(
-        node.run_state,
-        RunState::Running | RunState::Unreachable { .. } | RunState::Starting | RunState::Connecting
-    )
+    matches!(node.run_state, RunState::Running | RunState::Unreachable { .. } | RunState::Connecting)
 }
 
 /// Determines whether a node participates in the cluster.

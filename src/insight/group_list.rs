@@ -122,6 +122,11 @@ pub struct GroupList {
 }
 
 impl GroupList {
+    #[cfg(test)]
+    pub(crate) fn of(groups: Vec<GroupHealth>) -> Self {
+        Self { groups, ..Self::default() }
+    }
+
     pub(crate) fn groups(&self) -> &[GroupHealth] {
         &self.groups
     }

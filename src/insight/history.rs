@@ -68,6 +68,13 @@ impl HistoryTracker {
                     Err(position) => leaders.insert(position, led),
                 }
             }
+            ClusterEventKind::Node { event: began, .. } if began.kind == EventKind::BecameCandidate => {
+                let elections = &mut Arc::make_mut(&mut self.past).elections;
+                elections.entry(began.term).or_insert(event.at_us);
+                if elections.len() > 2 * LEADERS_MAX && !self.keeps_all {
+                    elections.pop_first();
+                }
+            }
             ClusterEventKind::RunState { node, .. } => {
                 self.run_state_changes.insert(*node, event.at_us);
             }
@@ -243,7 +250,13 @@ pub(crate) fn state_during(view: &ClusterView, sample: TimelineSample, from_us: 
     if later.is_empty() && sample.term > Some(led.term) {
         return TimelineSample { writes, leader: None, ..sample };
     }
-    TimelineSample { writes, term: Some(led.term), leader: (!is_replaced).then_some(led.leader), ..sample }
+    // The same node may lead again after an outage in which no member knew of a leader.
+    let is_leaderless = is_replaced || (outage.is_some() && sample.leader.is_none());
+    if !is_leaderless {
+        return TimelineSample { writes, term: Some(led.term), leader: Some(led.leader), ..sample };
+    }
+    let election = past.elections.range(led.term..).rfind(|(_, began_us)| **began_us <= at_us);
+    TimelineSample { writes, term: Some(election.map_or(led.term, |(term, _)| *term)), leader: None, ..sample }
 }
 
 impl Evidence<'_> {

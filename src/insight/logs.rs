@@ -3,8 +3,8 @@
 //! A follower's report may be newer than the leader's, so the follower could appear to be ahead.
 //! Its entries from the current term are therefore hidden until the leader's report includes them.
 
-use crate::model::{ClusterView, EntryContent, NodeView};
-use crate::raft::{Index, NodeId, Role, Term};
+use crate::model::{ClusterView, EntryContent, LogEntry, NodeView};
+use crate::raft::{Index, LogPosition, NodeId, Role, Term};
 
 /// Above this write rate, log entries scroll by too fast to read.
 const READABLE_PER_SECOND: f32 = 20.0;
@@ -23,6 +23,11 @@ pub(crate) enum Cell {
 }
 
 impl Cell {
+    /// Returns whether the node knows that the entry is committed.
+    pub(crate) const fn is_committed(self) -> bool {
+        matches!(self, Self::Snapshot | Self::Committed(_) | Self::Applied(_))
+    }
+
     /// Formats the entry's label or term in brackets that show its state. Returns `None` if the log
     /// does not have the entry.
     pub(crate) fn marked(self, label: Option<String>) -> Option<String> {
@@ -46,6 +51,12 @@ fn followed_leader<'a>(node: &NodeView, leader: Option<&'a NodeView>) -> Option<
     leader.filter(follows).filter(|leader| leader.is_running() && !leader.is_stale())
 }
 
+/// Returns whether the log of `leader` takes precedence over that of `node`. It does not if the
+/// node has seen a later term, which the leader has not seen yet.
+fn is_overruled(node: &NodeView, leader: &NodeView) -> bool {
+    node.term <= leader.term
+}
+
 /// Returns the state of the entry at `index` on a node.
 pub(crate) fn cell(node: &NodeView, leader: Option<&NodeView>, index: Index) -> Cell {
     let Some(status) = node.status() else { return Cell::Unknown };
@@ -53,7 +64,7 @@ pub(crate) fn cell(node: &NodeView, leader: Option<&NodeView>, index: Index) -> 
         return if index < status.first_index { Cell::Snapshot } else { Cell::Missing };
     };
     let leaders = leader.filter(|leader| leader.id != node.id).and_then(|leader| leader.term_at(index));
-    if leaders.is_some_and(|leaders| leaders != term) {
+    if leaders.is_some_and(|leaders| leaders != term) && leader.is_some_and(|leader| is_overruled(node, leader)) {
         return Cell::Conflict(term.0);
     }
     let of_leader = followed_leader(node, leader);
@@ -117,7 +128,7 @@ pub(crate) fn find_anomalies(view: &ClusterView) -> Vec<LogAnomaly> {
     let mut all = Vec::new();
     for node in &view.nodes {
         let Some(status) = node.status() else { continue };
-        let others = leader.filter(|leader| leader.id != node.id);
+        let others = leader.filter(|leader| leader.id != node.id && is_overruled(node, leader));
         let mut add = |from: u64, to: u64, is_conflict| {
             if from <= to {
                 all.push(LogAnomaly { from, to, node: node.id, is_conflict });
@@ -145,8 +156,9 @@ pub(crate) fn find_anomalies(view: &ClusterView) -> Vec<LogAnomaly> {
 /// Whether log cells show each entry's value instead of its term. Under load, values scroll by too
 /// fast to read, so the narrower terms are shown.
 pub(crate) fn shows_values(view: &ClusterView) -> bool {
-    let mut ends = view.nodes.iter().filter_map(|node| node.last).map(|last| last.index.0);
-    ends.all(|end| end == 0)
+    let is_empty =
+        |node: &NodeView| node.last.is_none_or(|last| last.index == Index::ZERO || Some(last.index) < node.first_index);
+    view.nodes.iter().all(is_empty)
         || (view.nodes.iter().any(|node| !node.tail.is_empty())
             && view.load.is_none()
             && (view.pace.is_slow() || view.clients.applied_per_second < READABLE_PER_SECOND))
@@ -171,14 +183,40 @@ pub(crate) fn label(view: &ClusterView, node: &NodeView, index: Index) -> Option
     })
 }
 
-/// Returns the value of the first write that the leader will overwrite, and the nodes that hold it.
-pub(crate) fn conflicting_write(view: &ClusterView) -> Option<(&str, Vec<NodeId>)> {
+/// A write in the log of some nodes, at or after an index where the leader has another entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ConflictingWrite {
+    pub value: String,
+    pub index: Index,
+    pub holders: Vec<NodeId>,
+    /// Whether the leader has committed its own entry. Until then, either entry may survive.
+    pub is_lost: bool,
+    /// The entry of a later term that has the same command, because its client sent it again.
+    pub sent_again_as: Option<Index>,
+}
+
+/// Returns the first write that conflicts with the leader's log.
+pub(crate) fn conflicting_write(view: &ClusterView) -> Option<ConflictingWrite> {
     let conflicts = find_anomalies(view).into_iter().filter(|one| one.is_conflict);
     let mut writes = conflicts.filter_map(|one| {
-        let mut entries = view.node(one.node)?.tail.iter().filter(|entry| entry.position.index.0 >= one.from);
-        entries.find_map(|entry| Some((entry.content.value()?, entry.position)))
+        let mut entries = view.node(one.node)?.tail.iter();
+        let write = entries.find(|entry| entry.position.index.0 >= one.from && entry.content.value().is_some())?;
+        Some((write, Index(one.from)))
     });
-    let (value, position) = writes.next()?;
-    let holders = view.nodes.iter().filter(|node| node.term_at(position.index) == Some(position.term));
-    Some((value, holders.map(|node| node.id).collect()))
+    let (write, first_conflict) = writes.next()?;
+    let LogPosition { index, term } = write.position;
+    Some(ConflictingWrite {
+        value: write.content.value()?.to_owned(),
+        index,
+        holders: view.nodes.iter().filter(|node| node.term_at(index) == Some(term)).map(|node| node.id).collect(),
+        is_lost: view.leader()?.commit >= Some(first_conflict),
+        sent_again_as: sent_again_as(view, write),
+    })
+}
+
+/// Returns the index at which the leader has the same command as `lost`, from a later term.
+pub(crate) fn sent_again_as(view: &ClusterView, lost: &LogEntry) -> Option<Index> {
+    let mut entries = view.leader().into_iter().chain(&view.nodes).flat_map(|node| node.tail.iter());
+    let again = entries.find(|entry| entry.position.term > lost.position.term && entry.content == lost.content)?;
+    Some(again.position.index)
 }

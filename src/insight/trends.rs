@@ -21,21 +21,43 @@ pub(crate) enum Metric {
     RoundTrip,
     LeaderContact,
     Database,
+    RequestTime,
+    WriteTime,
+    CommitTime,
+    ReadTime,
+    ResponseTime,
 }
 
 impl Metric {
-    pub(crate) const ALL: [Self; 7] =
-        [Self::Commits, Self::Lag, Self::Sync, Self::DiskWrite, Self::RoundTrip, Self::LeaderContact, Self::Database];
+    pub(crate) const ALL: [Self; 12] = [
+        Self::Commits,
+        Self::Lag,
+        Self::Sync,
+        Self::DiskWrite,
+        Self::RoundTrip,
+        Self::LeaderContact,
+        Self::Database,
+        Self::RequestTime,
+        Self::WriteTime,
+        Self::CommitTime,
+        Self::ReadTime,
+        Self::ResponseTime,
+    ];
 
     pub(crate) const fn label(self) -> &'static str {
         match self {
             Self::Commits => "commits",
             Self::Lag => "lag",
             Self::Sync => "sync p99",
-            Self::DiskWrite => "disk avg",
-            Self::RoundTrip => "peer rtt",
-            Self::LeaderContact => "contact",
+            Self::DiskWrite => "time to store entries",
+            Self::RoundTrip => "round trip to peers",
+            Self::LeaderContact => "time since the leader's last contact",
             Self::Database => "database",
+            Self::RequestTime => "request time",
+            Self::WriteTime => "write p99",
+            Self::CommitTime => "commit time",
+            Self::ReadTime => "read time",
+            Self::ResponseTime => "response time",
         }
     }
 
@@ -43,8 +65,16 @@ impl Metric {
         match self {
             Self::Commits => Unit::PerSecond,
             Self::Lag => Unit::Count,
-            Self::Sync | Self::DiskWrite | Self::RoundTrip | Self::LeaderContact => Unit::Microseconds,
             Self::Database => Unit::Bytes,
+            Self::Sync
+            | Self::DiskWrite
+            | Self::RoundTrip
+            | Self::LeaderContact
+            | Self::RequestTime
+            | Self::WriteTime
+            | Self::CommitTime
+            | Self::ReadTime
+            | Self::ResponseTime => Unit::Microseconds,
         }
     }
 }
@@ -90,7 +120,13 @@ impl Trends {
         let member = |node: &NodeView| MemberSample {
             id: node.id,
             commit: node.commit,
-            values: Metric::ALL.map(|metric| self.measure(view, node, metric).filter(|value| value.is_finite())),
+            values: Metric::ALL.map(|metric| {
+                let value = match metric {
+                    Metric::Commits if node.vitals.polling.is_none() => self.commit_rate(view, node),
+                    _ => measure(view, node, metric),
+                };
+                value.map(|value| value as f32).filter(|value| value.is_finite())
+            }),
         };
         let members: Vec<_> = view.nodes.iter().filter(|node| is_current(node)).map(member).collect();
         let leader = view.known_leader().filter(|(id, _)| !view.node(*id).is_some_and(NodeView::is_stale));
@@ -98,34 +134,52 @@ impl Trends {
         while self.0.pop_front_if(|first| first.at_us.saturating_add(keep_us) < view.now_us).is_some() {}
     }
 
-    fn measure(&self, view: &ClusterView, node: &NodeView, metric: Metric) -> Option<f32> {
-        let vitals = &node.vitals;
-        let figure = |figure| vitals.figures.get(&figure).map(|value| *value as u64);
-        let value = match metric {
-            Metric::Commits if vitals.polling.is_some() => return vitals.applied_per_second,
-            Metric::Commits => {
-                let last = self.0.back()?;
-                let entries = node.commit?.0.checked_sub(last.member(node.id)?.commit?.0)?;
-                return Some(entries as f32 * 1e6 / view.now_us.checked_sub(last.at_us)? as f32);
-            }
-            Metric::Lag => view.lag(node),
-            Metric::Sync => vitals.sync.p99_us,
-            Metric::DiskWrite => figure(Figure::DiskWrite),
-            Metric::RoundTrip if vitals.polling.is_some() => figure(Figure::PeerRoundTrip),
-            Metric::RoundTrip => {
-                let peers = view.nodes.iter().filter(|peer| peer.id != node.id);
-                peers.filter_map(|peer| link(view, node.id, peer.id).round_trip_us).max()
-            }
-            Metric::LeaderContact => figure(Figure::LeaderContact),
-            Metric::Database => vitals.database.map(|database| database.bytes).or_else(|| figure(Figure::Storage)),
-        };
-        value.map(|value| value as f32)
+    /// Returns how many entries a node has committed per second since the last sample.
+    fn commit_rate(&self, view: &ClusterView, node: &NodeView) -> Option<f64> {
+        let last = self.0.back()?;
+        let entries = node.commit?.0.checked_sub(last.member(node.id)?.commit?.0)?;
+        Some(entries as f64 * 1e6 / view.now_us.checked_sub(last.at_us)? as f64)
     }
 
     /// Returns the samples from `from_us` to `to_us`, inclusive.
     pub(crate) fn between(&self, from_us: u64, to_us: u64) -> impl Iterator<Item = &TrendSample> {
         let first = self.0.partition_point(|sample| sample.at_us < from_us);
         self.0.range(first..).take_while(move |sample| sample.at_us <= to_us)
+    }
+}
+
+fn measure(view: &ClusterView, node: &NodeView, metric: Metric) -> Option<f64> {
+    let vitals = &node.vitals;
+    let figure = |figure| vitals.figures.get(&figure).copied();
+    match metric {
+        Metric::Commits => vitals.applied_per_second.map(f64::from),
+        Metric::Lag => view.lag(node).map(|lag| lag as f64),
+        Metric::Sync => vitals.sync.p99_us.map(|us| us as f64),
+        Metric::DiskWrite => figure(Figure::DiskWrite),
+        Metric::RoundTrip if vitals.polling.is_some() => figure(Figure::PeerRoundTrip),
+        Metric::RoundTrip => {
+            let peers = view.nodes.iter().filter(|peer| peer.id != node.id);
+            peers.filter_map(|peer| link(view, node.id, peer.id).round_trip_us).max().map(|us| us as f64)
+        }
+        Metric::LeaderContact => figure(Figure::LeaderContact),
+        Metric::Database => vitals.database.map(|database| database.bytes as f64).or_else(|| figure(Figure::Storage)),
+        Metric::RequestTime => figure(Figure::RequestTime),
+        Metric::WriteTime => figures(node).get(&Figure::WriteTime).copied(),
+        Metric::CommitTime => figure(Figure::CommitTime),
+        Metric::ReadTime => figure(Figure::ReadTime),
+        Metric::ResponseTime if vitals.polling.is_some() => figure(Figure::ResponseTime),
+        Metric::ResponseTime => node.connection.as_ref()?.round_trip_us.map(|us| us as f64),
+    }
+}
+
+/// Returns a member's present value, which is the one that the tables show. A rate that needs two
+/// reports comes from the `last` sample.
+pub(crate) fn current(view: &ClusterView, node: &NodeView, metric: Metric, last: Option<&TrendSample>) -> Option<f64> {
+    match metric {
+        Metric::Lag => measure(view, node, metric),
+        _ if !is_current(node) => None,
+        Metric::Commits if node.vitals.polling.is_none() => last?.value(node.id, metric),
+        _ => measure(view, node, metric),
     }
 }
 

@@ -24,7 +24,8 @@ use super::diagnose::reason::NodeProblem;
 use super::evidence::{Evidence, count_up, is_lost_by_peers};
 use crate::model::timing::{COMMIT_STALL, LEADERLESS_STALL};
 use crate::model::{
-    AlarmKind, Backlog, Cause, ClusterView, ConnectFailure, Hosting, Latency, NodeView, Pace, ReadProbe, VerdictKind,
+    AlarmKind, Backlog, Cause, ClusterView, ConnectFailure, Hosting, Latency, NodeView, Pace, ReadProbe, RunState,
+    VerdictKind,
 };
 use crate::raft::NodeId;
 use crate::util::units::{age, rate};
@@ -154,7 +155,15 @@ fn verdict_from_reports(view: &ClusterView) -> Verdict {
     }
     // A new leader is not known to work until it commits its first entry.
     let is_new = waits_us > 0 && evidence.leader().is_some_and(|leader| first_of_own_term(leader) > leader.commit);
-    if !has_leader || is_new || leaderless_us > max_election_timeout_us || waits_us > max_election_timeout_us {
+    let lacks_majority = |leader| !view.members.is_majority(|voter| evidence.can_acknowledge(leader, voter));
+    let waits_for_start = view.nodes.iter().any(|node| node.run_state == RunState::Starting)
+        && evidence.leader().is_some_and(lacks_majority);
+    if !has_leader
+        || is_new
+        || waits_for_start
+        || leaderless_us > max_election_timeout_us
+        || waits_us > max_election_timeout_us
+    {
         return Verdict::Slow { for_us: waits_us.max(leaderless_us) };
     }
     let Some(commit_source) = evidence.commit_source() else { return Verdict::Unknown { for_us: None } };

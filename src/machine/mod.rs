@@ -102,6 +102,12 @@ pub trait StateMachine: Send + 'static {
         String::new()
     }
 
+    /// Returns up to `count` keys with their values as display text, for the dashboard of a demo.
+    #[doc(hidden)]
+    fn sample(&self, _count: usize) -> Option<Vec<(String, String)>> {
+        None
+    }
+
     /// Returns the parser and formatter for commands. The default treats them as plain text.
     fn commands(&self) -> &'static dyn CommandSet {
         &PlainText

@@ -361,6 +361,14 @@ impl ClusterView {
         !self.members.voters().is_empty()
     }
 
+    /// Whether `node` was started for a membership change that has not added it.
+    pub(crate) fn is_outsider(&self, node: NodeId) -> bool {
+        self.session.hosting != Hosting::Attached
+            && !self.is_polled()
+            && self.knows_voters()
+            && !self.members.is_member(node)
+    }
+
     /// Rewrites a command line so that the parser sees numeric node IDs. The user may identify a
     /// member by its name, or by the ID that its engine gave it.
     pub(crate) fn with_node_numbers(&self, line: &str) -> String {

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::native_report::RunState;
-use crate::raft::{Event, Index, MessageKind, NodeId};
+use crate::raft::{Event, Index, MessageKind, NodeId, Term};
 use crate::util::units::duration;
 
 /// A numbered and timestamped event in a cluster.
@@ -90,6 +90,14 @@ pub enum ClusterEventKind {
         text: String,
         /// How long the problem lasted, or `None` if it has just begun.
         lasted_us: Option<u64>,
+    },
+    /// No node has won the election of a term, and none can. The session generates this event.
+    LostElection {
+        term: Term,
+        /// Each candidate with its number of votes, including its own.
+        votes: Vec<(NodeId, usize)>,
+        /// The number of votes in a majority.
+        needed: usize,
     },
 }
 

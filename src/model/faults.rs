@@ -23,6 +23,16 @@ pub enum Links {
 }
 
 impl Links {
+    /// Returns the nodes that this set names.
+    pub(crate) fn named_nodes(self) -> Vec<NodeId> {
+        match self {
+            Self::One { from, to } => vec![from, to],
+            Self::Between(one, other) => vec![one, other],
+            Self::Of(node) => vec![node],
+            Self::All => Vec::new(),
+        }
+    }
+
     /// Whether this set contains the link from `from` to `to`.
     pub(crate) fn covers(self, from: NodeId, to: NodeId) -> bool {
         match self {
@@ -220,6 +230,11 @@ impl Rules {
         self.members.iter().copied()
     }
 
+    /// Extends the rules to more nodes, whose links have no faults.
+    pub(crate) fn add_members(&mut self, members: impl IntoIterator<Item = NodeId>) {
+        self.members.extend(members);
+    }
+
     /// Returns the latency of a fault-free link, in microseconds of cluster time.
     pub(crate) const fn base_delay_us(&self) -> u64 {
         self.base_delay_us
@@ -288,6 +303,10 @@ impl Rules {
     }
 
     fn matching_pairs(&self, links: Links) -> Vec<(NodeId, NodeId)> {
+        if let Links::One { from, to } = links {
+            let is_link = from != to && self.members.contains(&from) && self.members.contains(&to);
+            return if is_link { vec![(from, to)] } else { Vec::new() };
+        }
         let pairs = self.members.iter().flat_map(|from| self.members.iter().map(move |to| (*from, *to)));
         pairs.filter(|(from, to)| from != to && links.covers(*from, *to)).collect()
     }

@@ -1,7 +1,7 @@
 //! The data types of a session's history. Times are the session's cluster time unless stated
 //! otherwise.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -146,6 +146,8 @@ pub struct StatusHistory {
 pub struct ClusterHistory {
     /// The observed leaders, oldest first.
     pub leaders: Vec<PastLeader>,
+    /// When each observed election began, by term.
+    pub elections: BTreeMap<Term, u64>,
     /// The observed write outages, oldest first.
     pub interruptions: Vec<Interruption>,
     /// The peak lag of each node that is currently behind.
@@ -210,6 +212,7 @@ impl ClusterHistory {
         let samples = self.samples.iter().chain(&self.current_sample).take_while(|item| known(item.at_us)).copied();
         Self {
             leaders: self.leaders.iter().filter(|item| known(item.since_us)).copied().collect(),
+            elections: self.elections.iter().filter(|(_, us)| known(**us)).map(|(term, us)| (*term, *us)).collect(),
             interruptions: self.interruptions.iter().filter(|item| known(item.began_us)).map(interruption).collect(),
             lags: self.lags.iter().filter(|item| known(item.at_us)).copied().collect(),
             journals: Arc::clone(&self.journals),

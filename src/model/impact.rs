@@ -179,6 +179,7 @@ fn after<'a>(view: &'a ClusterView, operation: &Operation) -> Option<Topology<'a
         | Operation::HealLinks(_)
         | Operation::Load { .. }
         | Operation::LoadStop
+        | Operation::Snapshot(_)
         | Operation::Transfer(_)
         | Operation::Members(_)
         | Operation::Wait { .. }
@@ -223,6 +224,7 @@ pub(crate) const fn ends_with_session(operation: &Operation) -> bool {
         | Operation::HealLinks(_)
         | Operation::FailDisk(_)
         | Operation::FlipByte { .. }
+        | Operation::Snapshot(_)
         | Operation::Transfer(_)
         | Operation::Members(_)
         | Operation::LoadStop

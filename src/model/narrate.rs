@@ -59,6 +59,7 @@ pub(crate) fn severity(cluster_event: &ClusterEvent) -> Severity {
         | ClusterEventKind::Note { .. }
         | ClusterEventKind::Finding { lasted_us: None, .. }
         | ClusterEventKind::Forecast { was_correct: Some(false), .. }
+        | ClusterEventKind::LostElection { .. }
         | ClusterEventKind::Outage(_) => Severity::Warn,
         ClusterEventKind::Faults { .. }
         | ClusterEventKind::Clock { .. }
@@ -108,7 +109,7 @@ pub(crate) fn describe_event(cluster_event: &ClusterEvent) -> Option<String> {
             RunState::Connecting | RunState::Starting | RunState::Running => None,
             RunState::Stopped => Some(format!("{node} shuts down cleanly")),
             RunState::Sealed => Some(format!("{node} is sealed")),
-            RunState::Paused => Some(format!("{node} is paused: its process is frozen, its timers will fire late")),
+            RunState::Paused => Some(format!("{node} is frozen: it does nothing, and its timers will fire late")),
             RunState::Unreachable { reason, .. } => {
                 Some(format!("{node} is unreachable and may or may not be running: {}", safe(reason)))
             }
@@ -123,7 +124,8 @@ pub(crate) fn describe_event(cluster_event: &ClusterEvent) -> Option<String> {
         }
         ClusterEventKind::Faults { message } => Some(format!("by the operator: {}", safe(message))),
         ClusterEventKind::Clock { message } | ClusterEventKind::Forecast { message, .. } => Some(safe(message)),
-        ClusterEventKind::Outage(outage) => Some(format!("writes stopped {outage}")),
+        ClusterEventKind::LostElection { term, votes, needed } => Some(describe_lost_election(*term, votes, *needed)),
+        ClusterEventKind::Outage(outage) => Some(format!("writes waited {outage}")),
         ClusterEventKind::Dropped { from, to, kind, count } => match kind {
             MessageKind::RequestVote
             | MessageKind::RequestVoteReply
@@ -219,7 +221,7 @@ impl Returns {
                 Some(format!("{node} is reachable again after {lasted}"))
             }
             (RunState::Sealed, RunState::Running) => Some(format!("{node} is unsealed after {lasted}")),
-            (RunState::Paused, RunState::Running) => Some(format!("{node} resumes where it was paused")),
+            (RunState::Paused, RunState::Running) => Some(format!("{node} continues where it was frozen")),
             _ => None,
         }
     }
@@ -290,6 +292,11 @@ fn client_outcome(outcome: &ClientOutcome, node: Option<NodeId>, elapsed_us: u64
         }
         ClientOutcome::NotLeader { .. } => "not applied: the node is not the leader".into(),
         ClientOutcome::Busy { .. } => "not applied: the node is busy".into(),
+        // The reason's own text is part of the protocol. By now, the node may no longer lead.
+        ClientOutcome::Unknown { reason: super::FailureReason::Unconfirmed } => {
+            "outcome unknown to the client: the node logged it as leader, but no majority confirmed it in time"
+                .to_owned()
+        }
         ClientOutcome::Unknown { reason } => {
             format!("outcome unknown, it may still be applied: {}", safe(&reason.to_string()))
         }
@@ -348,7 +355,7 @@ fn describe_raft_event(node: NodeId, event: &Event) -> String {
             format!("{node} sends {peer} a snapshot: its log no longer has the entries that {peer} needs (§7)")
         }
         EventKind::PeerRestarted { peer, epoch } => {
-            format!("{node} sees that {peer} has restarted (epoch {epoch}), and probes its log again")
+            format!("{node} sees that {peer} has restarted (epoch {epoch})")
         }
         EventKind::PeerLostData { peer, had, has } => {
             format!("{peer} has lost entries that it had acknowledged to {node}: it had {had} and has {has}")
@@ -508,4 +515,10 @@ fn refused(node: NodeId, event: &Event, candidate: NodeId, pre: bool, cause: Vot
     };
     let text = if pre { "pre-vote" } else { "vote" };
     format!("{node} refuses {candidate} its {text}: {reason}")
+}
+
+fn describe_lost_election(term: Term, votes: &[(NodeId, usize)], needed: usize) -> String {
+    let counts: Vec<_> = votes.iter().map(|(node, count)| format!("{node} got {count}")).collect();
+    let what = if votes.len() > 1 { "the vote is split" } else { "too few votes" };
+    format!("nobody wins term {term}: {what}, {} of the {needed} needed", counts.join(" and "))
 }

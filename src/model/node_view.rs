@@ -339,6 +339,9 @@ pub struct NodeView {
     pub sent: Vec<SentMessage>,
     /// The newest log entries, or empty if the node does not report them.
     pub tail: Arc<[LogEntry]>,
+    /// A few keys of the node's data, if it reports them. Recordings store them in `Record::Data`.
+    #[serde(skip)]
+    pub data: Option<super::DataSample>,
     /// The cluster time of the node's last report, measured from that node's own start.
     pub reported_us: u64,
     /// Details that only raft-tui's own nodes report. The verdict on whether writes succeed must
@@ -413,6 +416,7 @@ impl NodeView {
             environment: NodeEnvironment::default(),
             sent: Vec::new(),
             tail: Arc::default(),
+            data: None,
             reported_us: 0,
             native: None,
         }

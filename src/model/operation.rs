@@ -256,6 +256,8 @@ pub enum Operation {
         node: NodeId,
         file: StoredFile,
     },
+    /// Make a node take a snapshot now, and drop the entries that it covers.
+    Snapshot(Target),
     /// Transfer leadership to the given node, or else to the most up-to-date one.
     Transfer(Option<NodeId>),
     Members(MemberOperation),
@@ -337,7 +339,7 @@ impl Supported {
     }
 }
 
-/// The operations that a cluster supports. The dashboard dims the keys of unsupported operations.
+/// The operations that a cluster supports. The dashboard hides the keys of unsupported operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capabilities {
     pub crash: Supported,
@@ -356,6 +358,8 @@ pub struct Capabilities {
     pub files: Supported,
     /// Support for `arm` and `disarm`, which unlock and lock changes to the cluster.
     pub arm: Supported,
+    /// Support for forcing an election timeout or a snapshot.
+    pub nudge: Supported,
     /// Support for rewinding time and holding individual messages.
     pub simulation: Supported,
     /// Support for client commands and reads.

@@ -72,6 +72,7 @@ pub(crate) const fn required_for(operation: &Operation) -> Policy {
         | Operation::FailDisk(_)
         | Operation::SkewClock { .. }
         | Operation::FlipByte { .. }
+        | Operation::Snapshot(_)
         | Operation::Stop
         | Operation::Simulation(_)
         | Operation::Pace(_) => Policy::FAULT,
@@ -101,6 +102,7 @@ pub const fn support_for(operation: &Operation, capabilities: &Capabilities) -> 
         Operation::FlipByte { .. } => capabilities.files,
         Operation::Stop | Operation::Resume | Operation::Simulation(SimulationOperation::Step) => capabilities.clock,
         Operation::Pace(_) => capabilities.pace,
+        Operation::Snapshot(_) | Operation::Simulation(SimulationOperation::Campaign(_)) => capabilities.nudge,
         Operation::Simulation(_) => capabilities.simulation,
         Operation::Submit { .. } | Operation::Read { .. } | Operation::Load { .. } => capabilities.clients,
         Operation::Transfer(_) | Operation::Members(_) => capabilities.admin,

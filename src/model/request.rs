@@ -75,4 +75,18 @@ pub enum ControlRequest {
     /// Reads the newest events in the node's journal, including those from before this console
     /// connected.
     Journal,
+    Nudge(Nudge),
+    /// Stops or resumes the node's clock. The node keeps serving its consoles meanwhile.
+    SetClock {
+        is_stopped: bool,
+    },
+}
+
+/// Something that a node would do by itself later, and that a demonstration needs now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Nudge {
+    /// Let the election timeout expire.
+    Timeout,
+    /// Take a snapshot and compact the log.
+    Snapshot,
 }

@@ -24,7 +24,7 @@ pub enum SimulationOperation {
     Compare(String),
     /// Set a breakpoint that stops the clock. `None` turns breakpoints off.
     Break(Option<Breakpoint>),
-    /// Expire a node's election timeout immediately.
+    /// Expire a node's election timeout immediately. The console's own nodes support this too.
     Campaign(NodeId),
     /// Crash a node after `effects` more disk writes, messages or replies.
     CrashAfter { node: NodeId, effects: u64 },

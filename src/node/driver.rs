@@ -102,8 +102,8 @@ pub(crate) struct NodeSpec {
     pub observer: mpsc::Sender<Observed>,
     /// Decides whether a command applied at the given time is sent to the observer.
     pub wants_commands: Box<dyn FnMut(ClusterTime) -> bool + Send>,
-    /// Status reports include the tail of the log only while the last log index is at most this
-    /// value.
+    /// Status reports include the tail of the log and a sample of the data only while the last log
+    /// index is at most this value.
     pub reports_tail_until: Index,
     /// Counts the notifications dropped because the observer's queue was full.
     pub dropped: Arc<AtomicU64>,
@@ -607,9 +607,13 @@ impl<A: Responder> Driver<A> {
         let required_version = self.node.required_version();
         let facts = self.node.log_facts(&status);
         let last = status.last.index;
-        let tail = if last <= self.reports_tail_until { self.node.tail(last) } else { Vec::new() };
+        let (tail, data) = if last <= self.reports_tail_until {
+            (self.node.tail(last), self.node.data_sample())
+        } else {
+            Default::default()
+        };
         let report =
-            Report { status, metrics, facts, tail, histograms, required_version, notes, alarms, made_at, halt };
+            Report { status, metrics, facts, tail, data, histograms, required_version, notes, alarms, made_at, halt };
         self.reported_at = Some(report.made_at);
         self.has_unreported_changes = false;
         // Always store the report. While the node is idle, only heartbeats change the report, so do

@@ -12,6 +12,8 @@ use super::halt_reason::HaltReason;
 use super::meters::{Histograms, LogFacts, Metrics};
 use super::{ClientOutcome, FrozenState, NodeInput};
 use crate::machine::sessions::SessionRequest;
+use crate::model::DataSample;
+use crate::model::request::Nudge;
 use crate::raft::{Entry, Event, Index, MemberChange, NodeId, Status, Ticket, TransferError};
 use crate::transport::time::ClusterTime;
 
@@ -75,6 +77,8 @@ pub(crate) struct Report {
     pub facts: LogFacts,
     /// The node's newest log entries, if it is configured to report them.
     pub tail: Vec<Entry>,
+    /// A few keys of the state machine. They are reported whenever `tail` is.
+    pub data: Option<DataSample>,
     /// Histograms of all latencies since the node started.
     pub(crate) histograms: Histograms,
     /// The lowest log format version that a peer must support to read this node's log and state.
@@ -142,6 +146,7 @@ pub(crate) enum ClientRequest {
     /// Send a point-in-time copy of this node's state to the channel, and reply with the applied
     /// index.
     Freeze(mpsc::Sender<FrozenState>),
+    Nudge(Nudge),
 }
 
 impl ClientRequest {
@@ -157,6 +162,7 @@ impl ClientRequest {
             }
             Self::Barrier => NodeInput::Barrier(ticket),
             Self::ReadLocal(query) => NodeInput::ReadLocal { ticket, query },
+            Self::Nudge(nudge) => NodeInput::Nudge(ticket, nudge),
             Self::Freeze(to) => return (NodeInput::Freeze(ticket), Some(to)),
         };
         (input, None)

@@ -38,6 +38,8 @@ use bytes::{Bytes, BytesMut};
 
 use crate::machine::sessions::SessionRequest;
 use crate::machine::{Frozen, ReplicatedState, StateMachine};
+use crate::model::DataSample;
+use crate::model::request::Nudge;
 pub use crate::model::{ClientOutcome, FailureReason};
 use crate::raft::{
     Batch, Cause, ChangeMembers, ChunkRequest, Digest, Effects, Entry, EntryKind, Envelope, Event, EventKind, Index,
@@ -110,6 +112,8 @@ pub enum NodeInput {
     },
     /// A client requests a point-in-time copy of the state as of the last applied entry.
     Freeze(Ticket),
+    /// An operator forces an election timeout or a snapshot.
+    Nudge(Ticket, Nudge),
     /// An operator requests a leadership transfer.
     Transfer {
         /// Identifies the request. Must be unique since the node started.
@@ -303,6 +307,11 @@ impl Node {
         indexes.filter_map(|index| self.raft.entry(Index(index))).cloned().collect()
     }
 
+    /// Returns a few keys of the state machine, if it has keys and is not running in the background.
+    pub(crate) fn data_sample(&self) -> Option<DataSample> {
+        Some(DataSample::new(&self.machine()?.sample(DataSample::KEYS_MAX)?))
+    }
+
     /// Returns hashes of the log at a few indexes, so that an observer can compare the nodes' logs.
     pub(crate) fn log_facts(&self, status: &Status) -> LogFacts {
         let indexes = LogFacts::hash_indexes(status.last.index, status.commit);
@@ -436,6 +445,14 @@ impl Node {
             NodeInput::Freeze(ticket) => {
                 self.waiting.add_local_read(now_us, ticket);
                 self.freeze_requests.push(ticket);
+            }
+            NodeInput::Nudge(ticket, nudge) => {
+                match nudge {
+                    Nudge::Timeout => self.raft.expire_election_timeout(now_us),
+                    Nudge::Snapshot => self.raft.request_snapshot(),
+                }
+                let index = self.raft.applied();
+                emit(NodeOutput::Answer(ticket, ClientOutcome::Value { index, reply: Bytes::new() }));
             }
             NodeInput::Worked(machine) => self.reclaim_machine(now_us, machine, emit),
             NodeInput::Versions(versions) => self.raft.step(now_us, Input::Versions(versions)),

@@ -172,6 +172,7 @@ impl Tracer {
                 | NodeInput::ReadLocal { .. }
                 | NodeInput::Barrier(_)
                 | NodeInput::Freeze(_)
+                | NodeInput::Nudge(..)
                 | NodeInput::Worked(_)
                 | NodeInput::Transfer { .. }
                 | NodeInput::Versions(_)

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use super::event::{EventKind, IgnoreReason, StepDownReason, VoteRefusal};
+use super::event::{Cause, EventKind, IgnoreReason, StepDownReason, VoteRefusal};
 use super::message::{Envelope, Message};
 use super::types::{Index, LogPosition, NodeId, Term, Ticks};
 use super::{Leader, Progress, Raft, RoleState, lease, read};
@@ -85,10 +85,24 @@ impl Raft {
         (is_recent && leader != candidate).then_some(VoteRefusal::HearsLeader(leader))
     }
 
+    /// Lets a follower's election timeout expire now, for demonstrations.
+    pub(crate) fn expire_election_timeout(&mut self, now_us: u64) {
+        if self.halted.is_some() || !matches!(self.role, RoleState::Follower) {
+            return;
+        }
+        self.cause = Cause::Tick;
+        self.clock.advance(now_us);
+        self.time_out();
+    }
+
     pub(super) fn tick_election(&mut self) {
         if self.election_elapsed() < self.election_timeout {
             return self.resend_vote_requests();
         }
+        self.time_out();
+    }
+
+    fn time_out(&mut self) {
         let waited_ticks = self.election_elapsed();
         // A leader's lease may rely on a restarted node not voting before `may_vote_at`, even for
         // itself. A campaign begins with a pre-vote and votes only afterwards, so it may start one

@@ -45,6 +45,8 @@ pub(super) struct MachineState {
     is_taking_snapshot: bool,
     /// Whether the latest snapshot file is damaged, which makes a new snapshot due.
     is_snapshot_damaged: bool,
+    /// Whether an operator has asked for a snapshot that is not complete yet.
+    is_snapshot_requested: bool,
 }
 
 impl MachineState {
@@ -56,6 +58,7 @@ impl MachineState {
             bytes_since_snapshot: 0,
             unapplied_bytes: 0,
             is_taking_snapshot: false,
+            is_snapshot_requested: false,
             is_snapshot_damaged: false,
         }
     }
@@ -139,6 +142,15 @@ impl Raft {
         self.machine.is_snapshot_damaged || is_behind
     }
 
+    /// Takes a snapshot before one is due, and then drops all entries that it covers.
+    pub(crate) fn request_snapshot(&mut self) {
+        let covered = self.snapshot.as_ref().map_or(Index::ZERO, |meta| meta.last.index);
+        if self.halted.is_none() && self.applied > covered {
+            self.machine.is_snapshot_requested = true;
+            self.take_snapshot_if_due();
+        }
+    }
+
     fn take_snapshot_if_due(&mut self) {
         let covered = self.snapshot.as_ref().map_or(Index::ZERO, |meta| meta.last.index);
         let entries = self.applied.0 - covered.0;
@@ -151,7 +163,8 @@ impl Raft {
         // snapshot size (thesis §5.1.2).
         let is_worthwhile =
             last_bytes <= self.limits.large_snapshot_bytes || applied_bytes >= last_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE;
-        let due = is_urgent || (exceeds_threshold && is_worthwhile);
+        let is_requested = self.machine.is_snapshot_requested && entries > 0;
+        let due = is_urgent || is_requested || (exceeds_threshold && is_worthwhile);
         // A new snapshot forces any follower that is receiving the current one to start over, so
         // postpone it. The log must not grow forever, though. Stop postponing once it is over a
         // limit and larger than the current snapshot.
@@ -225,6 +238,7 @@ impl Raft {
     /// Records a newly written snapshot as the latest, and compacts the log.
     pub(super) fn on_snapshot_taken(&mut self, meta: SnapshotMeta) {
         self.machine.is_taking_snapshot = false;
+        let was_requested = std::mem::take(&mut self.machine.is_snapshot_requested);
         let was_unusable = self.is_snapshot_unusable();
         let damaged = self.installing.is_none() && std::mem::take(&mut self.machine.is_snapshot_damaged);
         if damaged {
@@ -239,6 +253,9 @@ impl Raft {
         self.emit(EventKind::SnapshotTaken { last: meta.last, size_bytes: meta.size_bytes });
         let mut keep_from =
             self.log.index_before_tail(meta.last.index, self.options.keep_entries, self.limits.keep_bytes);
+        if was_requested {
+            keep_from = keep_from.max(meta.last.index.min(self.min_active_match()));
+        }
         // Keep the entries that a follower lacks, as long as sending the log is cheaper than
         // sending the snapshot.
         if mutant!("retain_log_for_any_follower", self.log.bytes() < meta.size_bytes, true) {

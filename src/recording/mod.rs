@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use self::file::BlockData;
 use crate::model::history::StatusHistory;
-use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Figures, IndirectEvidence, LogEntry};
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, DataSample, Figures, IndirectEvidence, LogEntry};
 use crate::raft::{EventKind, NodeId};
 use crate::util::text::sanitize_str;
 use crate::util::{codec, labels, units};
@@ -80,6 +80,8 @@ pub enum Record {
     /// The history behind the next `View` record, and the names of the former members that it still
     /// mentions. It is stored like `Indirect`.
     History(StatusHistory, Vec<(NodeId, String)>),
+    /// The `DataSample` of the nodes in the next `View` record, stored like `Indirect`.
+    Data(Vec<(NodeId, DataSample)>),
 }
 
 impl Record {
@@ -140,6 +142,7 @@ impl Block {
         let mut indirect = BTreeMap::new();
         let mut figures = BTreeMap::new();
         let mut history = None;
+        let mut data = BTreeMap::new();
         for recorded in &mut records {
             if let Record::History(known, names) = &recorded.record {
                 history = Some(known.clone());
@@ -150,6 +153,9 @@ impl Block {
             if let Record::Figures(all) = &mut recorded.record {
                 figures = all.drain(..).collect();
             }
+            if let Record::Data(all) = &mut recorded.record {
+                data = all.drain(..).collect();
+            }
             if let Record::Indirect(evidence) = &recorded.record {
                 indirect = evidence.iter().copied().collect();
             }
@@ -157,6 +163,7 @@ impl Block {
             Arc::make_mut(&mut view.history).recorded = history.take();
             for node in &mut view.nodes {
                 LogEntry::sanitize_all(&mut node.tail);
+                node.data = data.remove(&node.id).map(|data: DataSample| DataSample::new(&data.pairs));
                 node.vitals.figures = figures.remove(&node.id).unwrap_or_default();
                 if let Some((connection, evidence)) = node.connection.as_mut().zip(indirect.remove(&node.id)) {
                     connection.indirect = evidence;
@@ -167,7 +174,7 @@ impl Block {
             }
         }
         records.retain(|recorded| {
-            !matches!(recorded.record, Record::Indirect(_) | Record::Figures(_) | Record::History(..))
+            !matches!(recorded.record, Record::Indirect(_) | Record::Figures(_) | Record::History(..) | Record::Data(_))
         });
         Ok(records)
     }
@@ -247,6 +254,10 @@ impl SessionRecorder {
         if view.nodes.iter().any(|node| !node.vitals.figures.is_empty()) {
             let figures = view.nodes.iter().map(|node| (node.id, node.vitals.figures.clone()));
             self.append(at_ms, Record::Figures(figures.collect()));
+        }
+        let data: Vec<_> = view.nodes.iter().filter_map(|node| Some((node.id, node.data.clone()?))).collect();
+        if !data.is_empty() {
+            self.append(at_ms, Record::Data(data));
         }
     }
 

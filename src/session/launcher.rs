@@ -117,6 +117,11 @@ pub(crate) trait ClockControl {
     /// Stops or resumes the cluster clock, and all nodes with it.
     fn set_stopped(&mut self, stopped: bool);
 
+    /// Returns whether each node has a separate clock, which the session must stop and resume.
+    fn has_separate_clocks(&self) -> bool {
+        false
+    }
+
     /// Changes the speed of cluster time, or returns an error message.
     fn set_pace(&mut self, pace: Pace) -> Result<(), String>;
 }

@@ -18,8 +18,8 @@ use crate::model::exchange::{
 use crate::model::request::ControlRequest;
 use crate::model::split::Claim;
 use crate::model::{
-    Access, Alarm, Capabilities, LinkState, LogEntry, MemberLabel, NativeReport, NodeEnvironment, NodeReport,
-    PeerContact, RefusalCode, RunState, SentMessage, Supported,
+    Access, Alarm, Capabilities, DataSample, LinkState, LogEntry, MemberLabel, NativeReport, NodeEnvironment,
+    NodeReport, PeerContact, RefusalCode, RunState, SentMessage, Supported,
 };
 use crate::raft::{Epoch, NodeId, Role, Term};
 use crate::transport::net::BoxFuture;
@@ -79,6 +79,7 @@ pub struct MemberState {
     pub environment: NodeEnvironment,
     pub sent: Vec<SentMessage>,
     pub tail: Arc<[LogEntry]>,
+    pub data: Option<DataSample>,
 }
 
 /// The state that only members of external, polled engines have.

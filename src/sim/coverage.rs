@@ -233,7 +233,9 @@ impl Situation {
             NodeInput::ChangeMembers { decided_on: Some(_), .. } => Self::InputChangeKnownMembers,
             NodeInput::Transfer { to: Some(_), .. } => Self::InputTransferTo,
             NodeInput::Transfer { to: None, .. } => Self::InputTransferToAny,
-            NodeInput::Tick
+            // A nudge only brings forward a timeout or a snapshot, which ticks and writes cause too.
+            NodeInput::Nudge(..)
+            | NodeInput::Tick
             | NodeInput::Receive(_)
             | NodeInput::Versions(_)
             | NodeInput::Worked(_)

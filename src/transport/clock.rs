@@ -112,6 +112,8 @@ impl Drift {
 pub struct ClusterClock {
     state: Arc<watch::Sender<ClockState>>,
     drift: Arc<watch::Sender<Drift>>,
+    /// Whether the node that owns this clock is frozen. Its time keeps passing.
+    is_frozen: Arc<watch::Sender<bool>>,
     idle_second: Arc<Notify>,
 }
 
@@ -140,14 +142,14 @@ impl ClusterClock {
         let drift = Drift { at_us: 0, since_us: 0, rate: ClockRate::NORMAL };
         let state = Arc::new(watch::Sender::new(state));
         let drift = Arc::new(watch::Sender::new(drift));
-        Self { state, drift, idle_second: Arc::default() }
+        Self { state, drift, is_frozen: Arc::default(), idle_second: Arc::default() }
     }
 
     /// Returns a clock for one node. The new clock follows this clock's speed changes and stops,
     /// but can also be made to drift on its own.
     pub(crate) fn for_node(&self) -> Self {
         let drift = Arc::new(watch::Sender::new(*self.drift.borrow()));
-        Self { state: Arc::clone(&self.state), drift, idle_second: Arc::default() }
+        Self { state: Arc::clone(&self.state), drift, is_frozen: Arc::default(), idle_second: Arc::default() }
     }
 
     /// Returns this clock's speed relative to cluster time.
@@ -191,8 +193,19 @@ impl ClusterClock {
         (self.to_local(ClusterTime::from_micros(state.now_us())), state.is_stopped)
     }
 
+    /// Returns whether the owner of this clock must wait, because the clock is stopped or the owner
+    /// is frozen.
     pub(crate) fn is_stopped(&self) -> bool {
-        self.state.borrow().is_stopped
+        self.state.borrow().is_stopped || self.is_frozen()
+    }
+
+    pub(crate) fn is_frozen(&self) -> bool {
+        *self.is_frozen.borrow()
+    }
+
+    /// Freezes or thaws the node that owns this clock. As after SIGSTOP, its timers fire late.
+    pub(crate) fn set_frozen(&self, is_frozen: bool) {
+        self.is_frozen.send_replace(is_frozen);
     }
 
     /// Stops the clock, if it is running.
@@ -272,10 +285,13 @@ impl ClusterClock {
         self.idle_second.notify_waiters();
     }
 
-    /// Waits until the clock is running.
+    /// Waits until the clock is running and its owner is not frozen.
     pub(crate) async fn running(&self) {
-        // The sender lives as long as `self`, so the channel is never closed.
-        let _ = self.state.subscribe().wait_for(|state| !state.is_stopped).await;
+        while self.is_stopped() {
+            // The senders live as long as `self`, so the channels are never closed.
+            let _ = self.state.subscribe().wait_for(|state| !state.is_stopped).await;
+            let _ = self.is_frozen.subscribe().wait_for(|is_frozen| !is_frozen).await;
+        }
     }
 
     fn update(&self, change: impl FnOnce(&mut ClockState)) {

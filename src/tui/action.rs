@@ -82,6 +82,9 @@ pub enum BrowseAction {
     Isolate,
     Step,
     Campaign,
+    Snapshot,
+    NextTab,
+    PreviousTab,
     Partition,
     Heal,
     Undo,
@@ -189,6 +192,8 @@ pub enum PresentationAction {
     Next,
     Back,
     Guess,
+    NextScene,
+    PreviousScene,
     Hold,
     Leave,
 }
@@ -295,7 +300,7 @@ impl Context {
             Self::Members => "Members editor",
             Self::Timeline => "Timeline",
             Self::Drills => "Drills",
-            Self::Presentation => "Scenes, with raft-tui --present",
+            Self::Presentation => "Scenes",
             Self::Replay => "History and recordings",
             Self::Overlay => "Help and details",
             Self::Choice => "Dialogs, while choosing",
@@ -318,6 +323,7 @@ pub(crate) enum Requirement {
     Clock,
     Pace,
     Arm,
+    Nudge,
     Simulation,
 }
 
@@ -335,24 +341,11 @@ impl Requirement {
             Self::Clock => Operation::Stop,
             Self::Pace => Operation::Pace(Pace::REAL),
             Self::Arm => Operation::Disarm,
+            Self::Nudge => Operation::Snapshot(Target::All),
             // `Branch` is supported exactly when the cluster is simulated. `Step` would not work
             // here: real clusters support it too, and a replay does not.
             Self::Simulation => Operation::Simulation(SimulationOperation::Branch(None)),
         })
-    }
-
-    /// Returns whether actions with this requirement appear in the key hints.
-    pub(crate) const fn is_hinted(self, capabilities: Capabilities) -> bool {
-        match self {
-            Self::Arm => capabilities.arm.is_yes(),
-            Self::Pause => capabilities.pause.is_yes(),
-            Self::Simulation => capabilities.simulation.is_yes(),
-            Self::Restart => capabilities.restart.is_yes(),
-            Self::Nothing => true,
-            Self::Read | Self::Write | Self::Crash | Self::Links | Self::Heal | Self::Clock | Self::Pace => {
-                capabilities.clients.is_yes()
-            }
-        }
     }
 
     /// Checks whether the session's capabilities and mode meet this requirement.
@@ -455,6 +448,8 @@ macro_rules! rows {
 pub(crate) const BINDINGS: &[Binding] = rows! {
     Browse / Browse::Help, "help", ["?", "f1"], "?", Nothing, Some("help"), "search the help; Enter runs an entry";
     Browse / Browse::Why, "why", ["w"], "w", Nothing, Some("why"), "explain stalled writes or a lagging node; Enter runs the fix";
+    Browse / Browse::NextTab, "next-tab", ["]"], "]", Nothing, None, "go to the next tab: Timeline, Network, Checks";
+    Browse / Browse::PreviousTab, "previous-tab", ["["], "[", Nothing, None, "go to the previous tab";
     Browse / Browse::Tour, "tour", ["g h"], "g h", Write, None, "start the guided tour; Esc exits";
     Browse / Browse::Safety, "safety", ["g s"], "g s", Nothing, None, "show the safety panel, with evidence of violations";
     Browse / Browse::Timeline, "timeline", ["g t"], "g t", Nothing, None, "show the timeline of terms, leaders, faults and writes";
@@ -467,7 +462,9 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Browse / Browse::Arm, "arm", ["A"], "A", Arm, Some("arm"), "arm the console to allow changes, or disarm it";
     Browse / Browse::Crash, "crash", ["c"], "c", Crash, Some("crash"), "crash the selected node, as if its process were killed";
     Browse / Browse::Restart, "restart", ["r"], "r", Restart, Some("restart"), "restart the selected node";
-    Browse / Browse::Pause, "pause", ["P"], "P", Pause, Some("pause node"), "pause the selected node's process, or resume it";
+    Browse / Browse::Pause, "pause", ["P"], "P", Pause, Some("freeze"), "freeze the selected node, or thaw it";
+    Browse / Browse::Campaign, "campaign", ["t"], "t", Nudge, Some("timeout"), "expire the selected node's election timeout now";
+    Browse / Browse::Snapshot, "snapshot", ["Z"], "Z", Nudge, Some("snapshot"), "replace the applied entries of all nodes with a snapshot";
     Browse / Browse::Isolate, "isolate", ["i"], "i", Links, Some("isolate"), "isolate the selected node, or reconnect it";
     Browse / Browse::Partition, "partition", ["p"], "p", Links, Some("partition"), "partition the cluster into groups";
     Browse / Browse::Menu, "menu", ["x"], "x", Nothing, Some("menu"), "open the action menu for the selected node (or right-click)";
@@ -479,9 +476,8 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Browse / Browse::SubmitAgain, "submit-again", ["S"], "S", Write, None, "submit the last command again";
     Browse / Browse::Read, "read", ["R"], "R", Read, Some("read"), "run a linearizable read";
     Browse / Browse::Load, "load", ["a"], "a", Write, Some("load"), "start or stop a steady load of writes";
-    Browse / Browse::Clock, "clock", ["space"], "Space", Clock, Some("pause"), "pause or resume the cluster's clock (:stop, :resume)";
+    Browse / Browse::Clock, "clock", ["space"], "Space", Clock, Some("pause"), "pause or resume the cluster's clock";
     Browse / Browse::Step, "step", ["."], ".", Clock, Some("step"), "run until the next message or event, then pause";
-    Browse / Browse::Campaign, "campaign", ["t"], "t", Simulation, None, "simulated: expire the selected node's election timeout";
     Browse / Browse::Slower, "slower", ["<", "-"], "<", Pace, None, "slow the clock: 1/2 … 1/100";
     Browse / Browse::Faster, "faster", [">", "+"], ">", Pace, Some("pace"), "speed up, to real time";
     Browse / Browse::Command, "command", [":", "ctrl-p"], ":", Nothing, Some("command"), "type any operation, such as: delay n3>n5 80ms";
@@ -502,10 +498,10 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Browse / Browse::AllEvents, "all-events", ["E"], "E", Nothing, None, "show all protocol events, or only milestones";
     Browse / Browse::Follow, "follow", ["F"], "F", Nothing, None, "follow the end of the log and the newest events";
     Browse / Browse::Filter, "filter", ["/"], "/", Nothing, None, "filter the rows of a pane, page or drill list; Esc clears the filter";
-    Browse / Browse::Past, "past", [","], ",", Nothing, None, "step back through history; F returns to the live view";
+    Browse / Browse::Past, "past", [","], ",", Nothing, Some("history"), "rewind: step back through history; Esc returns to the live view";
     Browse / Browse::SaveRecording, "save-recording", ["ctrl-r"], "Ctrl-R", Nothing, None, "save a recording for raft-tui replay";
-    Browse / Browse::Copy, "copy", ["y"], "y", Nothing, None, "copy the selection's details or the open page (needs --clipboard)";
-    Browse / Browse::CopyCommand, "copy-command", ["Y"], "Y", Nothing, None, "copy your last operation as a command line (with --clipboard)";
+    Browse / Browse::Copy, "copy", ["y"], "y", Nothing, None, "copy the suggested command, or else the selection's details";
+    Browse / Browse::CopyCommand, "copy-command", ["Y"], "Y", Nothing, None, "copy your last operation as a command line";
     Browse / Browse::Order, "order", ["o s"], "o s", Nothing, None, "sort nodes by id, by health or by lag";
     Browse / Browse::NextEntry, "next-entry", ["e"], "e", Nothing, None, "jump to the next conflicting, missing or uncommitted log entry";
     Browse / Browse::Pin, "pin", ["*"], "*", Nothing, None, "pin the selected node or event to the top, or unpin it";
@@ -513,11 +509,13 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Browse / Browse::Glyphs, "glyphs", ["o g"], "o g", Nothing, None, "toggle ASCII or Unicode";
     Browse / Browse::Motion, "motion", ["o m"], "o m", Nothing, None, "turn message animation in the diagram on or off";
     Browse / Browse::PauseAtTwoLeaders, "two-leaders", ["o l"], "o l", Clock, None, "toggle pausing when two nodes both believe that they lead";
-    Browse / Browse::Present, "present", ["f5"], "F5", Nothing, None, "resume the scenes of raft-tui --present";
+    Browse / Browse::Present, "present", ["f5"], "F5", Nothing, None, "show the scenes: a lecture on Raft, step by step";
     Browse / Browse::Back, "back", ["esc"], "Esc", Nothing, None, "close, unzoom or follow";
     Browse / Browse::Quit, "quit", ["q"], "q", Nothing, Some("quit"), "go back or quit; an attached cluster keeps running";
     Presentation / Presentation::Next, "stage-next", ["pgdn", "enter"], "PgDn", Nothing, Some("next"), "start this step, or go to the next one";
     Presentation / Presentation::Back, "stage-back", ["pgup"], "PgUp", Nothing, Some("back"), "restart the scene, or go to the previous scene";
+    Presentation / Presentation::NextScene, "stage-next-scene", ["]"], "[ ]", Nothing, Some("scenes"), "skip to the next scene";
+    Presentation / Presentation::PreviousScene, "stage-previous-scene", ["["], "[", Nothing, None, "go to the previous scene";
     Presentation / Presentation::Guess, "stage-guess", ["1", "2", "3", "4", "5", "6", "7", "8", "9", "0"], "1-9 0", Nothing, Some("guess"), "enter the audience's guess; otherwise select a node";
     Presentation / Presentation::Hold, "stage-hold", ["space"], "Space", Clock, Some("pause"), "pause or resume the cluster's clock";
     Presentation / Presentation::Leave, "stage-leave", ["esc", "f5"], "Esc", Nothing, Some("full dashboard"), "show the full dashboard; F5 resumes the scenes";
@@ -536,7 +534,7 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Drills / Drills::Go, "drills-go", ["enter"], "Enter", Nothing, Some("go"), "preview the drill, run it, confirm a step, or return to the list";
     Drills / Drills::Up, "drills-up", ["k", "up"], "k ↑", Nothing, None, "previous drill, or scroll up";
     Drills / Drills::Down, "drills-down", ["j", "down"], "↑ ↓", Nothing, Some("choose"), "next drill, or scroll down";
-    Drills / Drills::Pauses, "drills-pauses", ["p"], "p", Nothing, Some("pauses"), "toggle pausing before each step";
+    Drills / Drills::Pauses, "drills-pauses", ["p"], "p", Nothing, Some("confirm steps"), "toggle waiting for Enter before each step";
     Drills / Drills::Abort, "drills-abort", ["!"], "!", Nothing, Some("abort"), "emergency stop: stop the drill and load, heal all faults";
     Drills / Drills::Back, "drills-back", ["esc", "q"], "Esc", Nothing, Some("back"), "go back to the list or dashboard; a running drill continues";
     Timeline / Timeline::Earlier, "timeline-earlier", ["h", "left"], "← →", Nothing, Some("move"), "move earlier";
@@ -551,15 +549,15 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Timeline / Timeline::Events, "timeline-events", ["enter"], "Enter", Nothing, Some("events"), "show this moment's events on the main screen";
     Timeline / Timeline::Close, "timeline-close", ["esc", "q"], "Esc", Nothing, Some("close"), "close the timeline";
     Browse / Browse::Groups, "groups", ["g r"], "g r", Nothing, None, "list Raft groups, the least healthy first";
-    Browse / Browse::Forecasts, "forecasts", ["g f"], "g f", Nothing, None, "open the faults page, which includes the forecasts";
-    Browse / Browse::Faults, "faults", ["g F"], "g F", Nothing, None, "show active faults, alarms, and how forecasts turned out";
+    Browse / Browse::Forecasts, "forecasts", ["g f"], "g f", Nothing, None, "show the faults, and how forecasts turned out";
+    Browse / Browse::Faults, "faults", ["g F"], "g F", Nothing, None, "show active faults and alarms";
     Partition / Partition::Apply, "partition-apply", ["enter"], "Enter", Nothing, Some("apply"), "apply";
     Partition / Partition::Up, "partition-up", ["k", "up"], "k ↑", Nothing, None, "previous node";
     Partition / Partition::Down, "partition-down", ["j", "down", "tab"], "j ↓", Nothing, None, "next node";
     Partition / Partition::Left, "partition-left", ["h", "left"], "h ←", Nothing, None, "move the node one group to the left";
     Partition / Partition::Right, "partition-right", ["l", "right"], "l →", Nothing, None, "move the node one group to the right";
     Partition / Partition::Digit, "partition-node", ["1", "2", "3", "4", "5", "6", "7", "8", "9"], "1-9", Nothing, Some("pick"), "pick a node";
-    Partition / Partition::Group, "partition-group", ["a", "b", "c", "d", "e", "f"], "a-f", Nothing, Some("group"), "move the node to this group, and pick the next";
+    Partition / Partition::Group, "partition-group", ["a", "b", "c", "d", "e", "f"], "a-c", Nothing, Some("group"), "move the node to this group, and pick the next";
     Partition / Partition::Alone, "partition-alone", ["0"], "0", Nothing, Some("alone"), "isolate the node";
     Partition / Partition::Preset, "partition-preset", ["P", "p"], "p", Nothing, Some("preset"), "next preset: leader in the minority, in the majority, alone; three groups";
     Partition / Partition::PauseAtTwoLeaders, "partition-two-leaders", ["t"], "t", Clock, None, "toggle pausing at two leaders; slows the clocks on the old leader's side";
@@ -607,6 +605,14 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Everywhere / Global::Redraw, "redraw", ["ctrl-l"], "Ctrl-L", Nothing, None, "redraw the screen";
     Everywhere / Global::Suspend, "suspend", ["ctrl-z"], "Ctrl-Z", Nothing, None, "suspend the console; the cluster in this process stops too";
 };
+
+impl Binding {
+    /// Returns whether the action is left out of lists and menus, because few people need it.
+    pub(crate) const fn is_rare(&self) -> bool {
+        use BrowseAction::{CopyCommand, Forecasts, Glyphs, Motion, NextEntry, Pin, SubmitAgain};
+        matches!(self.action, Action::Browse(NextEntry | Pin | SubmitAgain | CopyCommand | Forecasts | Glyphs | Motion))
+    }
+}
 
 /// Returns the table entry for `action`.
 pub(crate) fn binding(action: Action) -> Option<&'static Binding> {

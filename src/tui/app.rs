@@ -252,7 +252,7 @@ impl App {
     /// Copies a page or a line to the clipboard.
     fn copy(&mut self, what: &ClipboardContent) -> Result<(), ExitReason> {
         if !self.options.clipboard {
-            let reason = "copying is off: start with --clipboard (the terminal must support OSC 52)";
+            let reason = "copying is off in your settings: remove `clipboard = false`, or start with --clipboard";
             update::toast(self.shown_mut(), Tone::Warn, String::from(reason));
             return Ok(());
         }
@@ -521,6 +521,10 @@ impl App {
                 self.theme.next();
                 return Ok(self.dispatch(UiEvent::ThemeChanged { name: self.theme.active.name.clone() }));
             }
+            Effect::Theme(name) => match self.theme.choose(&name) {
+                Ok(()) => return Ok(self.dispatch(UiEvent::ThemeChanged { name: self.theme.active.name.clone() })),
+                Err(error) => update::toast(self.shown_mut(), Tone::Warn, sanitize(&error.to_string())),
+            },
             Effect::StartDrill(request) => self.drills.start(request),
             Effect::AbortDrill => self.drills.abort(),
             Effect::AnswerDrill => self.drills.answer(),

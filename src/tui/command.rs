@@ -38,7 +38,12 @@ pub(crate) fn next_pace(pace: Pace, faster: bool) -> Option<Pace> {
 
 /// Formats an operation as a sanitized command line.
 pub(crate) fn line(grammar: Grammar, operation: &Operation) -> String {
-    sanitize(&grammar.print(operation))
+    // On the screen, only the clock is paused.
+    match operation {
+        Operation::Pause(target) => format!("freeze {target}"),
+        Operation::Unpause(target) => format!("thaw {target}"),
+        _ => sanitize(&grammar.print(operation)),
+    }
 }
 
 /// Returns the syntax and description of the operation that matches a partly typed line.
@@ -82,7 +87,7 @@ pub(crate) fn stopped_nodes(view: &ClusterView) -> Vec<(NodeId, &'static str, &'
             Some((node.id, "halted", if is_own { "r restarts it" } else { "start it on its host" }))
         }
         RunState::Sealed => Some((node.id, "sealed", "unseal it")),
-        RunState::Paused => Some((node.id, "paused", if is_own { "P resumes it" } else { "resume it on its host" })),
+        RunState::Paused => Some((node.id, "frozen", if is_own { "P thaws it" } else { "thaw it on its host" })),
         RunState::Connecting | RunState::Starting | RunState::Running | RunState::Unreachable { .. } => None,
     };
     view.nodes.iter().filter_map(one).collect()

@@ -1,6 +1,6 @@
 //! Selects the active theme, and reloads it when its file changes.
 //!
-//! `auto` selects the light theme on a light background, and the terminal's own colors otherwise.
+//! `auto` selects the light or the dark theme, or the terminal's own colors if it has only 16.
 //! If a reloaded file is invalid, the last valid theme stays active.
 
 use std::path::{Path, PathBuf};
@@ -42,7 +42,7 @@ impl CurrentTheme {
             modified: Vec::new(),
         };
         let background = env_var("COLORFGBG").and_then(|colors| parse_colorfgbg(&colors));
-        let first = if requested == AUTO { theme_for_background(background) } else { &requested };
+        let first = if requested == AUTO { theme_for_background(background, depth) } else { &requested };
         created.load(first)?;
         Ok(created)
     }
@@ -63,7 +63,7 @@ impl CurrentTheme {
 
     /// Adapts the `auto` theme to the terminal's background. Returns whether the theme changed.
     pub(crate) fn adapt_to_background(&mut self, background: TerminalReply) -> bool {
-        let name = theme_for_background(Some(background));
+        let name = theme_for_background(Some(background), self.depth);
         self.requested == AUTO && self.source != name && self.load(name).is_ok()
     }
 
@@ -81,6 +81,13 @@ impl CurrentTheme {
         let _ = (1..=names.len()).find(|by| self.load(&names[(here + by) % names.len()]).is_ok());
     }
 
+    /// Switches to the named theme, which then stays whatever the terminal's background.
+    pub(crate) fn choose(&mut self, name: &str) -> Result<(), ThemeError> {
+        self.load(name)?;
+        name.clone_into(&mut self.requested);
+        Ok(())
+    }
+
     /// Reloads the theme if one of its files has changed. Returns `None` if none has.
     pub(crate) fn reload(&mut self) -> Option<Result<(), ThemeError>> {
         let modified = self.modification_times();
@@ -96,9 +103,10 @@ impl CurrentTheme {
 }
 
 /// Returns the theme that suits a background.
-const fn theme_for_background(background: Option<TerminalReply>) -> &'static str {
+const fn theme_for_background(background: Option<TerminalReply>, depth: Depth) -> &'static str {
     match background {
         Some(TerminalReply::Background { is_light: true }) => "light",
+        _ if matches!(depth, Depth::True | Depth::Indexed) => "dark",
         _ => "default",
     }
 }

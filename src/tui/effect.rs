@@ -24,6 +24,8 @@ pub enum Effect {
     Send(Request),
     /// Draw with the next theme.
     NextTheme,
+    /// Draw with the named theme.
+    Theme(String),
     /// Enable or disable mouse capture.
     Mouse(bool),
     /// Write this text to the speaker's notes file.

@@ -36,10 +36,23 @@ pub enum Detail {
     Clients,
     /// Messages between nodes, as arrows.
     Messages,
-    /// All faults, alarms and forecasts, or only the forecast with the given number.
-    Faults(Option<u64>),
+    /// The active faults and alarms.
+    Faults,
+    /// The faults and all forecasts, or only the forecast with the given number.
+    Forecasts(Option<u64>),
+    /// The links and the messages together.
+    Network,
+    /// The safety checks, the faults and the clients together.
+    Checks,
     /// Two branches of a simulation, side by side.
     Comparison,
+}
+
+impl Detail {
+    /// Returns whether the page has a tab of its own, and fills the screen.
+    pub(crate) const fn is_tab(self) -> bool {
+        matches!(self, Self::Network | Self::Checks)
+    }
 }
 
 /// The severity of a message, which decides its color.

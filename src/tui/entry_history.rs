@@ -69,12 +69,12 @@ impl EntryHistory {
 
     /// Records that the leader of `term` overwrote the entries at `indexes` on `node`. Forgets
     /// those entries, and returns the first command among them.
-    pub(crate) fn discarded(&mut self, node: NodeId, indexes: &RangeInclusive<Index>, term: Term) -> Option<String> {
+    pub(crate) fn discarded(&mut self, node: NodeId, indexes: &RangeInclusive<Index>, term: Term) -> Option<LogEntry> {
         let is_gone = |(holder, entry): &(NodeId, LogEntry)| {
             *holder == node && indexes.contains(&entry.position.index) && entry.position.term < term
         };
         let command = self.uncommitted.iter().find(|known| is_gone(known) && known.1.content.value().is_some());
-        let command = command.map(|(_, entry)| entry.content.text().to_owned());
+        let command = command.map(|(_, entry)| entry.clone());
         self.uncommitted.retain(|known| !is_gone(known));
         command
     }
@@ -167,6 +167,11 @@ impl EntryHistory {
     /// Returns the first known hash of the leader's log at or after `index`.
     pub(crate) fn chain(&self, index: Index) -> Option<(Index, Digest)> {
         self.chains.get(self.chains.partition_point(|(marked, _)| *marked < index)).copied()
+    }
+
+    /// Returns the applied client commands, the newest first.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &str> {
+        self.commands.iter().rev().map(|(.., command)| command.as_str())
     }
 
     /// Returns an entry's client command and the time at which it was applied, if known.

@@ -1,7 +1,7 @@
 //! The column names of the node table, and the word matching that all filters use.
 
 /// The names of the columns that can be chosen for the table of nodes.
-pub(crate) const COLUMNS: [&str; 25] = [
+pub(crate) const COLUMNS: [&str; 26] = [
     "term",
     "vote",
     "follows",
@@ -16,6 +16,7 @@ pub(crate) const COLUMNS: [&str; 25] = [
     "match",
     "next",
     "progress",
+    "data",
     "timer",
     "in-out",
     "sync-p99",

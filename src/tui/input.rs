@@ -81,6 +81,8 @@ pub(crate) struct InputParser {
     escaped_ms: Option<u64>,
     /// A byte that may start a sequence, and is reported as a key if nothing follows.
     ambiguous_key: Option<u8>,
+    /// A `[` or `]` that was reported as a key, and when. It may still be part of a very slow reply.
+    reported_bracket: Option<(u8, u64)>,
     /// Whether replies to the startup queries are still expected.
     expects_replies: bool,
 }
@@ -119,7 +121,10 @@ impl InputParser {
         }
         let state = std::mem::take(&mut self.state);
         match (self.ambiguous_key.take(), state) {
-            (Some(byte), _) => events.push(key(KeyCode::Char(char::from(byte)))),
+            (Some(byte), _) => {
+                self.reported_bracket = (byte != b'P').then_some((byte, now_ms));
+                events.push(key(KeyCode::Char(char::from(byte))));
+            }
             (None, ParseState::TwoEscapes) => {
                 self.escaped_ms = Some(now_ms);
                 events.extend([key(KeyCode::Esc), key(KeyCode::Esc)]);
@@ -226,12 +231,19 @@ impl InputParser {
 
     /// Handles a byte outside any sequence.
     fn feed_outside_sequence(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
+        if let Some((bracket, reported_ms)) = self.reported_bracket.take()
+            && now_ms <= reported_ms + LATE_SEQUENCE_MS
+            && (byte.is_ascii_digit() || (bracket == b'[' && b"?<>=IOM".contains(&byte)))
+        {
+            self.start_sequence(bracket, now_ms);
+            return self.feed(byte, now_ms, events);
+        }
         let late = self.escaped_ms.take().is_some_and(|escaped_ms| now_ms <= escaped_ms + LATE_SEQUENCE_MS);
         if late && self.start_sequence(byte, now_ms) {
             // `byte` is either a key pressed after Esc, or the rest of an escape sequence that
-            // arrived slowly. Of the bytes that start a sequence, only `P` is also bound to an
-            // action. Remember it, so that it can be reported as a key if nothing follows.
-            self.ambiguous_key = (byte == b'P').then_some(byte);
+            // arrived slowly. Of the bytes that start a sequence, some are also bound to an
+            // action. Remember those, so that they can be reported as keys if nothing follows.
+            self.ambiguous_key = matches!(byte, b'P' | b'[' | b']').then_some(byte);
             return;
         }
         match byte {

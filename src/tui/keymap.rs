@@ -8,9 +8,19 @@ use super::action::{Action, BINDINGS, Binding, BrowseAction, Context};
 use super::event::Key;
 use crate::util::text::{nearest, sanitize_str};
 
-/// The actions whose default keys were free in release 0.2.0. A settings file may use those keys for
+/// The actions whose default keys were free in some release. A settings file may use those keys for
 /// something else, so these actions give them up without a warning.
-const YIELDING: [&str; 4] = ["select-leader", "two-leaders", "partition-two-leaders", "stage-hold"];
+const YIELDING: [&str; 9] = [
+    "select-leader",
+    "two-leaders",
+    "partition-two-leaders",
+    "stage-hold",
+    "snapshot",
+    "next-tab",
+    "previous-tab",
+    "stage-next-scene",
+    "stage-previous-scene",
+];
 
 /// The result of looking up a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

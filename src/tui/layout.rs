@@ -37,7 +37,7 @@ const POPUP_ROWS: u16 = 21;
 /// The width of the list of entries beside the events.
 const ENTRIES_COLUMNS: u16 = 60;
 /// The minimum and preferred height of the events pane below the diagram, including its frame.
-const EVENTS_ROWS: (u16, u16) = (5, 8);
+const EVENTS_ROWS: (u16, u16) = (4, 7);
 /// The width of the node table's main columns, assuming short names and numbers.
 const TABLE_COLUMNS: u16 = 62;
 /// Up to this many nodes, the table shows every node, even if that takes rows from the log pane.
@@ -105,7 +105,7 @@ pub(crate) enum SizeClass {
     Line,
     /// Below 60x16, the dashboard shows one pane and whether writes work.
     Single,
-    /// The full dashboard, with header, verdict, panes and key hints.
+    /// The full dashboard, with header, tabs, panes and key hints.
     Full,
 }
 
@@ -117,8 +117,8 @@ pub(crate) struct Areas {
     pub boxed: bool,
     /// The first header line, which shows the leader and the number of running nodes.
     pub header: Rect,
-    /// The second line of the header, which only an attached console has.
-    pub verdict: Rect,
+    /// The second line of the header, with the tabs and the kind of session.
+    pub tabs: Rect,
     /// Whether the node table and the log share one frame and the same rows.
     pub is_joined: bool,
     pub tour: Rect,
@@ -167,7 +167,7 @@ pub(crate) fn areas_above_popup(width: u16, height: u16, popup_rows: u16, state:
         class,
         boxed,
         header: row(0),
-        verdict: none,
+        tabs: none,
         is_joined: false,
         tour: none,
         notice: none,
@@ -190,9 +190,10 @@ pub(crate) fn areas_above_popup(width: u16, height: u16, popup_rows: u16, state:
         areas.header = Rect { height: height.min(2), ..row(height.saturating_sub(1) / 2) };
         return areas;
     }
-    let heights = [Length(1), Length(header_rows(state) - 1), Fill(1), Length(1), Length(1)];
-    let [_, verdict, body, notice, hints] = split_rows(Rect::new(0, 0, width, height), heights);
-    areas.verdict = if verdict.is_empty() { none } else { verdict };
+    let has_tabs = class == SizeClass::Full || state.view.session.hosting == Hosting::Attached;
+    let heights = [Length(1), Length(has_tabs.into()), Fill(1), Length(1), Length(1)];
+    let [_, tabs, body, notice, hints] = split_rows(Rect::new(0, 0, width, height), heights);
+    areas.tabs = if tabs.is_empty() { none } else { tabs };
     areas.notice = notice;
     areas.hints = hints;
     let rows = body.height.saturating_sub(popup_rows);
@@ -216,6 +217,7 @@ pub(crate) fn is_popup_docked(state: &State) -> bool {
         | InputMode::Help(_)
         | InputMode::Groups(_)
         | InputMode::Timeline(_) => false,
+        InputMode::Detail { of, .. } if of.is_tab() => false,
         InputMode::Drills(_) if state.drill.is_some() => true,
         InputMode::Drills(_)
         | InputMode::Partition(_)
@@ -236,15 +238,11 @@ pub(crate) fn popup(state: &State, body: Rect, columns: u16, rows: u16) -> Rect 
     Rect { y: body.bottom() - height, height, ..body }
 }
 
-fn header_rows(state: &State) -> u16 {
-    1 + u16::from(state.view.session.hosting == Hosting::Attached)
-}
-
 /// Decides whether to show the diagram, unless the user has chosen a layout. The diagram is shown
 /// if the cluster is small, its clock is slow enough to watch messages, and the node table fits
 /// too.
 pub(crate) fn apply_automatic(state: &mut State) {
-    if state.layout.is_automatic {
+    if state.layout.is_automatic && active_show(state).is_none() {
         let is_slowed = state.view.pace.is_slow();
         let is_small = state.view.nodes.len() <= usize::from(ALL_NODES_UP_TO);
         state.layout.shows_diagram =
@@ -258,8 +256,8 @@ fn table_rows(state: &State) -> u16 {
 }
 
 fn fits_diagram_and_table(width: u16, height: u16, state: &State) -> bool {
-    // The notice and the key hints have one row each.
-    let rows = table_rows(state).saturating_add(DIAGRAM_ROWS.0 + EVENTS_ROWS.0 + header_rows(state) + 2);
+    // The header, the tabs, the notice and the key hints have one row each.
+    let rows = table_rows(state).saturating_add(DIAGRAM_ROWS.0 + EVENTS_ROWS.0 + 4);
     width >= BOXED.0 && height >= rows.max(BOXED.1)
 }
 
@@ -316,6 +314,13 @@ impl Areas {
                 self.diagram = body;
                 return;
             }
+        }
+        let table = table_rows(state);
+        if self.boxed && !state.layout.shows_diagram && table.saturating_mul(2) + EVENTS_ROWS.1 > body.height {
+            // One pane above the other would show only half of the nodes.
+            let table = table.min(body.height.saturating_sub(EVENTS_ROWS.1));
+            [self.nodes, self.events] = split_rows(body, [Length(table), Fill(1)]);
+            return self.join_log(state);
         }
         let (nodes, log) = upper_rows(state, body.height, if self.boxed { 2 } else { 1 }, has_popup);
         [self.nodes, self.log, self.events] = split_rows(body, [Length(nodes), Length(log), Fill(1)]);
@@ -380,17 +385,22 @@ impl Areas {
             rest.saturating_sub(if has_popup { 0 } else { EVENTS_ROWS.1 }).clamp(DIAGRAM_ROWS.0, DIAGRAM_ROWS.1);
         // The diagram also takes rows that are too few to show an event.
         let diagram = if rest < usual + 3 { rest } else { usual };
+        [self.diagram, self.nodes, self.events] = split_rows(body, [Length(diagram), Length(table), Fill(1)]);
+        self.join_log(state);
+        if body.width >= SIDE.0 && self.events.height >= DETAIL_ROWS {
+            [self.events, self.contents] = split_columns(self.events, [Fill(1), Length(ENTRIES_COLUMNS)]);
+        }
+    }
+
+    /// Gives the right part of the node table's area to the log.
+    fn join_log(&mut self, state: &State) {
         let index = digits(log_end(state));
         let wider = [3, 6, 7].iter().map(|heading| index.saturating_sub(*heading)).sum::<u16>();
         let needed = TABLE_COLUMNS + name_width(state).saturating_sub(2) + wider;
         let is_normal = state.panels.nodes.columns().is_empty();
-        let left = if is_normal { needed } else { needed.max(body.width / 2) }.min(body.width);
+        let left = if is_normal { needed } else { needed.max(self.body.width / 2) }.min(self.body.width);
         self.is_joined = true;
-        [self.diagram, self.nodes, self.events] = split_rows(body, [Length(diagram), Length(table), Fill(1)]);
         [self.nodes, self.log] = split_columns(self.nodes, [Length(left), Fill(1)]);
-        if body.width >= SIDE.0 && self.events.height >= DETAIL_ROWS {
-            [self.events, self.contents] = split_columns(self.events, [Fill(1), Length(ENTRIES_COLUMNS)]);
-        }
     }
 
     /// Places a row of panels above the events, for large screens.

@@ -1,8 +1,11 @@
 //! Selects and phrases milestones, the events that the dashboard shows by default. Each fault
 //! produces one line.
 
+use crate::insight::logs;
 use crate::model::narrate::{self, Severity};
-use crate::model::{Answer, ClusterEvent, ClusterEventKind, ClusterView, Operation, SimulationOperation, impact};
+use crate::model::{
+    Answer, ClusterEvent, ClusterEventKind, ClusterView, LogEntry, Operation, SimulationOperation, impact,
+};
 use crate::raft::event::StepDownReason;
 use crate::raft::{Event, EventKind, NodeId};
 use crate::util::units::duration;
@@ -13,7 +16,7 @@ pub(crate) fn describe(
     view: &ClusterView,
     cluster_event: &ClusterEvent,
     message: &str,
-    dropped: Option<&str>,
+    dropped: Option<&LogEntry>,
 ) -> Option<String> {
     match &cluster_event.kind {
         ClusterEventKind::Node { node, event } => describe_node_event(view, *node, event, dropped).or_else(|| {
@@ -23,6 +26,7 @@ pub(crate) fn describe(
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
         | ClusterEventKind::Polled { .. }
+        | ClusterEventKind::LostElection { .. }
         | ClusterEventKind::Finding { .. } => Some(message.to_owned()),
         // Pace changes and pauses are not milestones, because the header shows them. Any other
         // clock event reports a simulation breakpoint, and is one.
@@ -35,22 +39,24 @@ pub(crate) fn describe(
 
 /// Returns a node event's text for the default list, which shows only milestones. Covers only
 /// events that are worded differently there than in the full event log.
-fn describe_node_event(view: &ClusterView, node: NodeId, event: &Event, dropped: Option<&str>) -> Option<String> {
+fn describe_node_event(view: &ClusterView, node: NodeId, event: &Event, dropped: Option<&LogEntry>) -> Option<String> {
     Some(match &event.kind {
         EventKind::Started { epoch, last, quarantined: false, .. } if epoch.0 > 1 => {
             format!("{node} restarts, with its log up to entry {}", last.index)
         }
         EventKind::Truncated { from, to } => {
-            let what = match (dropped, to.0.saturating_sub(from.0)) {
+            let what = match (dropped.map(|entry| entry.content.text()), to.0.saturating_sub(from.0)) {
                 (Some(command), 0) => command.to_owned(),
                 (Some(command), more) => format!("{command} and {more} more"),
-                (None, 0) => format!("entry {from}"),
-                (None, _) => format!("entries {from} to {to}"),
+                (None, 0) => "an entry".to_owned(),
+                (None, more) => format!("{} entries", more + 1),
             };
-            let fate = if view.load.is_some() {
-                "never committed; the clients retry"
-            } else {
-                "never committed, never acknowledged"
+            // The text is about this entry, because a client may still send its command again.
+            let fate = match dropped.and_then(|entry| logs::sent_again_as(view, entry)) {
+                Some(index) => format!("the client sent it again, as entry {index}"),
+                None if view.load.is_some() => "never committed; the clients retry".to_owned(),
+                None if from == to => format!("its entry {from} was never committed"),
+                None => format!("its entries from {from} were never committed"),
             };
             format!("{node} discards {what}: {fate}")
         }

@@ -12,6 +12,7 @@ pub mod action;
 pub mod animation;
 mod app;
 pub mod attachment;
+mod availability;
 pub mod branches;
 pub mod capture;
 pub mod changes;
@@ -104,7 +105,7 @@ impl Default for TuiOptions {
             ascii: false,
             motion: true,
             mouse: true,
-            clipboard: false,
+            clipboard: true,
             tour: false,
             diagram: None,
             columns: Vec::new(),

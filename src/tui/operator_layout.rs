@@ -11,10 +11,10 @@ use super::panels::{figures, problem};
 use super::state::State;
 use crate::model::{ClusterView, Hosting};
 
-/// The inner height of the charts: for one chart, for five with one row each, and with two rows.
-const CHARTS_MIN: u16 = 3;
-const CHARTS_SMALL: u16 = 7;
-const CHARTS_LARGE: u16 = 12;
+/// The inner height of the charts: for one chart, for two, and for two with taller lanes.
+const CHARTS_MIN: u16 = 6;
+const CHARTS_SMALL: u16 = 10;
+const CHARTS_LARGE: u16 = 16;
 
 /// The diagram replaces the node table too, if it would otherwise have fewer rows than this.
 const DIAGRAM_MIN: u16 = 14;

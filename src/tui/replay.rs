@@ -51,6 +51,7 @@ pub(crate) const CAPABILITIES: Capabilities = Capabilities {
     disks: READ_ONLY,
     files: READ_ONLY,
     arm: READ_ONLY,
+    nudge: READ_ONLY,
     simulation: READ_ONLY,
     clients: READ_ONLY,
     admin: READ_ONLY,
@@ -360,6 +361,7 @@ impl Replay {
                 | Record::Indirect(_)
                 | Record::Figures(_)
                 | Record::History(..)
+                | Record::Data(_)
                 | Record::Sent { .. } => {}
             }
         }
@@ -487,7 +489,12 @@ fn apply_record(state: &mut State, history: &mut HistoryTracker, record: Record)
             history.record_event(&event);
             update(state, UiEvent::Observed(Observation::Event(Arc::new(event))));
         }
-        Record::Layout(_) | Record::Indirect(_) | Record::Figures(_) | Record::History(..) | Record::Sent { .. } => {}
+        Record::Layout(_)
+        | Record::Indirect(_)
+        | Record::Figures(_)
+        | Record::History(..)
+        | Record::Data(_)
+        | Record::Sent { .. } => {}
         Record::Answer { at_us, line, is_ok, is_milestone } => {
             let tone = if is_ok { Tone::Info } else { Tone::Bad };
             state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), line, tone, is_milestone));

@@ -75,10 +75,10 @@ fn draw_popup(state: &State, theme: &Theme, body: Rect, buf: &mut Buffer) {
 /// cannot be reused.
 pub(crate) fn draw_header(state: &State, theme: &Theme, last: &Buffer, buf: &mut Buffer) {
     let areas = layout::areas(buf.area.width, buf.area.height, state);
-    if last.area != buf.area || areas.class == SizeClass::Line || state.presentation.is_some() {
+    if last.area != buf.area || areas.class == SizeClass::Line || active_show(state).is_some() {
         return draw(state, theme, buf.area, buf);
     }
-    let top = Rect { height: areas.header.bottom().max(areas.verdict.bottom()), ..buf.area };
+    let top = Rect { height: areas.header.bottom().max(areas.tabs.bottom()), ..buf.area };
     let below = top.area() as usize;
     buf.content[below..].clone_from_slice(&last.content[below..]);
     buf.set_style(top, theme.style(Slot::Background));

@@ -13,7 +13,7 @@ export PATH=/run/bin:$PATH TMPDIR=/run TABLES=$root/tests/deployments ENGINE=${n
 
 terminal() { tmux -u -S /run/terminal "$@"; }
 until_shown() { wait_for prints "$1" terminal capture-pane -p || { terminal capture-pane -p >&2; return 1; }; }
-is_in_all_logs() { [ "$(terminal capture-pane -p | grep -cF "[$1]")" -ge 5 ]; }
+is_on_all_cards() { [ "$(terminal capture-pane -p | grep -oF "$1" | wc -l)" -ge 5 ]; }
 operate() { terminal send-keys -l ":$1"; terminal send-keys Enter; }
 
 # open_dashboard ARGUMENT…
@@ -28,20 +28,20 @@ save_recording() {
   install -Dm 644 recording.rtd "$root/tests/fixtures/pictures/$name.rtd"
 }
 
-# sample PAGE PATTERN: runs the command in the page's `console` block until it prints PATTERN, and puts the output below it.
+# sample PAGE PATTERN: runs the command in the page's first `console` block until it prints PATTERN, and puts the output below it.
 sample() {
   local page=$root/$1 command
-  command=$(sed -n 's/^\$ \(raft-tui .*\)/\1/p' "$page")
+  command=$(sed -n 's/^\$ \(raft-tui .*\)/\1/p' "$page" | sed -n 1p)
   wait_for eval "$command | tee sample; grep -q '$2' sample"
-  # shellcheck disable=SC2016
-  sed -i -e '/^\$ raft-tui /r sample' -e '/^\$ raft-tui /,/^```$/{/^\$ raft-tui \|^```$/!d}' "$page"
+  awk '/^```$/ { skips = 0 } !skips; /^\$ raft-tui / && !done { system("cat sample"); skips = done = 1 }' "$page" >updated
+  cat updated >"$page"
 }
 
 record_demo() {
   local leader
   open_dashboard --nodes 5 --memory --seed 1
   operate 'submit SET city Oslo'
-  wait_for is_in_all_logs Oslo
+  wait_for is_on_all_cards 'city = Oslo'
   leader=$(terminal capture-pane -p | sed -n '1s/.*n\([1-5]\) leads.*/\1/p')
   operate stop
   operate "partition $leader,$((leader % 5 + 1))"
@@ -49,6 +49,9 @@ record_demo() {
   operate resume
   until_shown '!Rome!'
   until_shown 'writes work'
+  operate 'submit SET city Lima'
+  wait_for prints 'Lima.*Lima' terminal capture-pane -p
+  sleep 1
   save_recording
 }
 

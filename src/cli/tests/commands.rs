@@ -248,7 +248,7 @@ async fn dry_run_refuses_what_a_real_run_refuses() {
         "crash n9",
         "crash n3",
         "restart n1",
-        "pause n1",
+        "pause n9",
         "isolate n9",
         "cut n1>n9",
         "partition 1/9",
@@ -259,7 +259,8 @@ async fn dry_run_refuses_what_a_real_run_refuses() {
         "member promote n9",
         "member remove n1",
         "member move n1 host:7001",
-        "campaign n1",
+        "campaign n9",
+        "rewind 1s",
     ] {
         let (exit, predicted) = run(line, true).await;
         assert_eq!(exit, Exit::Failed, "{predicted}");

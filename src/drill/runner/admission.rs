@@ -95,11 +95,6 @@ fn unsupported(operation: &Operation, view: &ClusterView, capabilities: &Capabil
     })
 }
 
-/// Returns the id to use for a new member.
-pub(super) fn new_node(view: &ClusterView) -> NodeId {
-    names::new_node(&view.nodes.iter().map(|node| node.id).collect::<Vec<_>>())
-}
-
 impl Runner<'_> {
     /// Checks that the drill can run on this cluster.
     pub(super) async fn admit(&mut self) -> Result<(), Finding> {
@@ -185,7 +180,7 @@ impl Runner<'_> {
         let mut all = Vec::new();
         for step in &self.drill.steps {
             for text in step.prepare.iter().chain(&step.faults).chain(&step.concurrent) {
-                let fault = self.resolve_fault(text, &roles, new_node(view))?;
+                let fault = self.resolve_fault(text, &roles, names::new_member(view))?;
                 if let StepFault::Operation(operation) = &fault
                     && let Some(call) = self.settings.hooks.call(operation, step.ttl_us).or_else(refused)?
                 {

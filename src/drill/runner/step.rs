@@ -8,7 +8,6 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::admission::new_node;
 use super::{Runner, describe_response};
 use crate::drill::hooks::lease::HookLease;
 use crate::drill::report::verdict::{DrillVerdict, Finding};
@@ -185,7 +184,7 @@ impl Runner<'_> {
         roles: &[NodeId],
         view: &ClusterView,
     ) -> Result<(Operation, String), Finding> {
-        match self.resolve_fault(text, roles, new_node(view))? {
+        match self.resolve_fault(text, roles, names::new_member(view))? {
             StepFault::Operation(operation) => {
                 let text = Grammar::new(self.session.commands).print(&operation);
                 if let Operation::Members(change) = &operation {
@@ -230,7 +229,7 @@ impl Runner<'_> {
         view: &Arc<ClusterView>,
         members: &[NodeId],
     ) -> Result<ActiveFaults, Finding> {
-        let new = new_node(view);
+        let new = names::new_member(view);
         let faults: Vec<_> =
             step.faults.iter().map(|text| self.resolve_fault(text, roles, new)).collect::<Result<_, _>>()?;
         let mut targets: Vec<NodeId> = Vec::new();

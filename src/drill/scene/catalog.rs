@@ -17,3 +17,13 @@ pub(crate) const SCENES: &[(&str, &str)] = &[
 pub(crate) fn text(name: &str) -> Option<&'static str> {
     SCENES.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)
 }
+
+/// Returns all built-in scenes.
+pub(crate) fn built_in() -> Vec<super::Scene> {
+    SCENES.iter().map(|(_, text)| super::file::parse(text).expect("a built-in scene is valid")).collect()
+}
+
+/// Returns whether `scene` is a built-in one whose captions count five nodes.
+pub(super) fn counts_its_nodes(scene: &super::Scene) -> bool {
+    scene.min_nodes == 5 && built_in().contains(scene)
+}

@@ -17,8 +17,8 @@ use crate::drill::verify::evaluate::{Fact, Sample, StepContext, highest_term, ma
 use crate::drill::verify::watch::ConditionWatch;
 use crate::insight;
 use crate::model::grammar::Grammar;
-use crate::model::{Answer, ClusterView, Hosting, Operation, OperationId, RunState, Target, impact, narrate};
-use crate::raft::{Index, NodeId};
+use crate::model::{Answer, ClusterView, Operation, OperationId, RunState, Target, impact, narrate};
+use crate::raft::Index;
 
 /// The conditions that must hold before a scene starts.
 const HEALTHY: [&str; 3] = ["leaders == 1", "claimants == 1", "in_sync == all"];
@@ -64,6 +64,8 @@ pub struct Show {
     start_index: Index,
     /// Whether the show has stopped the cluster's clock and must resume it for a later step.
     has_paused: bool,
+    /// Whether the scene is skipped, because the cluster has the wrong number of nodes.
+    is_skipped: bool,
     /// The show's operations that have no answer yet.
     unanswered: Vec<OperationId>,
     /// The operation whose response must arrive before the show continues.
@@ -96,6 +98,7 @@ impl Show {
             context: StepContext::default(),
             start_index: Index::ZERO,
             has_paused: false,
+            is_skipped: false,
             unanswered: Vec::new(),
             awaited_id: None,
             is_awaited: false,
@@ -230,8 +233,13 @@ impl Show {
             self.last_reset_us = None;
             self.has_paused = false;
             let needed = self.scene().map_or(0, |scene| scene.min_nodes);
-            if self.aliases.0.len() < needed {
-                self.error = Some(format!("this scene needs {needed} nodes: start with --nodes {needed}"));
+            let count = self.aliases.0.len();
+            self.is_skipped =
+                count < needed || (count > needed && self.scene().is_some_and(super::catalog::counts_its_nodes));
+            if self.is_skipped {
+                self.error = Some(format!(
+                    "this scene needs {needed} nodes, not {count}: start with --nodes {needed}, or change the members with M"
+                ));
                 self.phase = Phase::Done;
                 self.step = self.scene().map_or(0, |scene| scene.steps.len() - 1);
                 return None;
@@ -263,19 +271,16 @@ impl Show {
             return None;
         };
         self.is_awaited = done < step.run.len();
-        let members: Vec<NodeId> = view.nodes.iter().map(|node| node.id).collect();
         let filled = self.aliases.fill(text);
-        let filled =
-            filled.and_then(|text| names::resolve_roles(&text, &names::roles(view), names::new_node(&members)));
+        let filled = filled.and_then(|text| names::resolve_roles(&text, &names::roles(view), names::new_member(view)));
         match filled.map_err(|reason| reason.0).and_then(|line| grammar.parse(&line).map_err(|error| error.message)) {
             Ok(operation) => {
                 // If the show has stopped the clock, resume it before the operation. Faults and
-                // heals on an in-process cluster are the exception: they are applied with the clock
-                // stopped, so that they take effect together. That is not possible with child
-                // processes, which accept no requests while stopped.
+                // heals are applied with the clock stopped, so that they take effect together. That
+                // is not possible with another engine's servers, which are frozen meanwhile.
                 let is_setup =
                     impact::is_fault(&operation) || matches!(operation, Operation::Heal | Operation::HealLinks(_));
-                if self.has_paused && !(is_setup && view.session.hosting == Hosting::InProcess) {
+                if self.has_paused && (!is_setup || view.is_polled()) {
                     self.phase = Phase::Running(done);
                     return Some(self.set_paused(false));
                 }
@@ -398,9 +403,24 @@ impl Show {
 
     /// Restarts the current scene, or goes to the previous scene if already at the first step.
     pub(crate) fn back(&mut self) {
-        if self.step == 0 {
-            self.scene = self.scene.saturating_sub(1);
+        if self.step == 0 { self.previous_scene() } else { self.restart() }
+    }
+
+    pub(crate) fn previous_scene(&mut self) {
+        self.scene = self.scene.saturating_sub(1);
+        self.restart();
+    }
+
+    /// Skips to the next scene that does not continue the current one.
+    pub(crate) fn next_scene(&mut self) {
+        if let Some(next) = (self.scene + 1..self.scenes.len()).find(|scene| !self.scenes[*scene].continues) {
+            self.scene = next;
+            self.restart();
         }
+    }
+
+    /// Starts the current scene again, or the one that it continues.
+    fn restart(&mut self) {
         while self.scene > 0 && self.scene().is_some_and(|scene| scene.continues) {
             self.scene -= 1;
         }
@@ -436,6 +456,9 @@ impl Show {
         if matches!(self.phase, Phase::Preparing) {
             return (String::from("Waiting until all nodes are up and have a leader."), None);
         }
+        if self.is_skipped {
+            return (String::from("This scene is skipped."), None);
+        }
         let then = step
             .result_caption
             .as_ref()
@@ -445,7 +468,8 @@ impl Show {
 
     /// Returns the current step's question, if any.
     pub(crate) fn question(&self, view: &ClusterView) -> Option<String> {
-        let question = self.current_step()?.question.as_ref().filter(|_| !matches!(self.phase, Phase::Preparing))?;
+        let is_asked = !matches!(self.phase, Phase::Preparing) && !self.is_skipped;
+        let question = self.current_step()?.question.as_ref().filter(|_| is_asked)?;
         Some(self.aliases.expand(&question.text, view))
     }
 

@@ -28,6 +28,11 @@ pub(crate) fn new_node(members: &[NodeId]) -> NodeId {
     NodeId(members.iter().map(|node| node.0).max().unwrap_or(0) + 1)
 }
 
+/// Returns the id to use for a new member of a running cluster, which never reuses an id.
+pub(crate) fn new_member(view: &ClusterView) -> NodeId {
+    new_node(&view.nodes.iter().map(|node| node.id).collect::<Vec<_>>()).max(view.members.next_id())
+}
+
 /// Replaces the role names in `text` with node ids. `roles` lists the leader first.
 pub(crate) fn resolve_roles(text: &str, roles: &[NodeId], new: NodeId) -> Result<String, UnresolvedRole> {
     // In `wait leader`, the word `leader` is a keyword and not a role.

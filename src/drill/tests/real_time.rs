@@ -177,12 +177,18 @@ async fn ineffective_fault_makes_drill_inconclusive() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn freezing_a_node_in_this_process_is_proved_by_its_silence() {
+    let step = "fault = \"freeze leader\"\nttl = \"5s\"\nexpect = [\"leader != target within 5s\"]";
+    let report = run_on(three_nodes(), &drill("", step)).await;
+    assert_eq!(report.verdict, DrillVerdict::Held, "{report:#?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn drill_that_is_forbidden_or_impossible_is_refused_before_any_step() {
     for (extra, fault, expected) in [
         ("cluster = \"prod\"", "crash leader", "is restricted to the cluster `prod`"),
         ("nodes = \">=5\"", "crash leader", "needs 5 nodes"),
         ("never = [\"lose-quorum\"]", "isolate all", "forbids it"),
-        ("", "pause leader", "cannot be paused individually"),
         ("steady_state = [\"up == 4\"]", "crash leader", "can never be true"),
         ("abort_if = [\"leaders > 1\"]", "crash leader", "can never be true"),
         ("", "isolate n9", "the nodes are n1 n2 n3"),

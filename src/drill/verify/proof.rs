@@ -460,7 +460,18 @@ fn verify_paused(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
             Some(age_us) => {
                 return (false, format!("{node} sent a report {} before the fault expired", duration(age_us)));
             }
-            None => return (false, format!("cannot determine whether {node} was paused")),
+            // A node in this process has no reports to age, but its peers count its messages.
+            None => {
+                let peers = measured.late.keys().filter(|peer| *peer != node);
+                let sent = |first, last| peers.clone().filter_map(|to| arrived((*node, *to), first, last)).sum::<u64>();
+                let before = sent(&measured.long_before, &measured.before);
+                let during = sent(&measured.early, &measured.late);
+                let text = format!("{node} sent {during} messages during the fault, and {before} before it");
+                if during > 0 || before == 0 {
+                    return (false, text);
+                }
+                evidence.push(text);
+            }
         }
     }
     (true, evidence.join("; "))

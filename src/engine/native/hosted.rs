@@ -97,6 +97,7 @@ pub(super) fn to_node_time(clock: &ClusterClock, probed: Vec<LinkMeasurements>) 
 pub(super) fn merge_rules(rules: &BTreeMap<NodeId, Rules>, base_rules: Rules) -> Rules {
     let mut all = base_rules;
     for (node, node_rules) in rules {
+        all.add_members(node_rules.members());
         for (links, rule) in node_rules.list() {
             let sends = matches!(links, Links::One { from, .. } if from == *node);
             let receives = matches!(links, Links::One { to, .. } if to == *node);

@@ -48,17 +48,18 @@ use crate::util::sync::lock;
 pub(crate) const NOT_SIMULATED: Supported =
     Supported::No("only a simulated cluster can do that: raft-tui sim --screen");
 
-/// The capabilities of an in-process cluster, whose nodes cannot be paused individually.
+/// The capabilities of an in-process cluster.
 pub const CAPABILITIES: Capabilities = Capabilities {
     crash: Supported::Yes,
     restart: Supported::Yes,
-    pause: Supported::No("without --processes, nodes cannot be paused individually"),
+    pause: Supported::Yes,
     links: Supported::Yes,
     clock: Supported::Yes,
     pace: Supported::Yes,
     disks: Supported::Yes,
     files: Supported::Yes,
     arm: Supported::No("this cluster belongs to the console: there is no need to arm"),
+    nudge: Supported::Yes,
     simulation: NOT_SIMULATED,
     clients: Supported::Yes,
     admin: Supported::Yes,
@@ -112,7 +113,7 @@ impl SharedNetwork {
 
     fn set_rules(&self, node: NodeId, new: Rules) {
         let mut rules = lock(&self.rules);
-        let base_rules = Rules::new(new.members().collect::<Vec<_>>(), new.base_delay_us());
+        let base_rules = Rules::new([], new.base_delay_us());
         rules.insert(node, new);
         self.mesh.set_rules(merge_rules(&rules, base_rules));
     }
@@ -348,6 +349,7 @@ impl InProcessCluster {
         let Some(task) = self.nodes.get_mut(&id) else { return };
         let Some(mut incarnation) = task.incarnation.take() else { return };
         incarnation.stop(mode);
+        task.service.spec.clock.set_frozen(false);
         task.is_stopping = true;
         task.service.set_run_state(RunState::Crashed { at_us });
         match mode {
@@ -364,6 +366,7 @@ impl InProcessCluster {
         let Some(task) = self.nodes.get_mut(&id).filter(|task| task.starts == start) else { return };
         task.incarnation = None;
         task.is_stopping = false;
+        task.service.spec.clock.set_frozen(false);
         if let Ended::Halted { message, reason: halt_reason } = end {
             tracing::error!(node = %id, why = %message, "the node halted");
             task.service.set_run_state(RunState::Halted { reason: message.clone() });
@@ -564,7 +567,11 @@ impl ProcessStatus for InProcessCluster {
     }
 
     fn run_state(&self, view: &NodeView) -> Option<RunState> {
-        self.nodes.get(&view.id).map(|task| task.service.run_state())
+        let service = &self.nodes.get(&view.id)?.service;
+        Some(match service.run_state() {
+            RunState::Running if service.spec.clock.is_frozen() => RunState::Paused,
+            run_state => run_state,
+        })
     }
 
     fn worst_halt(&self) -> Option<HaltReason> {
@@ -594,8 +601,11 @@ impl ProcessControl for InProcessCluster {
         }
     }
 
-    /// Does nothing, because in-process nodes cannot be paused individually.
-    fn pause(&mut self, _: NodeId, _: bool) {}
+    fn pause(&mut self, node: NodeId, pause: bool) {
+        if let Some(task) = self.nodes.get(&node) {
+            task.service.spec.clock.set_frozen(pause);
+        }
+    }
 }
 
 impl ClockControl for InProcessCluster {

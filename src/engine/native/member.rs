@@ -139,6 +139,7 @@ fn member_state(state: &NodeState) -> MemberState {
         environment: state.environment.clone(),
         sent: state.sent.clone(),
         tail: Arc::clone(&state.tail),
+        data: state.data.clone(),
     }
 }
 

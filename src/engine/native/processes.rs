@@ -48,6 +48,7 @@ pub const CAPABILITIES: Capabilities = Capabilities {
     disks: Supported::Yes,
     files: Supported::Yes,
     arm: Supported::No("this cluster belongs to the console: there is no need to arm"),
+    nudge: Supported::Yes,
     simulation: super::in_process::NOT_SIMULATED,
     clients: Supported::Yes,
     admin: Supported::Yes,
@@ -371,9 +372,6 @@ impl ProcessCluster {
         self.supervisor
             .spawn(node, command.stderr(file))
             .map_err(io_error("starting a node with", &self.spec.program))?;
-        if self.clock.is_stopped() {
-            self.supervisor.set_paused(node, true);
-        }
         let Some(process) = self.processes.get_mut(&node) else { return Ok(()) };
         let Process { previous_epoch, starts, .. } = *process;
         *process = Process { previous_epoch, starts: starts + 1, ..Process::default() };
@@ -565,11 +563,7 @@ impl ProcessStatus for ProcessCluster {
             return Some(RunState::Paused);
         }
         let epoch = view.status().map(|status| status.epoch);
-        if epoch.is_none() || process.previous_epoch == epoch {
-            return Some(RunState::Starting);
-        }
-        let is_unreachable = matches!(view.run_state, RunState::Unreachable { .. });
-        (self.clock.is_stopped() && is_unreachable).then_some(RunState::Running)
+        (epoch.is_none() || process.previous_epoch == epoch).then_some(RunState::Starting)
     }
 
     fn worst_halt(&self) -> Option<HaltReason> {
@@ -604,24 +598,21 @@ impl ProcessControl for ProcessCluster {
         if let Some(process) = self.processes.get_mut(&node) {
             process.paused = pause;
         }
-        if !self.clock.is_stopped() {
-            self.supervisor.set_paused(node, pause);
-        }
+        self.supervisor.set_paused(node, pause);
     }
 }
 
 impl ClockControl for ProcessCluster {
-    /// Stops or resumes all processes. Nodes that were paused individually stay paused.
     fn set_stopped(&mut self, stopped: bool) {
         if stopped {
             self.clock.stop();
         } else {
             self.clock.resume();
         }
-        for node in self.ids() {
-            let paused = self.processes.get(&node).is_some_and(|process| process.paused);
-            self.supervisor.set_paused(node, stopped || paused);
-        }
+    }
+
+    fn has_separate_clocks(&self) -> bool {
+        true
     }
 
     fn set_pace(&mut self, _: Pace) -> Result<(), String> {

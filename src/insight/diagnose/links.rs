@@ -86,7 +86,11 @@ pub(crate) fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink
 pub(crate) fn connected_groups(view: &ClusterView) -> Vec<Vec<NodeId>> {
     let evidence = Evidence::of(view);
     let mut groups: Vec<Vec<NodeId>> = Vec::new();
-    for node in view.nodes.iter().filter(|node| !evidence.presence(node).is_gone()).map(|node| node.id) {
+    // A node that is still starting or joining has no links yet, so it must not join two sides.
+    let is_live = |node: &&NodeView| {
+        node.run_state != RunState::Starting && !view.is_outsider(node.id) && !evidence.presence(node).is_gone()
+    };
+    for node in view.nodes.iter().filter(is_live).map(|node| node.id) {
         let reaches = |group: &mut Vec<NodeId>| group.iter().any(|other| evidence.are_connected(node, *other));
         let joined: Vec<_> = groups.extract_if(.., reaches).flatten().chain([node]).collect();
         groups.push(joined);

@@ -303,7 +303,7 @@ impl Evidence<'_> {
             }
             NodeProblem::Sealed if member.is_learner => return self.procedure(Repair::UnsealLearner, node),
             NodeProblem::Sealed => return self.procedure(Repair::Unseal, node),
-            NodeProblem::Paused => format!("resume the process of {node}"),
+            NodeProblem::Paused => format!("thaw the process of {node}"),
             NodeProblem::Halted => format!("fix the cause of the halt on the machine of {node}, and start it again"),
             NodeProblem::Unreachable { failure: ConnectFailure::Refused, silent_us } => {
                 return Some(self.restart_step(member, silent_us.is_some() || is_lost_by_peers(member)));

@@ -87,7 +87,7 @@ fn forecast_of_leader_loss_lists_unreplicated_entries_as_at_risk() {
     let text = describe_expected_effect(&view, &grammar::parse("isolate leader").expect("the operation should parse"));
     assert_eq!(
         text,
-        "one of n1 n2 takes over, writes pause for 100ms to 890ms; n3 will miss new writes; entries 132 to 133 of n3 can be \
+        "one of n1 n2 takes over, writes wait for 100ms to 890ms; n3 will miss new writes; entries 132 to 133 of n3 can be \
          overwritten, and writes that n3 accepts before it steps down can be lost; to recover, run `heal`"
     );
 }

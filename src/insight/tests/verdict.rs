@@ -217,11 +217,11 @@ fn write_stall_explanation_names_cause_and_remedy_if_one_exists() {
     view.nodes[1].run_state = RunState::Paused;
     assert_explanation(
         &view,
-        "1 of 3 nodes running, 2 needed: n1 is down, n2 is paused",
+        "1 of 3 nodes running, 2 needed: n1 is down, n2 is frozen",
         Some(Operation::Restart(Target::Node(NodeId(1)))),
     );
     view.session.hosting = Hosting::Attached;
-    assert_explanation(&view, "1 of 3 nodes running, 2 needed: n1 is down, n2 is paused", None);
+    assert_explanation(&view, "1 of 3 nodes running, 2 needed: n1 is down, n2 is frozen", None);
 
     let mut view = leader_without_contact();
     for one in 1..=5 {
@@ -401,10 +401,9 @@ fn header_shows_cause_duration_and_remedy_in_80_columns() {
     let mut text = String::new();
     for (case, view) in situations {
         let picture = Screen::new(80, 24, view).text();
-        // The cause is shown on the header's second line. If the header has only one line, the
-        // cause is on the notice line (row 22) instead.
+        // The cause is on the notice line.
         let all: Vec<_> = picture.lines().map(str::trim_end).collect();
-        let lines = [all[0], all[if all[1].contains("Nodes") { 22 } else { 1 }]];
+        let lines = [all[0], all[22]];
         assert!(!lines[1].split('│').next().unwrap_or_default().contains('…'), "{case}: {}", lines[1]);
         text += &[case, "\n", &lines.join("\n"), "\n\n"].concat();
     }

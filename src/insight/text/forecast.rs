@@ -35,7 +35,7 @@ pub(crate) fn forecast_without_times(forecast: &Forecast) -> String {
 pub(crate) fn brief_forecast(forecast: &Forecast) -> String {
     let outcome = forecast_without_times(forecast);
     let ExpectedWrites::Wait { min_us, max_us } = forecast.writes else { return outcome };
-    format!("{outcome}, writes pause {}", interval(min_us, max_us))
+    format!("{outcome}, writes wait {}", interval(min_us, max_us))
 }
 
 /// Describes the entries that may be overwritten.
@@ -87,7 +87,7 @@ fn describe_observation(observed: &ObservedOutcome, forecast: &Forecast) -> Stri
             format!("{leader} stayed leader")
         }
         Some((leader, _)) if observed.commits => {
-            format!("{leader} took over, writes paused {}", duration(observed.waited_us))
+            format!("{leader} took over, writes waited {}", duration(observed.waited_us))
         }
         Some((leader, _)) => format!("{leader} led, but writes stopped"),
         None => "no leader, writes stopped".to_owned(),
@@ -140,10 +140,7 @@ pub(crate) fn describe_past_forecast(past: &PastForecast) -> String {
 /// Formats the forecast accuracy statistics.
 pub(crate) fn describe_score(score: &ForecastScore) -> String {
     let ForecastScore { correct, wrong, inconclusive, pauses: waits, pauses_in_range } = score;
-    let pauses = if *waits == 0 {
-        String::new()
-    } else {
-        format!("; {pauses_in_range} of {waits} pauses in the expected range")
-    };
+    let pauses =
+        if *waits == 0 { String::new() } else { format!("; {pauses_in_range} of {waits} waits in the expected range") };
     format!("{correct} right, {wrong} wrong, {inconclusive} undecided{pauses}")
 }

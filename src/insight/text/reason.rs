@@ -40,7 +40,7 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
         Some(NodeProblem::Diverged) => format!("the data of {names} differs from the majority's"),
         Some(NodeProblem::OtherCluster) => format!("another cluster responds at the address of {names}"),
         Some(NodeProblem::Sealed) => format!("{names} {are} sealed"),
-        Some(NodeProblem::Paused) => format!("{names} {are} paused"),
+        Some(NodeProblem::Paused) => format!("{names} {are} frozen"),
         Some(NodeProblem::Halted) => format!("{names} halted"),
         Some(NodeProblem::Starting) => format!("{names} {are} starting"),
         Some(NodeProblem::NoData) => format!("no data from {names}"),

@@ -214,11 +214,16 @@ impl KvCommand {
     /// prefixed with their key, so that they aren't mistaken for a term or an index.
     pub(super) fn label(&self) -> String {
         let word = |bytes: &Bytes| print_word(bytes, PREVIEW_CELLS);
+        let is_number = |bytes: &Bytes| bytes.iter().all(u8::is_ascii_digit);
         match self {
-            Self::Set { key, value } | Self::Cas { key, new: value, .. } if value.iter().all(u8::is_ascii_digit) => {
-                format!("{}={}", word(key), word(value))
+            Self::Set { key, value } if is_number(value) => format!("{}={}", word(key), word(value)),
+            Self::Set { value, .. } => word(value),
+            // The log does not say whether the swap succeeds. The question mark comes first, so
+            // that it remains if the label is truncated.
+            Self::Cas { key, expected, new } => {
+                let key = if is_number(new) { format!("{} ", word(key)) } else { String::new() };
+                format!("?{key}{}>{}", expected.as_ref().map(word).unwrap_or_default(), word(new))
             }
-            Self::Set { value, .. } | Self::Cas { new: value, .. } => word(value),
             Self::Delete { key } => format!("DELETE {}", word(key)),
             Self::Incr { key, delta } => format!("{}{delta:+}", word(key)),
         }

@@ -31,6 +31,9 @@ pub const VALUE_MAX: usize = 64 << 10;
 /// The number of distinct keys that the load generator writes to.
 const LOAD_KEYS: u64 = 100;
 
+/// The start of the keys that the load generator writes to.
+const LOAD_PREFIX: &str = "load-";
+
 /// Parses a command such as `SET k v` into the bytes that are proposed.
 pub fn parse_command(line: &str) -> Result<Bytes, ParseError> {
     Ok(line.parse::<KvCommand>()?.encode())
@@ -120,7 +123,7 @@ impl CommandSet for KvCommands {
     }
 
     fn generate(&self, number: u64) -> Bytes {
-        let key = format!("load-{}", number % LOAD_KEYS);
+        let key = format!("{LOAD_PREFIX}{}", number % LOAD_KEYS);
         KvCommand::Set { key: key.into(), value: number.to_string().into() }.encode()
     }
 

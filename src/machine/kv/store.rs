@@ -13,9 +13,12 @@ use bytes::Bytes;
 
 use super::command::{FORMAT_VERSION, KvCommand, KvQuery, KvReply, LIST_BYTES_MAX};
 use super::pages::{Pages, PagesBuilder};
-use super::{KEY_MAX, KvCommands, VALUE_MAX};
+use super::{KEY_MAX, KvCommands, LOAD_PREFIX, VALUE_MAX, print_word};
 use crate::machine::{ApplyContext, CommandSet, Frozen, StateDigest, StateMachine};
 use crate::util::mutants;
+
+/// The maximum width of a key or a value in a sample, in terminal cells.
+const SAMPLE_CELLS: usize = 40;
 
 /// The key-value store as a state machine.
 #[derive(Clone, Debug, Default)]
@@ -135,6 +138,24 @@ impl StateMachine for KvStore {
             Err(error) => KvReply::Error(error.to_string()),
         }
         .encode()
+    }
+
+    /// Leaves out the keys of the load generator, unless there are no others.
+    fn sample(&self, count: usize) -> Option<Vec<(String, String)>> {
+        let prefix = LOAD_PREFIX.as_bytes();
+        let before = self.entries.range_from(b"").take_while(|(key, _)| *key < prefix);
+        let after = self.entries.range_from(prefix).skip_while(|(key, _)| key.starts_with(prefix));
+        let generated = self.entries.range_from(prefix).take_while(|(key, _)| key.starts_with(prefix));
+        let mut entries: Vec<_> = before.chain(after).take(count).collect();
+        if entries.is_empty() {
+            entries.extend(generated.take(count));
+        }
+        Some(
+            entries
+                .into_iter()
+                .map(|(key, value)| (print_word(key, SAMPLE_CELLS), print_word(value, SAMPLE_CELLS)))
+                .collect(),
+        )
     }
 
     fn snapshot(&self) -> Frozen {

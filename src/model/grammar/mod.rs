@@ -12,7 +12,7 @@ mod vocabulary;
 
 use std::borrow::Cow;
 
-use self::vocabulary::{EXAMPLES, HELP, READ, SUBMIT, SUGGESTIONS, VERBS};
+use self::vocabulary::{EXAMPLES, HELP, OLDER_VERBS, READ, SUBMIT, SUGGESTIONS, VERBS};
 
 use super::address::{self, Purpose};
 use super::operation::{
@@ -97,6 +97,12 @@ impl Grammar {
         })
     }
 
+    /// Returns an operation of the kind that a usage line of [`Self::help`] describes.
+    pub(crate) fn sample(self, usage: &str) -> Option<Operation> {
+        let (_, example) = VERBS.iter().find(|(verb, _)| usage.split(' ').next() == Some(verb))?;
+        self.parse(&self.example(example)).ok()
+    }
+
     /// Parses one line of a script. Returns `None` for an empty line or a `#` comment.
     pub fn read_line(self, line: &str) -> Result<Option<Operation>, GrammarError> {
         let trimmed = line.trim();
@@ -123,8 +129,11 @@ impl Grammar {
             READ => parser.read()?,
             "crash" => Operation::Crash(parser.target("a node, leader or all")?),
             "restart" => Operation::Restart(parser.restart_target()?),
-            "pause" => Operation::Pause(parser.target("a node, leader or all")?),
-            "unpause" => Operation::Unpause(parser.restart_target()?),
+            "pause" if parser.is_empty() => Operation::Stop,
+            "freeze" | "pause" => Operation::Pause(parser.target("a node, leader or all")?),
+            "thaw" | "unpause" => Operation::Unpause(parser.restart_target()?),
+            "snapshot" if parser.is_empty() => Operation::Snapshot(Target::All),
+            "snapshot" => Operation::Snapshot(parser.target("a node, leader or all")?),
             "isolate" => Operation::Isolate(parser.target("a node, leader or all")?),
             "partition" => Operation::Partition(parser.groups()?),
             "cut" => {
@@ -207,6 +216,7 @@ impl Grammar {
             Operation::FillDisk(node) => format!("fill-disk {node}"),
             Operation::SlowDisk { node, delay_us } => format!("slow-disk {node} {}", exact_duration(*delay_us)),
             Operation::FailDisk(node) => format!("fail-disk {node}"),
+            Operation::Snapshot(target) => format!("snapshot {target}"),
             Operation::Transfer(Some(node)) => format!("transfer {node}"),
             Operation::Transfer(None) => "step-down".into(),
             Operation::Members(members) => format!("member {members}"),
@@ -373,15 +383,26 @@ impl<'a> Parser<'a> {
         let verb = sanitize_str(verb);
         let names: Vec<_> = VERBS.iter().map(|(name, _)| *name).collect();
         let known_verb = SUGGESTIONS.iter().find(|(word, _)| *word == lower);
-        let suggestion = known_verb.map(|(_, example)| self.grammar.example(example).into_owned());
+        let suggestion = known_verb.map(|(_, example)| self.with_typed_arguments(example));
         let message = if let Some(suggestion) = suggestion.or_else(|| self.grammar.without_verb(lower)) {
             format!("`{verb}` is not a command here: write `{suggestion}`")
         } else if let Some(name) = did_you_mean(lower, &names) {
             format!("`{verb}` is not a command: did you mean `{name}`?")
         } else {
-            format!("`{verb}` is not a command: expected one of {}", names.join(", "))
+            let listed: Vec<_> = names.into_iter().filter(|name| !OLDER_VERBS.contains(name)).collect();
+            format!("`{verb}` is not a command: expected one of {}", listed.join(", "))
         };
         GrammarError { message, offset }
+    }
+
+    /// Returns the verb of `example` with the rest of the line, if that is a valid command. Returns
+    /// the example otherwise.
+    fn with_typed_arguments(&self, example: &'static str) -> String {
+        let verb = example.split(' ').next().unwrap_or_default();
+        match self.grammar.parse(&format!("{verb} {}", self.rest)) {
+            Ok(operation) if !self.is_empty() => self.grammar.print(&operation),
+            _ => self.grammar.example(example).into_owned(),
+        }
     }
 
     fn via(&mut self) -> Result<Option<NodeId>, GrammarError> {

@@ -129,8 +129,8 @@ fn parse_errors_point_at_offending_word_and_say_what_was_expected() {
         (
             "xyzzy",
             0,
-            "`xyzzy` is not a command: expected one of submit, read, crash, restart, pause, unpause, isolate, partition, \
-             cut, delay, loss, duplicate, reorder, corrupt, bandwidth, heal, slow-disk, stall-disk, fill-disk, fail-disk, skew-clock, flip-byte, transfer, step-down, member, load, wait, status, why, stop, resume, pace, \
+            "`xyzzy` is not a command: expected one of submit, read, crash, restart, freeze, thaw, pause, isolate, partition, \
+             cut, delay, loss, duplicate, reorder, corrupt, bandwidth, heal, slow-disk, stall-disk, fill-disk, fail-disk, skew-clock, flip-byte, snapshot, transfer, step-down, member, load, wait, status, why, resume, pace, \
              arm, disarm, step, rewind, branch, compare, break, \
              campaign, crash-after, hold, release, quit",
         ),
@@ -222,7 +222,8 @@ fn verbs_from_other_tools_get_suggestions() {
         ("del k", "submit DELETE key"),
         ("cas k old new", "submit CAS key old new"),
         ("incr k", "submit INCR key"),
-        ("get k", "read key"),
+        ("get k", "read GET k"),
+        ("kill n4", "crash n4"),
         ("list user/", "read LIST prefix"),
         ("exit", "quit"),
     ] {

@@ -178,11 +178,7 @@ fn replication_events_have_expected_text_and_severity() {
             Notice,
             "n1 sends n2 a snapshot: its log no longer has the entries that n2 needs (§7)",
         ),
-        (
-            EventKind::PeerRestarted { peer: N2, epoch: Epoch(4) },
-            Info,
-            "n1 sees that n2 has restarted (epoch 4), and probes its log again",
-        ),
+        (EventKind::PeerRestarted { peer: N2, epoch: Epoch(4) }, Info, "n1 sees that n2 has restarted (epoch 4)"),
         (
             EventKind::PeerLostData { peer: N2, had: Index(40), has: Index(12) },
             Error,
@@ -300,7 +296,7 @@ fn cluster_events_have_expected_text_and_severity() {
                 commit_us: Some(214_000),
             }),
             Warn,
-            "writes stopped 1.8s (detect 1.4s, elect 206ms, first commit 214ms)",
+            "writes waited 1.8s (detect 1.4s, elect 206ms, first commit 214ms)",
         ),
         (
             ClusterEventKind::Outage(OutagePhases {
@@ -310,7 +306,7 @@ fn cluster_events_have_expected_text_and_severity() {
                 commit_us: None,
             }),
             Warn,
-            "writes stopped 4.2s",
+            "writes waited 4.2s",
         ),
         (dropped(MessageKind::Heartbeat), Info, ""),
         (dropped(MessageKind::RequestVoteReply), Info, "a fault on n3>n2 dropped 4 RequestVoteReply"),

@@ -26,6 +26,8 @@ pub(crate) const fn required_access(request: &ControlRequest) -> Access {
         | ControlRequest::HealAll
         | ControlRequest::HealLinks(_)
         | ControlRequest::FailDisk
+        | ControlRequest::Nudge(_)
+        | ControlRequest::SetClock { .. }
         | ControlRequest::Crash => Access::Chaos,
     }
 }
@@ -34,7 +36,11 @@ pub(crate) const fn required_access(request: &ControlRequest) -> Access {
 /// session arms (unlocks) a level by sending an `Arm` request.
 const fn required_arming(request: &ControlRequest) -> Option<Access> {
     match request {
-        ControlRequest::Fault(_) | ControlRequest::FailDisk | ControlRequest::Crash => Some(Access::Chaos),
+        ControlRequest::Fault(_)
+        | ControlRequest::FailDisk
+        | ControlRequest::Crash
+        | ControlRequest::Nudge(_)
+        | ControlRequest::SetClock { is_stopped: true } => Some(Access::Chaos),
         ControlRequest::Transfer { .. } | ControlRequest::ChangeMembers { .. } => Some(Access::Operator),
         ControlRequest::Read { .. }
         | ControlRequest::Translate(_)
@@ -45,6 +51,7 @@ const fn required_arming(request: &ControlRequest) -> Option<Access> {
         | ControlRequest::HealFault { .. }
         | ControlRequest::HealAll
         | ControlRequest::HealLinks(_)
+        | ControlRequest::SetClock { is_stopped: false }
         | ControlRequest::BeginBackup
         | ControlRequest::ReadBackup { .. }
         | ControlRequest::Journal => None,

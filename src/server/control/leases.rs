@@ -32,6 +32,9 @@ pub(crate) const ALL_FAULTS_MAX: usize = 128;
 /// The maximum number of link rules in one fault.
 const RULES_MAX: usize = 1_024;
 
+/// The maximum number of unknown nodes in one fault.
+const UNKNOWN_NODES_MAX: usize = 25;
+
 /// The maximum length of a fault's description, in bytes.
 const TEXT_BYTES_MAX: usize = 256;
 
@@ -85,9 +88,9 @@ pub(crate) enum LeaseError {
      faster or slower for a clock"
     )]
     OutOfRange,
-    /// A link rule names a node that is not a member.
-    #[error("there is no {0} in this cluster")]
-    NoSuchNode(NodeId),
+    /// The link rules name too many unknown nodes.
+    #[error("a fault may name at most {UNKNOWN_NODES_MAX} nodes that this node does not know")]
+    TooManyUnknownNodes,
 }
 
 impl LeaseError {
@@ -97,7 +100,7 @@ impl LeaseError {
             Self::InvalidTtl | Self::TooMany | Self::TooManyOnNode | Self::InvalidSize | Self::OutOfRange => {
                 RefusalCode::OutOfBounds
             }
-            Self::NoSuchNode(_) => RefusalCode::UnknownNode,
+            Self::TooManyUnknownNodes => RefusalCode::UnknownNode,
         }
     }
 }
@@ -156,8 +159,12 @@ impl Leases {
             return Err(LeaseError::OutOfRange);
         }
         let mut rules = Rules::new(self.members.iter().copied(), 0);
+        // A fault may name a member that is still unknown to this node, because it is cut off.
+        rules.add_members(links.iter().flat_map(|(links, _)| links.named_nodes()));
+        if rules.members().count() > self.members.len() + UNKNOWN_NODES_MAX {
+            return Err(LeaseError::TooManyUnknownNodes);
+        }
         for (links, rule) in links {
-            self.check_nodes(*links)?;
             check_bounds(*rule)?;
             rules.set(*links, *rule);
         }
@@ -184,17 +191,6 @@ impl Leases {
         self.live.insert((session, *number), lease);
         self.last_seen_ms.insert(session, now_ms);
         Ok(is_renewal)
-    }
-
-    fn check_nodes(&self, links: Links) -> Result<(), LeaseError> {
-        let nodes = match links {
-            Links::One { from, to } => vec![from, to],
-            Links::Between(one, other) => vec![one, other],
-            Links::Of(node) => vec![node],
-            Links::All => Vec::new(),
-        };
-        let unknown = nodes.into_iter().find(|node| !self.members.contains(node));
-        unknown.map_or(Ok(()), |node| Err(LeaseError::NoSuchNode(node)))
     }
 
     /// Records a message from the session, which keeps its leases alive.
@@ -263,6 +259,7 @@ impl Leases {
     pub(crate) fn rules(&self, base_rules: &Rules) -> Rules {
         let mut all = base_rules.clone();
         for lease in self.in_order() {
+            all.add_members(lease.rules.members());
             for (links, rule) in lease.rules.list() {
                 all.set(links, rule);
             }

@@ -185,6 +185,7 @@ impl ControlRequest {
     pub(crate) const fn min_version(&self) -> u16 {
         match self {
             Self::Journal => 4,
+            Self::Nudge(_) | Self::SetClock { .. } => 6,
             _ => VERSIONS.0,
         }
     }
@@ -245,6 +246,9 @@ pub struct NodeState {
     /// How long the node has waited for the processor, the disk and its links. This is sent separately too.
     #[serde(skip)]
     pub delays: Option<Delays>,
+    /// A few keys of the state machine, if the node reports `tail`. They are sent separately too.
+    #[serde(skip)]
+    pub data: Option<crate::model::DataSample>,
 }
 
 impl NodeState {

@@ -21,7 +21,7 @@ pub(crate) const FIRST_EXTENSION_PART: u8 = 21;
 /// require control protocol version 5.
 pub(crate) const ALARM_KINDS_PART: u8 = 22;
 
-/// The number of the state part that requires control protocol version 6.
+/// This state part and all higher-numbered ones require control protocol version 6.
 pub(crate) const DELAYS_PART: u8 = 25;
 
 /// An error from applying a state delta. The state must be discarded afterwards.
@@ -112,6 +112,7 @@ parts! {
         23: tail;
         24: data_bytes;
         25: delays;
+        26: data;
     }
     own {
         7: status.id, status.epoch, status.role, status.hard_state, status.leader, status.votes, status.refusals,

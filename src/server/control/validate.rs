@@ -76,6 +76,7 @@ pub(crate) fn node_state(state: &mut NodeState) -> Result<(), ListTooLong> {
     at_most(&state.alarm_kinds, LIST_MAX, "alarms")?;
     at_most(&state.tail, LIST_MAX, "entries")?;
     LogEntry::sanitize_all(&mut state.tail);
+    state.data = state.data.take().map(|data| crate::model::DataSample::new(&data.pairs));
     for fault in &mut state.faults {
         sanitize(&mut fault.injected_by, NAME_CELLS);
         sanitize_message(&mut fault.text);
@@ -140,7 +141,7 @@ fn event_kind(what: &mut ClusterEventKind) {
             sanitize_message(kind);
             sanitize_message(text);
         }
-        ClusterEventKind::Dropped { .. } | ClusterEventKind::Outage(_) => {}
+        ClusterEventKind::Dropped { .. } | ClusterEventKind::Outage(_) | ClusterEventKind::LostElection { .. } => {}
     }
 }
 

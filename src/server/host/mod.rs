@@ -295,9 +295,13 @@ fn driver_spec(
         }),
         machine: Arc::clone(&config.machine),
         clock: node.spec.clock.clone(),
-        // Only demos display the newest log entries. Report them only while the log is short, so
-        // that a production cluster avoids the cost.
-        reports_tail_until: crate::raft::Index(crate::node::TAIL_ENTRIES),
+        // Only demos display the newest log entries. Report them only in slow motion or while the
+        // log is short, so that a production cluster avoids the cost.
+        reports_tail_until: crate::raft::Index(if config.pace.is_slow() {
+            u64::MAX
+        } else {
+            crate::node::TAIL_ENTRIES
+        }),
         idle_timer: Timer::system(),
         connect: Box::new(move |epoch, store| network.attach(epoch, store)),
         disk_faults: node.spec.disk.clone(),

@@ -17,6 +17,7 @@ use super::delays::DelayMeter;
 use super::disk_space::SpaceMeter;
 use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
+use crate::model::request::Nudge;
 use crate::model::{
     ClockRate, ClusterEventKind, LinkMeasurements, LinkState, LogEntry, NativeReport, NodeEnvironment, PeerTraffic,
     RefusalCode, Refused, RunState, STALLED_US, SentMessage, Traffic, journal, narrate,
@@ -473,6 +474,7 @@ impl NodeService for HostedNode {
         let tail = self.tail.describe(report.as_ref().map_or(&[], |report| &report.tail), self.spec.commands);
         let late_round_trips = network.map(|network| network.late_round_trips()).unwrap_or_default();
         let delays = report.as_ref().and_then(|report| self.delays.totals(&report.histograms.sync, late_round_trips));
+        let data = report.as_ref().and_then(|report| report.data.clone());
         let own = report.map(|report| {
             let mut status = report.status.clone();
             status.terms.drain(..status.terms.len().saturating_sub(TERM_RUNS_MAX));
@@ -517,6 +519,7 @@ impl NodeService for HostedNode {
             tail,
             data_bytes: self.data_bytes(),
             delays,
+            data,
             members: self.members(),
             consoles: 0,
             console_bytes: 0,
@@ -648,6 +651,14 @@ impl NodeService for HostedNode {
 
     fn cancel_disk_failure(&self) {
         self.spec.disk.set_rules(DiskRules { failures: Vec::new(), ..self.spec.disk.rules() });
+    }
+
+    fn nudge(&self, nudge: Nudge) {
+        drop(self.request(ClientRequest::Nudge(nudge)));
+    }
+
+    fn set_clock_stopped(&self, is_stopped: bool) {
+        if is_stopped { self.spec.clock.stop() } else { self.spec.clock.resume() }
     }
 
     fn crash(&self) {

@@ -171,16 +171,25 @@ fn healing_links_removes_faults_injected_by_any_session() {
 }
 
 #[test]
+fn fault_may_name_a_member_that_is_unknown_to_the_node() {
+    let mut leases = leases();
+    let fault = fault(1, Links::Between(N3, NodeId(4)), LinkRule::Cut { kind: None }, 1_000);
+    assert_eq!(leases.activate(7, "cora", &fault, 0), Ok(false));
+    assert_eq!(leases.rules(&clean()).list().count(), 2, "both directions should be cut");
+}
+
+#[test]
 fn invalid_fault_is_refused_without_effect() {
     let mut leases = leases();
     let rule = LinkRule::Cut { kind: None };
+    let strangers = (4..40).map(|id| (Links::Of(NodeId(id)), rule));
     let refused = [
         (cut(1, 0), LeaseError::InvalidTtl),
         (cut(1, TTL_MS_MAX + 1), LeaseError::InvalidTtl),
         (Fault { links: Vec::new(), ..cut(1, 1) }, LeaseError::InvalidSize),
         (Fault { text: "x".repeat(257), ..cut(1, 1) }, LeaseError::InvalidSize),
         (Fault { links: vec![(Links::All, rule); 1_025], ..cut(1, 1) }, LeaseError::InvalidSize),
-        (fault(1, Links::Of(NodeId(4)), rule, 1), LeaseError::NoSuchNode(NodeId(4))),
+        (Fault { links: strangers.collect(), ..cut(1, 1) }, LeaseError::TooManyUnknownNodes),
         (fault(1, Links::All, LinkRule::Loss { per_million: 1_000_001 }, 1), LeaseError::OutOfRange),
         (fault(1, Links::All, LinkRule::Delay { delay_us: u64::MAX, jitter_us: 0 }, 1), LeaseError::OutOfRange),
         (disk(1, u64::MAX - 1, 1), LeaseError::OutOfRange),

@@ -153,7 +153,7 @@ fn token_file_parses_without_leaking_secrets() {
 }
 
 /// An example command for each operation in the console's command language.
-const EVERY_OPERATION: [&str; 43] = [
+const EVERY_OPERATION: [&str; 46] = [
     "read key",
     "wait leader",
     "status",
@@ -165,8 +165,11 @@ const EVERY_OPERATION: [&str; 43] = [
     "member add n6",
     "crash n1",
     "restart n1",
+    "freeze n1",
     "pause n1",
+    "thaw n1",
     "unpause n1",
+    "snapshot",
     "isolate n1",
     "partition 1,2/3",
     "cut n1",

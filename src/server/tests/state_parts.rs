@@ -141,6 +141,7 @@ fn random_state(seed: u64) -> NodeState {
         },
         sent: Vec::new(),
         tail: [].into(),
+        data: None,
     }
 }
 

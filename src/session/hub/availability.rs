@@ -36,8 +36,8 @@ pub(super) fn cannot_lead(view: &ClusterView) -> Option<String> {
             let are = if let [_] = nodes { "is" } else { "are" };
             (!nodes.is_empty()).then(|| format!("{} {are} {text}, ", format_node_ids(nodes)))
         };
-        let reason = [are(&down, "down"), are(&paused, "paused")].into_iter().flatten().collect::<String>();
-        let first = if down.is_empty() { "unpause" } else { "restart" };
+        let reason = [are(&down, "down"), are(&paused, "frozen")].into_iter().flatten().collect::<String>();
+        let first = if down.is_empty() { "thaw" } else { "restart" };
         return Some(format!("{reason}and a majority of {all} is {quorum}: {first} first"));
     }
     let reaches = |node: NodeId, other: NodeId| up.contains(&other) && view.are_connected(node, other);
@@ -51,7 +51,7 @@ pub(super) fn cannot_lead(view: &ClusterView) -> Option<String> {
 pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
     match &view.node(node)?.run_state {
         state if is_down(state) => Some(format!("{node} is down: restart it first")),
-        RunState::Paused => Some(format!("{node} is paused: unpause it first")),
+        RunState::Paused => Some(format!("{node} is frozen: thaw it first")),
         RunState::Unreachable { since_us, reason } if view.real_us.saturating_sub(*since_us) >= GONE_AFTER_US => {
             Some(format!("{node} cannot be reached: {reason}"))
         }

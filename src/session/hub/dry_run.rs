@@ -71,10 +71,14 @@ impl DryRun {
             Operation::Why(Topic::Link { from, to }) => members.check_links(Links::One { from: *from, to: *to }),
             Operation::Isolate(target)
             | Operation::Why(Topic::Node(target @ Target::Node(_)))
+            | Operation::Snapshot(target)
             | Operation::FillDisk(target)
             | Operation::FailDisk(target)
             | Operation::SlowDisk { node: target, .. }
             | Operation::SkewClock { node: target, .. } => members.targets(*target).map(drop),
+            Operation::Simulation(crate::model::SimulationOperation::Campaign(node)) => {
+                members.check_member(Some(*node))
+            }
             Operation::Partition(groups) => members.partition(groups).map(drop),
             Operation::Link { links, .. } | Operation::HealLinks(links) => members.check_links(*links),
             Operation::Transfer(to) => {

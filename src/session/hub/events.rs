@@ -120,6 +120,14 @@ impl Hub {
                 *command = commands.mask_values(command);
             }
         }
+        // Counting votes needs the events of all nodes, which only the owner of a cluster has.
+        if let ClusterEventKind::Node { node, event } = &kind
+            && self.capabilities.owns_cluster
+        {
+            for lost in self.elections.record(*node, event, &self.publisher.latest().members) {
+                self.emit_at(at_us, lost);
+            }
+        }
         self.emit_at(at_us, kind);
     }
 

@@ -53,6 +53,7 @@ pub(super) struct InjectedFault {
     disk_delay_us: Option<u64>,
     disk_full: bool,
     clock_rate: Option<ClockRate>,
+    is_split: bool,
     /// The nodes that the fault affects.
     pub(super) nodes: BTreeSet<NodeId>,
     /// The time at which the fault expires, or `None` if it lasts until healed.
@@ -71,6 +72,8 @@ pub(super) struct FaultSpec {
     pub(super) disk_delay_us: Option<u64>,
     pub(super) disk_full: bool,
     pub(super) clock_rate: Option<ClockRate>,
+    /// Whether the fault divides the cluster, so that a new member has to be on one side.
+    pub(super) is_split: bool,
     /// The nodes that the fault affects.
     pub(super) nodes: BTreeSet<NodeId>,
 }
@@ -165,7 +168,7 @@ impl InjectedFaults {
     /// Registers a fault that is about to be installed, and returns its number.
     pub(super) fn add(&mut self, spec: FaultSpec, ttl: Option<Duration>, now: Instant) -> u64 {
         self.last_number += 1;
-        let FaultSpec { text, links, disk_delay_us, disk_full, clock_rate, nodes } = spec;
+        let FaultSpec { text, links, disk_delay_us, disk_full, clock_rate, is_split, nodes } = spec;
         self.all.push(InjectedFault {
             number: self.last_number,
             text,
@@ -173,6 +176,7 @@ impl InjectedFaults {
             disk_delay_us,
             disk_full,
             clock_rate,
+            is_split,
             nodes,
             until: ttl.map(|ttl| now + ttl),
             placed: BTreeMap::new(),
@@ -229,6 +233,23 @@ impl InjectedFaults {
     pub(super) fn schedule_reinstall(&mut self, was_paused: impl Fn(NodeId) -> bool) {
         for fault in &mut self.all {
             fault.placed.retain(|node, _| !was_paused(*node));
+        }
+    }
+
+    /// Puts the node `new` on the same side as `neighbor` in every partition and isolation.
+    pub(super) fn place_beside(&mut self, new: NodeId, neighbor: NodeId) {
+        for fault in self.all.iter_mut().filter(|fault| fault.is_split && !fault.nodes.contains(&new)) {
+            for (links, rule) in fault.links.clone() {
+                match links {
+                    Links::One { from, to } if from == neighbor => {
+                        fault.links.push((Links::One { from: new, to }, rule));
+                    }
+                    Links::One { from, to } if to == neighbor => fault.links.push((Links::One { from, to: new }, rule)),
+                    _ => {}
+                }
+            }
+            fault.nodes = affected_nodes(&fault.links);
+            fault.placed.clear();
         }
     }
 
@@ -364,13 +385,7 @@ pub(super) fn directed_links(members: &[NodeId], rules: &[(Links, LinkRule)]) ->
 
 /// Returns the nodes at either end of the given links.
 pub(super) fn affected_nodes(rules: &[(Links, LinkRule)]) -> BTreeSet<NodeId> {
-    let ends = |(links, _): &(Links, LinkRule)| match links {
-        Links::One { from, to } => vec![*from, *to],
-        Links::Between(one, other) => vec![*one, *other],
-        Links::Of(node) => vec![*node],
-        Links::All => Vec::new(),
-    };
-    rules.iter().flat_map(ends).collect()
+    rules.iter().flat_map(|(links, _)| links.named_nodes()).collect()
 }
 
 /// The faults that the nodes report, deduplicated for display.

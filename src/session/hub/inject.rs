@@ -32,6 +32,14 @@ const QUORUM_FAULT_TTL: Duration = Duration::from_secs(30);
 /// The link rule that drops all messages.
 const CUT: LinkRule = LinkRule::Cut { kind: None };
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LinkFaultKind {
+    Isolation,
+    Partition,
+    /// A rule for the links that the user named.
+    Rule,
+}
+
 /// A fault that is about to be injected.
 struct NewFault {
     spec: FaultSpec,
@@ -109,7 +117,7 @@ impl Hub {
         let links: Vec<_> = nodes.iter().map(|node| (Links::Of(*node), CUT)).collect();
         let text = format_per_node(&nodes, Operation::Isolate);
         let done = format!("{} is cut off from all other nodes", format_node_ids(&nodes));
-        self.inject_link_rules(id, &links, text, target, false, done)
+        self.inject_link_rules(id, &links, text, target, LinkFaultKind::Isolation, done)
     }
 
     pub(super) fn partition(&mut self, id: OperationId, groups: &[Vec<NodeId>]) -> StartResult {
@@ -118,7 +126,14 @@ impl Hub {
         let mut rules = Rules::new(members.ids().iter().copied(), 0);
         rules.partition(&sides);
         let text = grammar::print(&Operation::Partition(groups.to_vec()));
-        self.inject_link_rules(id, &rules.list().collect::<Vec<_>>(), text, Target::All, true, summary)
+        self.inject_link_rules(
+            id,
+            &rules.list().collect::<Vec<_>>(),
+            text,
+            Target::All,
+            LinkFaultKind::Partition,
+            summary,
+        )
     }
 
     pub(super) fn set_link(&mut self, id: OperationId, links: Links, rule: LinkRule) -> StartResult {
@@ -139,7 +154,7 @@ impl Hub {
         }
         let text = grammar::print(&Operation::Link { links, rule });
         let done = format!("{text} is active");
-        self.inject_link_rules(id, &[(links, rule)], text, Target::All, false, done)
+        self.inject_link_rules(id, &[(links, rule)], text, Target::All, LinkFaultKind::Rule, done)
     }
 
     fn inject_link_rules(
@@ -148,13 +163,13 @@ impl Hub {
         links: &[(Links, LinkRule)],
         text: String,
         target: Target,
-        replaces_cuts: bool,
+        kind: LinkFaultKind,
         done: String,
     ) -> StartResult {
         let links = directed_links(self.members().ids(), links);
         let nodes = affected_nodes(&links);
-        let spec = FaultSpec { text, links, nodes, ..FaultSpec::default() };
-        self.inject(id, NewFault { spec, target, replaces_cuts, done })
+        let spec = FaultSpec { text, links, nodes, is_split: kind != LinkFaultKind::Rule, ..FaultSpec::default() };
+        self.inject(id, NewFault { spec, target, replaces_cuts: kind == LinkFaultKind::Partition, done })
     }
 
     pub(super) fn slow_disk(&mut self, id: OperationId, target: Target, delay_us: u64) -> StartResult {
@@ -274,7 +289,7 @@ impl Hub {
         };
         let nodes: Vec<_> = spec.nodes.iter().copied().collect();
         let (connected, mut disconnected): (Vec<_>, Vec<_>) =
-            nodes.iter().copied().partition(|node| self.nodes.live(*node).is_some());
+            nodes.iter().copied().partition(|node| self.nodes.live(*node).is_some() && !self.is_frozen(*node));
         if connected.is_empty() && !self.capabilities.owns_cluster {
             let reason = format!("no response from {}", format_node_ids(&nodes));
             return Err(Refused::new(RefusalCode::Unreachable, reason));
@@ -299,7 +314,7 @@ impl Hub {
             let mut done = done + &duration_suffix;
             if !disconnected.is_empty() {
                 let when = if is_local {
-                    "will get the fault on restart"
+                    "will get the fault once it runs"
                 } else {
                     "did not respond and will get the fault on reconnecting"
                 };
@@ -355,12 +370,16 @@ impl Hub {
         self.send_all(self.heal_crashed(requests), REQUEST_TIMEOUT)
     }
 
-    /// Sends those `requests` that are addressed to crashed local nodes, and returns the rest. A
-    /// crashed in-process node must be healed too, because its links and disk keep their faults.
+    /// Sends those `requests` that are addressed to crashed or frozen local nodes without waiting,
+    /// and returns the rest. A crashed in-process node must be healed too, because its links and
+    /// disk keep their faults.
     fn heal_crashed(&self, mut requests: Vec<AddressedRequest>) -> Vec<AddressedRequest> {
         let is_own = !self.launcher.nodes().is_empty();
-        for (node, request, _) in requests.extract_if(.., |(node, ..)| is_own && !self.launcher.is_alive(*node)) {
-            drop(self.nodes.get(node).map(|node| node.handle.send_with_timeout(request, None, REQUEST_TIMEOUT)));
+        let is_absent = |node: NodeId| !self.launcher.is_alive(node) || self.is_frozen(node) || self.is_outsider(node);
+        for (node, request, _) in requests.extract_if(.., |(node, ..)| is_own && is_absent(*node)) {
+            if let Some(node) = self.nodes.get(node) {
+                tokio::spawn(node.handle.send_with_timeout(request, None, REQUEST_TIMEOUT));
+            }
         }
         requests
     }
@@ -402,7 +421,7 @@ impl Hub {
         changed: FaultUpdates,
         done: String,
     ) -> Progress {
-        let is_connected = |node: NodeId| self.nodes.live(node).is_some();
+        let is_connected = |node: NodeId| self.nodes.live(node).is_some() && !self.is_frozen(node);
         let heal = changed.heal.into_iter().map(|(node, fault)| (node, ControlRequest::HealFault { fault }, None));
         let mut heal = self.heal_crashed(first.into_iter().chain(heal).collect());
         heal.retain(|(node, ..)| is_connected(*node));

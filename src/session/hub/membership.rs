@@ -39,9 +39,19 @@ const IN_PROGRESS_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 impl Hub {
     pub(super) fn change_members(&mut self, id: OperationId, operation: &MemberOperation) -> StartResult {
-        let mut plan = plan_change(&self.publisher.latest(), &self.capabilities, operation)?;
+        if let MemberOperation::Remove(node) = *operation
+            && self.is_outsider(node)
+        {
+            return Ok(self.discard(node));
+        }
+        let view = self.publisher.latest();
+        let mut plan = plan_change(&view, &self.capabilities, operation)?;
         if let (Some(new), [first, ..]) = (plan.added, plan.steps.as_mut_slice()) {
             self.start_new(new, first)?;
+            let reaches_majority = |node: &NodeId| view.members.is_majority(|voter| view.are_connected(*node, voter));
+            if let Some(neighbor) = view.members.voters().iter().copied().find(reaches_majority) {
+                self.faults.place_beside(new, neighbor);
+            }
         }
         let removed = plan.removed;
         let done = format!("{}; {}", done(operation), plan.tolerance());
@@ -58,6 +68,22 @@ impl Hub {
             hub.answer(id, result.map_or_else(Answer::from, |()| Answer::Done(done)));
         });
         Ok(Progress::Pending)
+    }
+
+    /// Returns whether the console has started `node` for a change that has not added it.
+    pub(super) fn is_outsider(&self, node: NodeId) -> bool {
+        self.launcher.nodes().contains(&node) && self.publisher.latest().is_outsider(node)
+    }
+
+    /// Stops a node that never joined.
+    fn discard(&mut self, node: NodeId) -> Progress {
+        if let Some(processes) = self.launcher.process_control() {
+            processes.kill(node);
+        }
+        if let Some(membership) = self.launcher.membership_control() {
+            membership.forget(node);
+        }
+        Progress::Done(format!("{node} was not a member, and is stopped"))
     }
 
     /// Starts the node `new` if the console manages the nodes. Stores its address in the

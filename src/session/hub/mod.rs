@@ -33,6 +33,7 @@ mod requests;
 mod safety;
 mod sessions;
 mod signals;
+mod steering;
 mod targets;
 mod view;
 
@@ -46,6 +47,7 @@ use super::Guard;
 use super::clock::SessionClock;
 use super::launcher::{Launcher, ProcessControl};
 use super::past_file::PastFile;
+use crate::insight::LostElections;
 use crate::machine::{self, CommandSet};
 use crate::model::exchange::SubscriptionLevel;
 use crate::model::request::ControlRequest;
@@ -70,6 +72,7 @@ use pending::PendingOperations;
 use requests::Continuations;
 use safety::SafetyMonitor;
 use signals::Signals;
+use steering::NodeClocks;
 use view::Publisher;
 
 /// The real-time interval at which nodes report their state and the view is updated.
@@ -139,6 +142,8 @@ pub(crate) struct Hub {
     faults: InjectedFaults,
     reported_faults: ReportedFaults,
     load: Option<Load>,
+    node_clocks: NodeClocks,
+    elections: LostElections,
     pending: PendingOperations,
     continuations: Continuations,
     journals: Journals,
@@ -186,6 +191,8 @@ impl Hub {
             faults: InjectedFaults::default(),
             reported_faults: ReportedFaults::default(),
             load: None,
+            node_clocks: NodeClocks::new(),
+            elections: LostElections::default(),
             pending: PendingOperations::default(),
             continuations: Continuations::new(),
             journals,
@@ -271,6 +278,8 @@ impl Hub {
                 clock.set_stopped(false);
             }
             let mut requests = self.faults.remove(&self.faults.numbers());
+            let stopped = self.node_clocks.keys();
+            requests.extend(stopped.map(|node| (*node, ControlRequest::SetClock { is_stopped: false }, None)));
             if self.arming.is_armed() {
                 requests.extend(self.nodes.ids().into_iter().map(|node| (node, ControlRequest::Disarm, None)));
             }
@@ -303,6 +312,7 @@ impl Hub {
         }
         self.resolve_steps(ends_step);
         self.load.take_if(|load| load.is_finished());
+        self.sync_node_clocks();
         self.renew_faults();
         self.request_journals();
         if self.nodes.take_changed() || any || has_readings || self.publisher.is_stale(self.clock.now()) {

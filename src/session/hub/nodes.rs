@@ -537,6 +537,7 @@ impl Nodes {
             view.reported_us = state.now_us;
             view.sent.clone_from(&state.sent);
             view.tail = Arc::clone(&state.tail);
+            view.data.clone_from(&state.data);
         }
         view.connection = snapshot.is_remote.then(|| ConnectionInfo {
             peer_address: self.peer_address(view.id).unwrap_or_default().to_owned(),

@@ -13,11 +13,10 @@ use super::targets::{Members, already_running, not_running};
 use super::{Hub, REQUEST_TIMEOUT, availability};
 use crate::model::exchange::{ControlReply, Precondition};
 use crate::model::grammar::Grammar;
-use crate::model::narrate::{CLOCK_PACE, CLOCK_RUNS, CLOCK_STOPPED};
 use crate::model::request::ControlRequest;
 use crate::model::{
-    Access, Answer, ClusterEventKind, Operation, OperationId, Pace, RefusalCode, Refused, Request, SimulationOperation,
-    Supported, Target, policy,
+    Access, Answer, Operation, OperationId, RefusalCode, Refused, Request, RunState, SimulationOperation, Supported,
+    Target, policy,
 };
 use crate::raft::{NodeId, format_node_ids};
 use crate::session::member::ReplyResult;
@@ -108,6 +107,8 @@ impl Hub {
             Operation::FailDisk(target) => return self.fail_disk(id, target),
             Operation::SkewClock { node, rate } => return self.skew_clock(id, node, rate),
             Operation::FlipByte { node, file } => return self.flip_byte(node, file),
+            Operation::Snapshot(target) => return self.snapshot(id, target),
+            Operation::Simulation(SimulationOperation::Campaign(node)) => return self.campaign(id, node),
             Operation::Transfer(to) => return self.transfer(id, to),
             Operation::Members(operation) => return self.change_members(id, &operation),
             Operation::Load { per_second, duration_us } => return Ok(self.start_load(id, per_second, duration_us)),
@@ -158,6 +159,14 @@ impl Hub {
 
     fn is_down(&self, node: NodeId) -> bool {
         self.publisher.latest().node(node).is_some_and(|view| availability::is_down(&view.run_state))
+    }
+
+    /// Returns whether the console has frozen a node's process, which then answers no request.
+    pub(super) fn is_frozen(&self, node: NodeId) -> bool {
+        let view = self.publisher.latest();
+        view.session.hosting == crate::model::Hosting::Processes
+            && !view.is_polled()
+            && view.node(node).is_some_and(|node| node.run_state == RunState::Paused)
     }
 
     fn crash(&mut self, id: OperationId, target: Target) -> StartResult {
@@ -239,11 +248,11 @@ impl Hub {
         }
         let names = format_node_ids(&nodes);
         if pause {
-            return Ok(Progress::Done(format!("{names} is paused")));
+            return Ok(Progress::Done(format!("{names} is frozen")));
         }
         // Nodes drop faults that are not renewed in time, which may have happened during the pause.
         self.faults.schedule_reinstall(|node| nodes.contains(&node));
-        Ok(Progress::Done(format!("{names} resumes")))
+        Ok(Progress::Done(format!("{names} runs again")))
     }
 
     /// Starts a leadership transfer. The leader replies when another node has taken over, or when
@@ -272,31 +281,5 @@ impl Hub {
             hub.publish();
         });
         Ok(Progress::Pending)
-    }
-
-    fn set_stopped(&mut self, stopped: bool) -> Progress {
-        self.stop_clock(stopped);
-        let text = if stopped { CLOCK_STOPPED } else { CLOCK_RUNS };
-        self.emit(ClusterEventKind::Clock { message: text.into() });
-        Progress::Done(text.into())
-    }
-
-    /// Stops or resumes the cluster clock.
-    pub(super) fn stop_clock(&mut self, stopped: bool) {
-        if let Some(clock) = self.launcher.clock_control() {
-            clock.set_stopped(stopped);
-        }
-        if !stopped {
-            self.faults.schedule_reinstall(|_| true);
-        }
-    }
-
-    fn set_pace(&mut self, pace: Pace) -> StartResult {
-        if let Some(clock) = self.launcher.clock_control() {
-            clock.set_pace(pace).map_err(|reason| Refused::new(RefusalCode::OutOfBounds, reason))?;
-        }
-        let text = format!("{CLOCK_PACE} {pace}");
-        self.emit(ClusterEventKind::Clock { message: text.clone() });
-        Ok(Progress::Done(text))
     }
 }

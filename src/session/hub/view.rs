@@ -109,7 +109,8 @@ impl Hub {
         self.publisher.version += 1;
         let mut nodes = self.node_views();
         let members = self.nodes.configuration(&nodes);
-        nodes.retain(|node| !members.has_removed(node.id));
+        // A leader that removes itself leads until that change is committed.
+        nodes.retain(|node| !members.has_removed(node.id) || node.is_leader());
         for node in &mut nodes {
             node.is_learner = !members.voters().is_empty() && !members.is_voter(node.id);
         }
@@ -194,6 +195,7 @@ impl Hub {
         for view in &mut views {
             if masks_values {
                 view.tail = Arc::default();
+                view.data = None;
             }
             if let Some(run_state) = self.launcher.process_status().and_then(|status| status.run_state(view)) {
                 view.run_state = run_state;

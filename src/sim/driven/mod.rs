@@ -373,7 +373,7 @@ impl DrivenWorld {
         let host = host_index(node);
         match self.progress(node).map(|progress| progress.role) {
             None => return Err("is not running"),
-            Some(_) if self.world.hosts[host].is_paused() => return Err("is paused"),
+            Some(_) if self.world.hosts[host].is_paused() => return Err("is frozen"),
             Some(Role::Leader) => return Err("is the leader, so it has no election timer"),
             Some(Role::PreCandidate | Role::Candidate) => return Err("is already campaigning"),
             Some(Role::Follower) => {}

@@ -57,6 +57,7 @@ pub(crate) struct DrivenReport {
     pub metrics: Metrics,
     pub facts: LogFacts,
     pub tail: Vec<Entry>,
+    pub data: Option<crate::model::DataSample>,
     pub(crate) histograms: Histograms,
     pub present_version: u16,
     /// Diagnostic messages from opening the store when the node started.
@@ -393,6 +394,7 @@ impl Host {
             metrics,
             facts: node.log_facts(&status),
             tail: node.tail(status.last.index),
+            data: node.data_sample(),
             histograms: node.meters().histograms(),
             present_version: node.required_version(),
             notes: Arc::clone(&self.notes),

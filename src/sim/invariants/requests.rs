@@ -118,6 +118,7 @@ impl Requests {
             NodeInput::Barrier(ticket) => (ticket, RequestKind::Read(Confirmation::needed(leading))),
             NodeInput::ChangeMembers { ticket, .. }
             | NodeInput::ReadLocal { ticket, .. }
+            | NodeInput::Nudge(ticket, _)
             | NodeInput::Freeze(ticket) => (ticket, RequestKind::Other),
             _ => return,
         };

@@ -3,7 +3,8 @@
 use super::page::labeled;
 use super::{health, log};
 use crate::insight;
-use crate::model::{Operation, Target, Topic, grammar, policy};
+use crate::model::{Operation, Target, Topic, policy};
+use crate::tui::command;
 use crate::tui::elements::{Detail, Pane};
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
@@ -91,7 +92,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     }
     if let Some(remedy) = remedy(state) {
         lines.push(Vec::new());
-        lines.extend(labeled("Enter", &sanitize(&grammar::print(&remedy)), Slot::Key, theme, columns));
+        lines.extend(labeled("Enter", &command::line(state.session.grammar(), &remedy), Slot::Key, theme, columns));
     }
     lines
 }

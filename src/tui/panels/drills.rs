@@ -18,6 +18,7 @@ use crate::model::grammar::Grammar;
 use crate::model::impact::{self, Impact};
 use crate::model::{Access, Capabilities, ClusterView, Operation, SessionMode, Supported, policy};
 use crate::tui::action::DrillsAction;
+use crate::tui::command;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::filters::matches_filter;
@@ -130,7 +131,7 @@ pub(crate) fn preview(
     step: &Step,
 ) -> Vec<FaultPreview> {
     let roles = names::roles(view);
-    let new = names::new_node(&view.nodes.iter().map(|node| node.id).collect::<Vec<_>>());
+    let new = names::new_member(view);
     let one = |text: &String| {
         let filled = names::resolve_roles(text, &roles, new).map_err(|reason| reason.0);
         let fault = filled.and_then(|filled| StepFault::parse(&filled, grammar));
@@ -148,7 +149,7 @@ pub(crate) fn preview(
                     }
                 });
                 FaultPreview {
-                    text: grammar.print(&operation),
+                    text: command::line(grammar, &operation),
                     impact: impact::estimate(view, &operation),
                     // Omit the predicted durations. They depend on the drill's load, which has not
                     // started yet.
@@ -388,7 +389,7 @@ fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) 
         push_labeled(&mut lines, theme, columns, "checks", &conditions.join("; "), muted);
     }
     lines.push(Vec::new());
-    let pauses = if drills.pauses { "each step waits for Enter" } else { "without pauses" };
+    let pauses = if drills.pauses { "each step waits for Enter" } else { "without waiting" };
     push_labeled(
         &mut lines,
         theme,

@@ -5,7 +5,8 @@
 use super::page::labeled;
 use super::side;
 use crate::insight;
-use crate::model::{ClusterView, ForecastEvaluation, PastForecast, grammar};
+use crate::model::{ClusterView, ForecastEvaluation, PastForecast};
+use crate::tui::command;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::text::{Span, sanitize, span, wrap_lines};
@@ -37,6 +38,11 @@ fn outcome_name(past: &PastForecast) -> &'static str {
     past.result.as_ref().map_or("open", ForecastEvaluation::name)
 }
 
+/// Lists the active faults and alarms.
+pub(crate) fn fault_lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
+    wrap_lines(side::fault_lines(state, theme, columns, u16::MAX), columns)
+}
+
 /// Returns the lines for the forecast numbered `shown`, or else for the whole page.
 pub(crate) fn lines(state: &State, theme: &Theme, columns: u16, shown: Option<u64>) -> Vec<Vec<Span>> {
     let forecasts = &state.view.forecast_log.forecasts;
@@ -44,7 +50,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16, shown: Option<u6
     if let Some(past) = forecasts.iter().find(|past| Some(past.number) == shown) {
         return forecast_lines(state, past, theme, columns);
     }
-    let mut lines = wrap_lines(side::fault_lines(state, theme, columns, u16::MAX), columns);
+    let mut lines = fault_lines(state, theme, columns);
     if forecasts.is_empty() {
         return lines;
     }
@@ -72,7 +78,7 @@ fn forecast_lines(state: &State, past: &PastForecast, theme: &Theme, columns: u1
     let mut lines = Vec::new();
     let mut push_field =
         |word: &str, value: &str, slot: Slot| lines.extend(labeled(word, &sanitize(value), slot, theme, columns));
-    push_field("did", &grammar::print(&forecast.operation), Slot::Text);
+    push_field("did", &command::line(state.session.grammar(), &forecast.operation), Slot::Text);
     push_field("when", &clock(past.at_us), Slot::Text);
     push_field("expected", &insight::describe_forecast(&state.view, forecast), Slot::Text);
     push_field(outcome_name(past), &insight::describe_forecast_result(past), slot(past.result.as_ref()));

@@ -47,6 +47,9 @@ pub(crate) fn open(state: &mut State) {
 /// the top row stays in the top row.
 pub(crate) fn replace(state: &mut State, groups: SurveyResult) {
     let name = selected(state);
+    if let Ok(list) = &groups {
+        state.panels.charts.observe_groups(list, state.view.now_us);
+    }
     state.session.set_groups(groups);
     state.display.invalidate();
     let index = matching_groups(state).iter().position(|group| Some(&group.name) == name.as_ref());

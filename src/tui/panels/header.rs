@@ -1,13 +1,12 @@
 //! The header: who leads, how many nodes are up, whether writes work, and the clock.
 //!
-//! The header has one line if the console started the cluster. For an attached cluster, it also
-//! shows the cluster's name and the session's permissions, and has a second line for writes and
-//! problems.
+//! Its second line has the tabs, and says what kind of session this is. Only what is dangerous,
+//! such as an armed console, is highlighted there.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 
-use super::{dialog, health};
+use super::{dialog, health, tabs};
 use crate::insight;
 use crate::model::{Access, ClusterView, Hosting, NodeView, Pace, STALE_US, SessionMode};
 use crate::raft::{NodeId, Term};
@@ -20,8 +19,8 @@ use crate::tui::widgets::text::{Span, sanitize, span, spans_width, truncate, wid
 use crate::tui::widgets::writer::LineWriter;
 use crate::util::units::{age, minutes, or_dash};
 
-/// The minimum terminal width for the long form of the session mode.
-const LONG_MODE_WIDTH: u16 = 80;
+/// The width of the usual tabs, which have priority over the long forms beside them.
+const TABS_WIDTH: u16 = 40;
 /// The minimum terminal width for the long form of the clock.
 const LONG_CLOCK_WIDTH: u16 = 110;
 
@@ -29,8 +28,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     let area = areas.header;
     let view = &*insight::as_running(&state.view);
     buf.set_style(area, theme.style(Slot::Bar));
-    let mut first = identity(state, theme);
-    first.extend([leadership(state, view, theme), nodes_up(view, theme)]);
+    let mut first = vec![name(state, theme), leadership(state, view, theme), nodes_up(view, theme)];
     first.extend(joint(view, theme));
     let mut writes = health::summary(view, theme);
     if let Some(Ok(groups)) = state.session.groups()
@@ -39,12 +37,10 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     {
         writes[0] = status_item(10, vec![span(" WRITES STALLED in other groups ", theme.style(Slot::Violation))]);
     }
-    if areas.verdict.is_empty() {
-        first.extend(writes);
-    } else {
-        writes.extend(health::problems(state, view, theme));
-        status_line::write(LineWriter::new(buf, areas.verdict, 0, state).skip(1), writes);
-    }
+    first.extend(writes);
+    let row = tabs_area(state, areas);
+    tabs::draw(state, theme, row, buf);
+    status_line::write(LineWriter::new(buf, areas.tabs, 0, state).advance_to(row.right()), session(state, theme));
     // Drop the clock if the essential items would not fit otherwise.
     let needed: u16 =
         first.iter().filter(|one| one.priority >= 10).map(|one| spans_width(&one.short).min(area.width) + 2).sum();
@@ -55,45 +51,54 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     LineWriter::new(buf, area, 0, state).skip(column).spans(&right);
 }
 
-/// Returns the header items for the cluster's name and the session's mode.
-fn identity(state: &State, theme: &Theme) -> Vec<StatusItem> {
-    let view = &state.view;
+/// Returns the part of the second line that is left for the tabs.
+pub(crate) fn tabs_area(state: &State, areas: &Areas) -> Rect {
+    let items = session(state, &Theme::plain());
+    let needed = |form: fn(&StatusItem) -> &[Span]| {
+        items.iter().map(|item| spans_width(form(item)) + 2).fold(0, u16::saturating_add)
+    };
+    let long = needed(|item| &item.long);
+    let columns = if long.saturating_add(TABS_WIDTH) <= areas.tabs.width { long } else { needed(|item| &item.short) };
+    Rect { width: areas.tabs.width.saturating_sub(columns), ..areas.tabs }
+}
+
+/// Returns the name of an attached cluster, or else that of the program.
+fn name(state: &State, theme: &Theme) -> StatusItem {
     let bar = theme.style(Slot::Bar);
-    let mut all = vec![status_item(3, vec![span("raft-tui", bar)])];
+    if state.view.session.hosting != Hosting::Attached {
+        return status_item(3, vec![span("raft-tui", bar)]);
+    }
+    let name = sanitize(&state.view.name);
+    let short = vec![span(truncate(&name, 12, state.glyphs()).into_owned(), bar)];
+    StatusItem { priority: EXPANDABLE, long: vec![span(name, bar)], short }
+}
+
+/// Returns the items that describe how the cluster is hosted, and what the session may do.
+fn session(state: &State, theme: &Theme) -> Vec<StatusItem> {
+    let view = &state.view;
+    let attachment = state.session.attachment();
+    let muted = theme.style(Slot::Muted);
+    let mut all = Vec::new();
     if !["", "main"].contains(&view.branch.as_str()) {
         all.push(status_item(8, vec![span(sanitize(&view.branch), theme.style(Slot::InProcess))]));
     }
-    match view.session.hosting {
-        Hosting::InProcess => {}
-        Hosting::Processes if view.is_polled() => {
-            all.push(status_item(8, vec![span(sanitize(&view.engine.name), theme.style(Slot::Processes))]));
-        }
-        Hosting::Processes => all.push(status_item(5, vec![span("PROCESSES", theme.style(Slot::Processes))])),
-        Hosting::Attached => {
-            let name = sanitize(&view.name);
-            let short = vec![span(truncate(&name, 12, state.glyphs()).into_owned(), bar)];
-            all.push(StatusItem { priority: EXPANDABLE, long: vec![span(name, bar)], short });
-            if let Some(context) = &state.session.attachment().kube_context {
-                let context = sanitize(context);
-                // Cloud providers put the part that tells clusters apart at the end of the name.
-                let last = context.rsplit(['/', '_']).next().unwrap_or_default();
-                let short = vec![span(format!("in {}", truncate(last, 16, state.glyphs())), bar)];
-                all.push(StatusItem { priority: EXPANDABLE, long: vec![span(format!("in {context}"), bar)], short });
-            }
-            let band = |word| vec![span(word, theme.style(Slot::Violation))];
-            all.push(if state.session.attachment().is_production {
-                StatusItem { priority: EXPANDABLE, long: band(" PRODUCTION "), short: band(" PROD ") }
-            } else {
-                status_item(7, vec![span("ATTACHED", theme.style(Slot::Attached))])
-            });
-            if state.session.attachment().is_unverified {
-                all.push(StatusItem {
-                    priority: EXPANDABLE,
-                    long: band(" TLS UNVERIFIED "),
-                    short: band(" UNVERIFIED "),
-                });
-            }
-        }
+    if view.session.hosting == Hosting::Processes {
+        let what = if view.is_polled() { sanitize(&view.engine.name) } else { String::from("processes") };
+        all.push(status_item(5, vec![span(what, muted)]));
+    }
+    if let Some(context) = &attachment.kube_context {
+        let context = sanitize(context);
+        // Cloud providers put the part that tells clusters apart at the end of the name.
+        let last = context.rsplit(['/', '_']).next().unwrap_or_default();
+        let short = vec![span(format!("in {}", truncate(last, 16, state.glyphs())), muted)];
+        all.push(StatusItem { priority: EXPANDABLE, long: vec![span(format!("in {context}"), muted)], short });
+    }
+    let band = |word| vec![span(word, theme.style(Slot::Violation))];
+    if attachment.is_production {
+        all.push(StatusItem { priority: EXPANDABLE, long: band(" PRODUCTION "), short: band(" PROD ") });
+    }
+    if attachment.is_unverified {
+        all.push(StatusItem { priority: EXPANDABLE, long: band(" TLS UNVERIFIED "), short: band(" UNVERIFIED ") });
     }
     all.extend(mode(state, theme));
     all
@@ -123,7 +128,7 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> StatusItem {
             (format!("{star} {} leads{}", leader.id, in_term(leader.term)), String::new(), Slot::Leader)
         }
         [..] => {
-            let each: Vec<_> = leaders.iter().map(|it| format!("{} in term {}", it.id, or_dash(it.term))).collect();
+            let each: Vec<_> = leaders.iter().map(|it| format!("{} term {}", it.id, or_dash(it.term))).collect();
             (format!("{} LEADERS", leaders.len()), format!(": {}", each.join(", ")), Slot::Bad)
         }
     };
@@ -131,20 +136,34 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> StatusItem {
     StatusItem { priority: 10, long: vec![span(format!("{short}{more}"), style)], short: vec![span(short, style)] }
 }
 
-/// Returns how many nodes are up, and how many an injected fault cuts off.
-fn nodes_up(view: &ClusterView, theme: &Theme) -> StatusItem {
-    let is_own = view.session.hosting != Hosting::Attached;
-    let reporting = view.nodes.iter().filter(|node| node.is_running() && !node.is_stale());
-    let is_cut_off = |node: &&NodeView| {
-        !view.links.is_empty()
-            && !view.members.is_majority(|voter| voter == node.id || view.are_connected(node.id, voter))
+/// Counts the members that are up. If a fault divides them, counts the largest side instead.
+pub(crate) fn count_members(view: &ClusterView) -> (String, Slot) {
+    let is_member = |id: &NodeId| !view.is_outsider(*id);
+    let members: Vec<_> = view.nodes.iter().filter(|node| is_member(&node.id)).collect();
+    let runs = |id: &&NodeId| is_member(id) && view.node(**id).is_some_and(NodeView::is_running);
+    let groups = if view.links.is_empty() { Vec::new() } else { insight::connected_groups(view) };
+    let sides: Vec<_> =
+        groups.iter().map(|group| group.iter().filter(runs).count()).filter(|count| *count > 0).collect();
+    let (count, word) = if sides.len() > 1 {
+        (sides.into_iter().max(), "connected")
+    } else if view.session.hosting == Hosting::Attached || (view.is_polled() && view.running_count() > 0) {
+        (insight::count_up(view), "up")
+    } else {
+        let running: Vec<_> = members.iter().filter(|node| node.is_running()).collect();
+        // A fault on a single link can cut a node off from its leader without dividing the cluster.
+        let is_cut_off = |node: &NodeView| {
+            !view.links.is_empty() && matches!(insight::presence(view, node), insight::Presence::Silent { .. })
+        };
+        let cut_off = running.iter().filter(|node| is_cut_off(node)).count();
+        (Some(running.len() - cut_off), if cut_off > 0 { "connected" } else { "up" })
     };
-    let cut_off: Vec<_> = reporting.filter(is_cut_off).collect();
-    let up = insight::count_up(view).or_else(|| (is_own && view.running_count() == 0).then_some(0));
-    let short = format!("{} of {} up", up.map_or_else(|| "?".to_owned(), |up| up.to_string()), view.nodes.len());
-    let long = if cut_off.is_empty() { short.clone() } else { format!("{short}, {} cut off", cut_off.len()) };
-    let style = theme.style(if up == Some(view.nodes.len()) && cut_off.is_empty() { Slot::Ok } else { Slot::Warn });
-    StatusItem { priority: EXPANDABLE, long: vec![span(long, style)], short: vec![span(short, style)] }
+    let shown = count.map_or_else(|| "?".to_owned(), |count| count.to_string());
+    (format!("{shown} of {} {word}", members.len()), if count == Some(members.len()) { Slot::Ok } else { Slot::Warn })
+}
+
+fn nodes_up(view: &ClusterView, theme: &Theme) -> StatusItem {
+    let (text, slot) = count_members(view);
+    status_item(EXPANDABLE, vec![span(text, theme.style(slot))])
 }
 
 fn joint(view: &ClusterView, theme: &Theme) -> Option<StatusItem> {
@@ -159,7 +178,7 @@ fn joint(view: &ClusterView, theme: &Theme) -> Option<StatusItem> {
 pub(crate) fn mode_label(state: &State) -> String {
     match &state.view.session.mode {
         SessionMode::Owner => String::new(),
-        SessionMode::Observe => String::from("OBSERVE read-only"),
+        SessionMode::Observe => String::from("read-only"),
         SessionMode::Armed { remaining_us: left_us, .. } => {
             let left = minutes(state.left_us(*left_us));
             format!("{} {left} left", state.view.session.mode.name().to_uppercase())
@@ -171,14 +190,13 @@ pub(crate) fn mode_label(state: &State) -> String {
 fn mode(state: &State, theme: &Theme) -> Option<StatusItem> {
     let slot = match &state.view.session.mode {
         SessionMode::Owner => return None,
-        SessionMode::Observe => Slot::Observe,
+        SessionMode::Observe => return Some(status_item(7, vec![span(mode_label(state), theme.style(Slot::Muted))])),
         SessionMode::Armed { access: Access::Chaos, .. } => Slot::Drill,
         SessionMode::Armed { access: Access::Viewer | Access::Operator, .. } => Slot::Operate,
     };
     let style = theme.style(slot);
     let long = mode_label(state);
-    let cut = long.strip_suffix(" read-only").or_else(|| long.strip_suffix(" left"));
-    let short = cut.filter(|_| state.display.width() < LONG_MODE_WIDTH).unwrap_or(&long);
+    let short = long.strip_suffix(" left").unwrap_or(&long);
     let short = vec![span(format!(" {short} "), style)];
     let long = vec![span(format!(" {long} "), style)];
     Some(StatusItem { priority: 9, long, short })
@@ -255,11 +273,7 @@ pub(crate) fn draw_one_line(state: &State, theme: &Theme, area: Rect, buf: &mut 
         (held, SessionMode::Owner) => format!("{} ", held.name().to_uppercase()),
         (held, mode) => format!("{} {} ", held.name().to_uppercase(), mode.name().to_uppercase()),
     };
-    let up = format!(
-        "{}/{} up",
-        insight::count_up(view).map_or_else(|| String::from("?"), |up| up.to_string()),
-        view.nodes.len()
-    );
+    let up = count_members(view).0.replacen(" of ", "/", 1);
     let forms = [
         format!("raft-tui {held}{stopped}{leads}, {up}, {writes}, enlarge to 60x16"),
         format!("{held}{stopped}{leads}, {up}, {writes}, enlarge to 60x16"),

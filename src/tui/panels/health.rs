@@ -3,11 +3,11 @@
 //! Callers pass a `view` in which the cluster's clock appears to be running. Stopping the clock
 //! therefore does not change the summary.
 
-use super::safety;
 use crate::insight::{self, Finding, Kind, Severity, Verdict};
 use crate::model::{ActiveFault, Alarm, ClusterView, Hosting, Latency, RunState, Topic, policy};
 use crate::session::groups::SurveyResult;
 use crate::tui::action::BrowseAction;
+use crate::tui::command;
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::status_line::{EXPANDABLE, StatusItem, status_item};
@@ -73,14 +73,9 @@ pub(crate) fn summary(view: &ClusterView, theme: &Theme) -> Vec<StatusItem> {
         long.push(span(throughput(per_second, latency), theme.style(Slot::Text)));
     }
     let mut all = vec![StatusItem { priority: 10, long, short }];
-    let is_attached = view.session.hosting == Hosting::Attached;
-    let (word, slot) = safety::header_label(&view.safety);
-    let priority = match slot {
-        Slot::Violation => Some(11),
-        Slot::Unknown => is_attached.then_some(8),
-        _ => is_attached.then_some(6),
-    };
-    all.extend(priority.map(|priority| status_item(priority, vec![span(word, theme.style(slot))])));
+    if view.safety.violations().next().is_some() {
+        all.push(status_item(11, vec![span(" SAFETY VIOLATED ", theme.style(Slot::Violation))]));
+    }
     all.extend(verdict.is_healthy().then(|| fault_tolerance(view, theme)));
     all
 }
@@ -131,7 +126,7 @@ pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<
         all.push(StatusItem { priority: EXPANDABLE, long, short: vec![span(format!("{count}{left}"), style)] });
     }
     if view.session.chaos && view.session.hosting == Hosting::Attached {
-        all.push(status_item(7, vec![span("CHAOS ENABLED", theme.style(Slot::Chaos))]));
+        all.push(status_item(7, vec![span("these nodes accept injected faults", theme.style(Slot::Muted))]));
     }
     if view.session.values_masked {
         all.push(status_item(5, vec![span("values masked", theme.style(Slot::Muted))]));
@@ -160,8 +155,8 @@ fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<StatusItem>
     // The header shows the state of writes, so only the reason is needed here.
     let reason = insight::diagnose_topic(view, Topic::Writes).reason;
     let may = worst.remedy.as_ref().is_some_and(|remedy| policy::required_for(remedy).is_met(&view.session));
-    let advice = match worst.remedy_line() {
-        Some(line) if may => format!("; try :{line}"),
+    let advice = match &worst.remedy {
+        Some(remedy) if may => format!("; try :{}", command::line(state.session.grammar(), remedy)),
         _ => key,
     };
     let [long, short] = [reason.to_string(), reason.brief()].map(|text| vec![span(sanitize(&text) + &advice, style)]);

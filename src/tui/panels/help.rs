@@ -1,7 +1,7 @@
 //! The searchable help panel. Enter runs the selected entry.
 //!
-//! The entries come from the action table, the grammar and `docs/reference/glossary.md`, so nothing
-//! is described twice.
+//! It opens with the main keys that work on this cluster. The entries come from the action table, the
+//! grammar and `docs/reference/glossary.md`, so nothing is described twice.
 
 use std::borrow::Cow;
 
@@ -12,8 +12,9 @@ use ratatui::widgets::Widget;
 
 use super::prompt::{self, PromptKind};
 use super::search::FilteredList;
-use crate::model::Supported;
-use crate::tui::action::{Action, BINDINGS, Binding, BrowseAction, Context, OverlayAction, Requirement};
+use crate::model::{Operation, policy};
+use crate::tui::action::{Action, BINDINGS, Binding, BrowseAction, Context, OverlayAction, binding};
+use crate::tui::availability;
 use crate::tui::effect::Effect;
 use crate::tui::event::Key;
 use crate::tui::glyphs::Glyphs;
@@ -43,11 +44,16 @@ const ORDER: [Context; 12] = [
     Context::Overlay,
 ];
 
-/// The actions listed first in the help.
-const MAIN_ACTIONS: [BrowseAction; 10] = {
-    use BrowseAction::{Clock, Command, Crash, Digit, Heal, Load, Partition, Restart, Submit, Why};
-    [Digit, Crash, Restart, Partition, Heal, Submit, Load, Clock, Why, Command]
+/// The actions on the help's first page, which lists the first `MAIN_ACTIONS_MAX` that work.
+const MAIN_ACTIONS: [BrowseAction; 26] = {
+    #[cfg_attr(not(test), expect(clippy::enum_glob_use, reason = "this lists a third of the variants"))]
+    use BrowseAction::*;
+    [
+        Digit, Crash, Restart, Partition, Heal, Submit, Load, Clock, Step, Slower, Faster, Campaign, Pause, Snapshot,
+        Members, Why, NextTab, Present, Past, Command, Copy, Left, Open, Zoom, Groups, Arm,
+    ]
 };
+const MAIN_ACTIONS_MAX: usize = 20;
 
 const GLOSSARY: &str = include_str!("../../../docs/reference/glossary.md");
 
@@ -108,18 +114,18 @@ fn symbols(glyphs: &Glyphs) -> [(&'static str, &'static str); 25] {
         (glyphs.pre_candidate, "node: pre-vote, asks whether it could win"),
         (glyphs.down, "node: down; link: blocked"),
         (glyphs.halted, "node: halted, it stopped itself"),
-        (glyphs.paused, "node: paused"),
+        (glyphs.paused, "node: frozen, or sealed"),
         (glyphs.quarantined, "node: in quarantine, it may have lost entries"),
         (glyphs.unreachable, "node: no data; link: not measured"),
         (glyphs.unknown, "unknown value"),
-        ("[Oslo]", "entry: committed and applied; under load, cells show the term instead of the value"),
-        ("(Oslo)", "entry: committed, not applied yet"),
-        (" Oslo", "entry: not committed yet"),
-        ("!Rome!", "entry: in conflict with the leader's log, and will be replaced"),
-        ("==", "entry: only in a snapshot"),
+        ("t2 Oslo", "entry: written in term 2; a solid block is committed, and a faint one is not"),
+        (glyphs.commit, "log: the node knows that the entries up to here are committed"),
+        ("[Oslo]", "entry, without color: applied; (Oslo) is committed but not applied yet"),
+        ("!Rome!", "entry: in conflict with the leader's log"),
+        ("?a>b", "entry: a CAS, which writes b only if the value is a"),
         (glyphs.missing, "entry: missing"),
-        (glyphs.before, "log: a problem off-screen left; e jumps to it"),
-        (glyphs.after, "log: a problem off-screen right; e jumps to it"),
+        (glyphs.before, "log: a problem off-screen left"),
+        (glyphs.after, "log: a problem off-screen right"),
         (glyphs.good, "link: open"),
         ("%", "link: loses some messages"),
         ("~", "link: open, with a fault"),
@@ -139,18 +145,20 @@ fn glossary() -> impl Iterator<Item = (&'static str, &'static str)> {
     })
 }
 
-/// Returns the entries that match every word of `filter`, by description or by key.
+/// Returns the entries that match every word of `filter`, by description or by key. An empty filter
+/// gives the main keys, and a blank one gives everything.
 pub(crate) fn find(state: &State, filter: &str) -> Vec<HelpEntry> {
-    let concerns = |row: &&Binding| {
-        let needs_mode = matches!(row.requirement, Requirement::Arm | Requirement::Pause | Requirement::Simulation);
-        (!needs_mode || row.requirement.is_hinted(state.session.capabilities()))
-            && (row.context != Context::Presentation || state.presentation.is_some())
-    };
+    if filter.is_empty() {
+        let rows = MAIN_ACTIONS.into_iter().filter_map(|action| binding(Action::Browse(action)));
+        return rows.filter(|row| availability::works(state, row)).take(MAIN_ACTIONS_MAX).map(HelpEntry::Key).collect();
+    }
+    let concerns = |row: &&Binding| availability::works(state, row) && !(row.is_rare() && filter.trim().is_empty());
     let keys = ORDER.into_iter().flat_map(|context| BINDINGS.iter().filter(move |row| row.context == context));
-    let needs_arming = Requirement::Arm.is_hinted(state.session.capabilities());
-    let operations = state.session.grammar().help().filter(|(syntax, what)| {
-        (needs_arming || !syntax.contains("arm"))
-            && (state.session.capabilities().simulation.is_yes() || !what.starts_with("simulated"))
+    let (grammar, capabilities) = (state.session.grammar(), state.session.capabilities());
+    let operations = grammar.help().filter(|(syntax, _)| match grammar.sample(syntax) {
+        Some(Operation::Arm { .. } | Operation::Disarm) => capabilities.arm.is_yes(),
+        Some(operation) => policy::support_for(&operation, &capabilities).is_yes(),
+        None => true,
     });
     let signs = symbols(state.glyphs());
     let all = keys
@@ -204,7 +212,7 @@ fn run_binding(state: &mut State, row: &'static Binding) -> Vec<Effect> {
         (Context::Partition, _) => warn(state, "that key works in the partition editor: press p first"),
         (Context::Timeline, _) => warn(state, "that key works in the timeline: press g t first"),
         (Context::Drills, _) => warn(state, "that key works in the drill list: press D first"),
-        (Context::Presentation, _) => warn(state, "that key works while scenes are shown: raft-tui --present"),
+        (Context::Presentation, _) => warn(state, "that key works in the scenes: press F5 first"),
         (Context::Replay, _) => warn(state, "that key works in history: press , first"),
         (Context::Members, _) => warn(state, "that key works in the members editor: press M first"),
         (Context::Prompt, _) => warn(state, "that key works while you type a line: press s or : first"),
@@ -226,6 +234,13 @@ pub(crate) fn draw(state: &State, help: &FilteredList, theme: &Theme, area: Rect
         lines.extend(entry_lines(state, theme, entry, place == help.selected, WIDTH.min(area.width).saturating_sub(4)));
         if place == help.selected {
             selected = first..lines.len();
+        }
+    }
+    if help.filter.value().is_empty() {
+        let more = "Type to search all keys, operations and terms, or press Space to list them.".to_owned();
+        for text in availability::how_to_get_more(state).into_iter().chain([more]) {
+            let parts = wrap(&text, WIDTH.min(area.width).saturating_sub(4));
+            lines.extend(parts.into_iter().map(|part| vec![span(format!("  {part}"), theme.style(Slot::Muted))]));
         }
     }
     let place = centered(area, WIDTH, u16::try_from(lines.len()).unwrap_or(u16::MAX).max(2).saturating_add(3));
@@ -254,10 +269,7 @@ fn entry_lines(state: &State, theme: &Theme, entry: &HelpEntry, is_selected: boo
             } else {
                 state.keymap.key_label(row)
             };
-            match row.requirement.check(state.session.capabilities(), &state.view.session.mode) {
-                Supported::Yes => (keys, row.help.into(), [Slot::Key, Slot::Text]),
-                Supported::No(reason) => (keys, format!("{} ({reason})", row.help).into(), [Slot::Placeholder; 2]),
-            }
+            (keys, row.help.into(), [Slot::Key, Slot::Text])
         }
         HelpEntry::Operation(syntax, what) => ((*syntax).into(), what.clone(), [Slot::Key, Slot::Text]),
         HelpEntry::Symbol(name, what) | HelpEntry::Word(name, what) => {

@@ -1,6 +1,6 @@
 //! Pop-up menus, which list the second keys of a key sequence or the actions for a node.
 //!
-//! An item behaves like its key or its command line. An unavailable item shows the reason.
+//! An item behaves like its key or its command line. Only the items that work are listed.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::{Position, Rect};
@@ -8,31 +8,32 @@ use ratatui::widgets::Widget;
 
 use super::drills::stop_all;
 use super::prompt::{self, PromptKind};
-use crate::model::{Hosting, Supported};
+use crate::model::Supported;
 use crate::raft::NodeId;
 use crate::tui::action::{self, Action, Binding, BrowseAction, Context, GlobalAction, OverlayAction};
 use crate::tui::effect::Effect;
 use crate::tui::event::{Key, KeyCode, Mouse, MouseAction};
 use crate::tui::filters::matches_filter;
 use crate::tui::keymap::KeyMatch;
-use crate::tui::layout;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
-use crate::tui::update::{perform, two_leaders, warn};
+use crate::tui::update::{perform, warn};
 use crate::tui::widgets::frame::draw_popup;
 use crate::tui::widgets::text::{sanitize, spacer, span, spans_width, truncate_at_word, width};
 use crate::tui::widgets::writer::LineWriter;
 use crate::tui::widgets::{ListView, selection_marker};
+use crate::tui::{availability, layout};
 
 /// The width of a menu, including its frame.
 const WIDTH: u16 = 96;
 
 /// Actions on a node, and their keys in its menu.
-const NODE_ACTIONS: [(char, BrowseAction); 6] = [
+const NODE_ACTIONS: [(char, BrowseAction); 7] = [
     ('w', BrowseAction::Why),
     ('c', BrowseAction::Crash),
     ('r', BrowseAction::Restart),
     ('P', BrowseAction::Pause),
+    ('t', BrowseAction::Campaign),
     ('i', BrowseAction::Isolate),
     ('T', BrowseAction::Transfer),
 ];
@@ -67,6 +68,7 @@ pub struct MenuItem {
     pub help: &'static str,
     /// Whether the session allows the item's action.
     pub availability: Supported,
+    is_listed: bool,
     pub choice: MenuChoice,
 }
 
@@ -78,6 +80,8 @@ pub struct Menu {
     pub items: Vec<MenuItem>,
     /// The items that are not shown. Their keys still work, or say why they do not.
     pub unlisted: Vec<MenuItem>,
+    /// A last line that says how to get more items.
+    pub footer: Option<String>,
     /// The text typed after `/`. While this is set, letters edit the filter instead of choosing
     /// items.
     pub filter: Option<String>,
@@ -97,7 +101,7 @@ impl Menu {
 
     /// Returns the menu's area within `body`, including the frame.
     pub(crate) fn area(&self, body: Rect) -> Rect {
-        let rows = u16::try_from(self.items.len() + 2).unwrap_or(u16::MAX);
+        let rows = u16::try_from(self.items.len() + usize::from(self.footer.is_some()) + 2).unwrap_or(u16::MAX);
         let Position { x, y } = self.at.unwrap_or_else(|| Position { x: body.x, y: body.bottom() });
         Rect { x, y, width: WIDTH, height: rows }.clamp(body)
     }
@@ -110,25 +114,17 @@ impl Menu {
 
 impl MenuItem {
     fn for_action(state: &State, key: Key, row: &Binding) -> Self {
-        let availability = row.requirement.check(state.session.capabilities(), &state.view.session.mode);
-        // The settings file calls the diagram `picture`.
-        let name = if row.action == Action::Browse(BrowseAction::Diagram) { "diagram" } else { row.name };
-        Self { key, name, help: row.help, availability, choice: MenuChoice::Action(row.action) }
-    }
-
-    /// Returns whether the item is a view or an option that applies to this cluster.
-    fn is_listed(&self, state: &State) -> bool {
-        let MenuChoice::Action(Action::Browse(action)) = self.choice else { return true };
-        match action {
-            BrowseAction::First | BrowseAction::Forecasts => false,
-            BrowseAction::Groups => state.session.groups().is_some(),
-            BrowseAction::Clients | BrowseAction::Messages => !state.view.is_polled(),
-            BrowseAction::Tour => {
-                !state.view.is_polled() && state.view.session.hosting != Hosting::Attached && state.replay.is_none()
-            }
-            BrowseAction::PauseAtTwoLeaders => two_leaders::is_available(state),
-            _ => true,
-        }
+        // The settings file has older names for some actions.
+        let name = match row.action {
+            Action::Browse(BrowseAction::Diagram) => "diagram",
+            Action::Browse(BrowseAction::Pause) => "freeze",
+            Action::Browse(BrowseAction::Campaign) => "timeout",
+            _ => row.name,
+        };
+        let is_listed =
+            availability::works(state, row) && !row.is_rare() && row.action != Action::Browse(BrowseAction::First);
+        let availability = availability::check(state, row);
+        Self { key, name, help: row.help, availability, is_listed, choice: MenuChoice::Action(row.action) }
     }
 }
 
@@ -136,11 +132,9 @@ impl Menu {
     /// Creates a menu of the keys that can follow `prefix`.
     pub(crate) fn for_prefix(state: &State, context: Context, prefix: Key) -> Self {
         let items = state.keymap.continuations(context, prefix);
-        let (items, unlisted) = items
-            .into_iter()
-            .map(|(key, row)| MenuItem::for_action(state, key, row))
-            .partition(|item| item.is_listed(state));
-        Self { title: prefix.to_string(), items, unlisted, filter: None, selected: 0, at: None }
+        let (items, unlisted) =
+            items.into_iter().map(|(key, row)| MenuItem::for_action(state, key, row)).partition(|item| item.is_listed);
+        Self { title: prefix.to_string(), items, unlisted, footer: None, filter: None, selected: 0, at: None }
     }
 
     /// Creates a menu of the actions for the selected node.
@@ -157,12 +151,15 @@ impl Menu {
                 state.session.capabilities(),
                 &state.view.session.mode,
             );
-            Some(MenuItem { key: Key::char(key), name, help, availability, choice: MenuChoice::Line(line) })
+            let is_listed = availability.is_yes();
+            Some(MenuItem { key: Key::char(key), name, help, availability, is_listed, choice: MenuChoice::Line(line) })
         });
+        let (items, unlisted) = actions.chain(faults).partition(|item| item.is_listed);
         Self {
             title: node.to_string(),
-            items: actions.chain(faults).collect(),
-            unlisted: Vec::new(),
+            items,
+            unlisted,
+            footer: availability::how_to_get_more(state),
             filter: None,
             selected: 0,
             at,
@@ -269,21 +266,18 @@ pub(crate) fn draw(state: &State, menu: &Menu, theme: &Theme, body: Rect, buf: &
         LineWriter::new(buf, inner, 0, state).skip(2).write("no matches", theme.style(Slot::Muted));
     }
     let items = menu.matching_items().enumerate().map(|(at, item)| {
-        let (key, name, text) = match item.availability {
-            Supported::Yes => (Slot::Key, Slot::Text, item.help),
-            Supported::No(reason) => (Slot::Placeholder, Slot::Placeholder, reason),
-        };
         let mut line = vec![
             selection_marker(state, theme, at == menu.selected),
             spacer(1),
-            span(item.key.to_string(), theme.style(key)),
+            span(item.key.to_string(), theme.style(Slot::Key)),
             spacer(1),
-            span(item.name, theme.style(name)),
+            span(item.name, theme.style(Slot::Text)),
             spacer(names + 2 - width(item.name)),
         ];
         let remaining = inner.width.saturating_sub(spans_width(&line));
-        line.push(span(truncate_at_word(text, remaining, glyphs), theme.style(Slot::Muted)));
+        line.push(span(truncate_at_word(item.help, remaining, glyphs), theme.style(Slot::Muted)));
         line
     });
-    ListView::new(state, theme, items.collect()).select(menu.selected).render(inner, buf);
+    let footer = menu.footer.iter().map(|text| vec![spacer(2), span(text.clone(), theme.style(Slot::Muted))]);
+    ListView::new(state, theme, items.chain(footer).collect()).select(menu.selected).render(inner, buf);
 }

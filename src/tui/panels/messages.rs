@@ -26,18 +26,13 @@ fn row(nodes: usize, step: usize, ends: Option<(usize, usize, bool)>, glyphs: &G
     }
     if let Some((from, to, arrives)) = ends {
         let (from, to) = (from * step, to * step);
-        let (low, high) = (from.min(to), from.max(to));
-        // The arrow of a lost message ends halfway.
-        let middle = usize::midpoint(low, high);
-        let (low, high) = if arrives {
-            (low, high)
-        } else {
-            (low.max(if from > to { middle } else { low }), high.min(if from > to { high } else { middle }))
-        };
-        cells[low..=high].fill(glyphs.horizontal);
+        // The arrow of a lost message ends just before its receiver.
+        let short = if arrives || from == to { 0 } else { 2 };
+        let end = if from < to { to - short } else { to + short };
+        cells[from.min(end)..=from.max(end)].fill(glyphs.horizontal);
         cells[from] = glyphs.dot;
         let head = if from < to { glyphs.after } else { glyphs.before };
-        if arrives { cells[to] = head } else { cells[middle] = glyphs.bad }
+        cells[end] = if arrives { head } else { glyphs.bad };
     }
     cells.concat()
 }

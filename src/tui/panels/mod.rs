@@ -3,6 +3,7 @@
 pub mod charts;
 pub mod clients;
 pub mod comparison;
+pub mod data;
 pub mod diagnosis;
 pub mod diagram;
 pub mod dialog;
@@ -32,6 +33,7 @@ pub mod prompt;
 pub mod safety;
 pub mod search;
 pub mod side;
+pub mod tabs;
 pub mod timeline;
 pub mod tour;
 

@@ -5,9 +5,10 @@
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
+use ratatui::style::Style;
 use ratatui::widgets::Widget;
 
-use super::log;
+use super::{data, log};
 use crate::insight::{self, Presence};
 use crate::model::{ClusterView, Figure, Hosting, Metrics, NodeView, ReadProbe, RunState, STALE_US, Unit};
 use crate::raft::status::Status;
@@ -15,14 +16,15 @@ use crate::raft::{Index, NodeId, Role};
 use crate::tui::elements::{Pane, Tone};
 use crate::tui::event::{Key, KeyCode};
 use crate::tui::filters::{self, matches_filter};
-use crate::tui::layout;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::toast;
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::frame::{PaneFrame, draw_frame};
 use crate::tui::widgets::text::{Span, sanitize, spacer, span, spans_width, truncate, width};
+use crate::tui::widgets::writer::fill;
 use crate::tui::widgets::{TableColumn, TableRow, TableView, selection_marker};
+use crate::tui::{layout, operator_layout};
 use crate::util::units::{age, counted, duration, percent, rate, short_count, size};
 
 /// The priority of columns that are shown even if `--columns` omits them. These are the columns for
@@ -33,8 +35,8 @@ const ALWAYS: u8 = u8::MAX;
 const MAIN_COLUMNS: [&str; 6] = ["term", "log", "commit", "applied", "sent", "received"];
 
 /// Columns that only native nodes fill. They stay empty for members that the console polls.
-const STREAMED_ONLY: [&str; 10] =
-    ["first", "durable", "sent", "received", "timer", "in-out", "digest", "snapshot", "epoch", "in-memory"];
+const STREAMED_ONLY: [&str; 11] =
+    ["data", "first", "durable", "sent", "received", "timer", "in-out", "digest", "snapshot", "epoch", "in-memory"];
 
 /// The selection, filter and order of the nodes, which also apply to the log pane.
 #[derive(Clone, Debug)]
@@ -309,6 +311,7 @@ fn all_columns(context: &DrawContext<'_>) -> Vec<Column> {
         number_column("match", 8, index, |c, n| c.value(n, c.peer(n).and_then(|peer| peer.match_index))),
         number_column("next", 7, index, |c, n| c.value(n, c.peer(n).and_then(|peer| peer.next_index))),
         text_column("progress", 10, 6, progress_cell),
+        text_column("data", 12, 12, |c, n| data::line(c, n).unwrap_or_else(|| vec![c.unknown()])),
         text_column("timeout", 8, 13, timer).named("timer"),
         number_column("in/out per s", 9, 9, message_rates).named("in-out"),
         number_column("sync p99", 11, 8, sync).named("sync-p99"),
@@ -350,8 +353,8 @@ fn polled_columns() -> [Column; 4] {
         Some(ReadProbe::Failed { .. }) => vec![span("failed", c.theme.style(Slot::Bad))],
     });
     [
-        number_column("sent", 14, 11, |c, n| traffic(c, n, Figure::SentBytes)),
-        number_column("received", 14, 11, |c, n| traffic(c, n, Figure::ReceivedBytes)),
+        number_column("sent", 8, 11, |c, n| traffic(c, n, Figure::SentBytes)),
+        number_column("received", 8, 11, |c, n| traffic(c, n, Figure::ReceivedBytes)),
         number_column("database", 12, 10, |c, n| c.value(n, n.vitals.database.map(|database| size(database.bytes)))),
         reads,
     ]
@@ -386,7 +389,12 @@ fn fit_columns(context: &DrawContext<'_>, available: u16, is_joined: bool) -> Ve
     } else if chosen.is_empty() && context.state.layout.is_automatic() && context.view.pace.is_slow() {
         // In slow motion without the diagram, the table stands in for the diagram's node cards.
         // Keep the columns that a card would show, such as the timer.
-        all.retain(|column| MAIN_COLUMNS.contains(&column.name) || column.priority == ALWAYS || column.name == "timer");
+        all.retain(|column| {
+            MAIN_COLUMNS.contains(&column.name) || column.priority == ALWAYS || ["timer", "data"].contains(&column.name)
+        });
+    }
+    if chosen.is_empty() && data::shown_key(context.state).is_none() {
+        all.retain(|column| column.name != "data");
     }
     if !chosen.is_empty() {
         let place = |column: &Column| chosen.iter().position(|name| name == column.name);
@@ -433,8 +441,7 @@ fn age_of(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
 
 fn lag(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
     // The charts include the leader, which lags if it applies entries slowly.
-    let is_shown =
-        crate::tui::operator_layout::applies(context.view) || context.leader.is_some_and(|leader| leader.id != node.id);
+    let is_shown = operator_layout::applies(context.view) || context.leader.is_some_and(|leader| leader.id != node.id);
     let Some(lag) = context.view.lag(node).filter(|_| is_shown) else { return vec![context.unknown()] };
     let slot = match lag {
         0 => Slot::Muted,
@@ -587,8 +594,16 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     }));
     let visible = visible_nodes(state, rows);
     let selected = visible.iter().position(|node| node.id == state.panels.nodes.selected);
-    let rows = visible.into_iter().map(|node| table_row(&context, node, &columns, role_width, short)).collect();
+    let rows = visible.iter().map(|node| table_row(&context, node, &columns, role_width, short)).collect();
     TableView { state, theme, columns: table_columns, header, rows, selected }.render(inner, buf);
+    if operator_layout::applies(&state.view) {
+        let loud = Style::reset().patch(theme.style(Slot::Violation));
+        for (node, row) in visible.into_iter().zip(inner.rows().skip(1)) {
+            if context.is_lost(node) {
+                fill(buf, row, loud);
+            }
+        }
+    }
 }
 
 fn table_row(context: &DrawContext<'_>, node: &NodeView, columns: &[Column], role_width: u16, short: bool) -> TableRow {

@@ -23,7 +23,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         // A presentation shows its own text instead of notices.
     } else if let Some(pending) = state.requests.pending().last().filter(|_| areas.events.is_empty()) {
         writer.write(&format!("waiting: {} {}", pending.line, state.glyphs().ellipsis), theme.style(Slot::Info));
-    } else if areas.verdict.is_empty() {
+    } else {
         let view = &*insight::as_running(&state.view);
         let mut all = health::problems(state, view, theme);
         if matches!(state.mode, InputMode::Browse) && state.tour.is_none() && state.session.capabilities().owns_cluster
@@ -38,10 +38,6 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
             engine_notices(state).into_iter().map(|(text, slot)| status_item(5, vec![span(text, theme.style(slot))])),
         );
         status_line::write(&mut writer, all);
-    } else {
-        for (text, slot) in engine_notices(state) {
-            writer.write(&text, theme.style(slot)).skip(2);
-        }
     }
 }
 
@@ -56,7 +52,10 @@ fn engine_notices(state: &State) -> Vec<(String, Slot)> {
             if is_healthy { Slot::Muted } else { Slot::Warn },
         )
     });
-    groups.into_iter().chain(insight::engine_warnings(&state.view).into_iter().map(|text| (text, Slot::Warn))).collect()
+    groups
+        .into_iter()
+        .chain(insight::engine_warnings(&state.view).into_iter().map(|text| (text, Slot::Muted)))
+        .collect()
 }
 
 /// Suggests the next thing to try. Returns `None` while writes fail, or once the user has tried
@@ -71,6 +70,8 @@ fn tip(state: &State, view: &ClusterView) -> Option<String> {
     let has_tried = |word: &str| view.history.faults.iter().any(|fault| fault.text.contains(word));
     Some(if !view.faults.is_empty() {
         format!("{} heals.", key(BrowseAction::Heal))
+    } else if let Some(node) = view.nodes.iter().find(|node| node.run_state == RunState::Paused) {
+        format!("Try: {} thaws {}.", state.keys_for(node.id, BrowseAction::Pause), node.id)
     } else if let Some(node) = crashed {
         format!("Try: {} restarts {}.", state.keys_for(node.id, BrowseAction::Restart), node.id)
     } else if view.history.faults.is_empty() {
@@ -78,7 +79,7 @@ fn tip(state: &State, view: &ClusterView) -> Option<String> {
     } else if view.clients.applied == 0 {
         format!("Try: {} submits a write, such as SET city Oslo.", key(BrowseAction::Submit))
     } else if !has_tried("partition") {
-        format!("Try: {}, p and Enter cut the leader off from the majority.", key(BrowseAction::Partition))
+        format!("Try: {} and Enter cut the leader off from the majority.", key(BrowseAction::Partition))
     } else if view.load.is_none() && view.clients.applied < 10 {
         format!("Try: {} and Enter start a steady load of writes.", key(BrowseAction::Load))
     } else {

@@ -43,7 +43,7 @@ pub(crate) fn on_unbound_key(state: &mut State, key: Key) -> Vec<Effect> {
         return handle_overlay_action(state, action);
     }
     let shows = |wanted: Detail| matches!(state.mode, InputMode::Detail { of, .. } if of == wanted);
-    let about = if shows(Detail::Links) { links::blocked_link(state) } else { None };
+    let about = if shows(Detail::Links) || shows(Detail::Network) { links::blocked_link(state) } else { None };
     let about = about.or_else(|| shows(Detail::Clients).then_some(Topic::Reads));
     close_and_forward(state, key, about)
 }
@@ -61,7 +61,7 @@ pub(crate) fn handle_action(state: &mut State, action: OverlayAction) -> Vec<Eff
                 return update::request(state, operation);
             }
         }
-        (OverlayAction::Run, Detail::Faults(shown)) if forecasts::previous_wrong(&state.view, None).is_some() => {
+        (OverlayAction::Run, Detail::Forecasts(shown)) if forecasts::previous_wrong(&state.view, None).is_some() => {
             *shown = forecasts::previous_wrong(state.view.as_ref(), *shown);
             *scroll = 0;
         }
@@ -75,8 +75,8 @@ pub(crate) fn handle_action(state: &mut State, action: OverlayAction) -> Vec<Eff
 const fn preferred_width(of: Detail) -> u16 {
     match of {
         Detail::Safety | Detail::Links | Detail::Clients | Detail::Messages => safety::WIDTH,
-        Detail::Faults(_) => forecasts::WIDTH,
-        Detail::Comparison => 140,
+        Detail::Faults | Detail::Forecasts(_) => forecasts::WIDTH,
+        Detail::Comparison | Detail::Network | Detail::Checks => 140,
         Detail::Node | Detail::Entry(_) | Detail::Event(_) | Detail::Why => 76,
     }
 }
@@ -111,6 +111,10 @@ fn filter_lines(state: &State, of: Detail, theme: &Theme, mut lines: Vec<Vec<Spa
 
 /// Returns a page's title, the lines that match the search, and the page's area within `body`.
 fn lay_out(state: &State, of: Detail, theme: &Theme, body: Rect) -> (String, Vec<Vec<Span>>, Rect) {
+    if of.is_tab() {
+        let (title, lines) = contents(state, of, theme, body.width);
+        return (title, filter_lines(state, of, theme, lines), body);
+    }
     let columns = popup(state, body, preferred_width(of), 0).width;
     let (title, lines) = contents(state, of, theme, columns);
     let lines = filter_lines(state, of, theme, lines);
@@ -150,7 +154,15 @@ fn contents(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, 
             (String::from("Not available"), lines.map(|part| vec![span(part, theme.style(Slot::Muted))]).collect())
         }
         Detail::Why => (String::from("Why"), diagnosis::lines(state, theme, text_width)),
-        Detail::Faults(shown) => (String::from("Faults"), forecasts::lines(state, theme, text_width, shown)),
+        Detail::Faults => (String::from("Faults"), forecasts::fault_lines(state, theme, text_width)),
+        Detail::Forecasts(shown) => (String::from("Faults"), forecasts::lines(state, theme, text_width, shown)),
+        Detail::Network => {
+            (String::from("Network"), sections(state, &[Detail::Links, Detail::Messages], theme, columns))
+        }
+        Detail::Checks => (
+            String::from("Checks"),
+            sections(state, &[Detail::Safety, Detail::Faults, Detail::Clients], theme, columns),
+        ),
         Detail::Safety => (String::from("Safety"), safety::lines(state, theme, text_width)),
         Detail::Entry(index) => (format!("Entry {index}"), entry::lines(state, theme, index, text_width)),
         Detail::Comparison => {
@@ -161,6 +173,23 @@ fn contents(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, 
         Detail::Links => (String::from("Links"), links::lines(state, theme, text_width)),
         Detail::Event(serial) => (String::from("Event"), event_lines(state, theme, serial, text_width)),
     }
+}
+
+/// Joins the pages that apply to this cluster, each below its title.
+fn sections(state: &State, pages: &[Detail], theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
+    let mut all = Vec::new();
+    for page in pages {
+        let applies = match page {
+            Detail::Clients => !state.view.is_polled(),
+            Detail::Messages => state.view.nodes.iter().any(|node| !node.sent.is_empty()),
+            _ => true,
+        };
+        if applies {
+            let (title, lines) = contents(state, *page, theme, columns);
+            all.push([vec![vec![span(title, theme.style(Slot::Key))]], lines].concat());
+        }
+    }
+    all.join(&Vec::new())
 }
 
 fn event_lines(state: &State, theme: &Theme, serial: u64, columns: u16) -> Vec<Vec<Span>> {

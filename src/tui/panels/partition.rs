@@ -9,7 +9,7 @@ use ratatui::widgets::Widget;
 
 use super::nodes;
 use crate::insight;
-use crate::model::{ClusterView, ExpectedWrites, NodeView, Operation};
+use crate::model::{ClusterView, ExpectedWrites, Hosting, NodeView, Operation};
 use crate::raft::{NodeId, format_node_ids};
 use crate::tui::action::{self, Action, PartitionAction};
 use crate::tui::command;
@@ -28,6 +28,9 @@ use crate::tui::widgets::{TableColumn, TableRow, TableView};
 
 /// The number of groups, which are named a to f.
 pub(crate) const GROUPS: usize = 6;
+
+/// The number of groups that the editor shows until a later one is used.
+const USUAL_GROUPS: usize = 3;
 
 const LETTERS: [&str; GROUPS] = ["A", "B", "C", "D", "E", "F"];
 
@@ -178,6 +181,20 @@ impl PartitionDraft {
         (0..GROUPS).map(|group| self.members(Side::Group(group))).filter(|members| !members.is_empty()).collect()
     }
 
+    /// Returns the number of groups that have a column in the editor.
+    fn shown_groups(&self) -> usize {
+        let last = (0..GROUPS).rfind(|group| !self.members(Side::Group(*group)).is_empty());
+        last.map_or(0, |group| group + 1).max(USUAL_GROUPS)
+    }
+
+    /// Returns whether Enter would apply the first preset, because nothing is cut or drafted yet.
+    fn offers_preset(&self, view: &ClusterView) -> bool {
+        !self.cuts()
+            && self.assignments.len() > 1
+            && view.session.hosting != Hosting::Attached
+            && !Self::from_view(view).cuts()
+    }
+
     /// Returns whether the draft cuts any link.
     pub(crate) fn cuts(&self) -> bool {
         let first = self.assignments.first().map(|(_, side)| *side);
@@ -198,7 +215,10 @@ impl PartitionDraft {
 
     /// Returns the voting strength of `members` when cut off from the other nodes.
     fn strength(members: &[NodeId], view: &ClusterView) -> Strength {
-        let available = |id: &&NodeId| view.node(**id).is_some_and(|node| node.is_running() && !node.is_quarantined());
+        let available = |id: &&NodeId| {
+            view.members.is_voter(**id)
+                && view.node(**id).is_some_and(|node| node.is_running() && !node.is_quarantined())
+        };
         Strength {
             members: members.len(),
             available: members.iter().filter(available).count(),
@@ -218,6 +238,7 @@ pub(crate) struct EditorLayout {
     /// The index of the first visible node.
     pub first: usize,
     pub rows: usize,
+    groups: usize,
 }
 
 impl EditorLayout {
@@ -234,7 +255,8 @@ impl EditorLayout {
         let usual = layout::popup(state, body, 84, count.saturating_add(10));
         let area = Rect { height: count.saturating_add(below + 3).max(usual.height), ..usual }.clamp(body);
         let rows = usize::from(area.height.saturating_sub(below + 3).max(1)).min(draft.assignments.len());
-        Self { area, label: 2 + names + 1 + 15, first: (draft.cursor + 1).saturating_sub(rows.max(1)), rows }
+        let first = (draft.cursor + 1).saturating_sub(rows.max(1));
+        Self { area, label: 2 + names + 1 + 15, first, rows, groups: draft.shown_groups() }
     }
 
     /// Returns the index of the node at a screen position.
@@ -246,8 +268,8 @@ impl EditorLayout {
     /// Returns the side whose column contains `x`.
     fn side_at(&self, x: u16) -> Option<Side> {
         match usize::from(x.checked_sub(self.area.x + 1 + self.label)? / Self::GROUP) {
-            group if group < GROUPS => Some(Side::Group(group)),
-            column => (column < GROUPS + 2).then_some(Side::Alone),
+            group if group < self.groups => Some(Side::Group(group)),
+            column => (column < self.groups + 2).then_some(Side::Alone),
         }
     }
 }
@@ -290,8 +312,11 @@ pub(crate) fn handle_action(state: &mut State, action: PartitionAction, key: Key
         PartitionAction::Clear => draft.clear(),
         PartitionAction::Cancel => state.mode = InputMode::Browse,
         PartitionAction::Apply => {
+            if draft.offers_preset(&state.view) {
+                draft.next_preset(&state.view);
+            }
             if !draft.cuts() {
-                draft.error = Some("all nodes are in one group: move some with a to f (Esc H heals)");
+                draft.error = Some("all nodes are in one group: p picks a preset, b moves a node, Esc H heals");
                 return Vec::new();
             }
             let groups = draft.groups();
@@ -354,7 +379,7 @@ fn shift(draft: &mut PartitionDraft, right: bool) {
 
 pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let context = DrawContext::new(state, theme);
-    let EditorLayout { area: place, label, rows: visible, .. } = EditorLayout::new(state, draft, area);
+    let EditorLayout { area: place, label, rows: visible, groups, .. } = EditorLayout::new(state, draft, area);
     let muted = theme.style(Slot::Muted);
     let note = [span("a draft: nothing changes until Enter", muted)];
     let inner = draw_popup(state, theme, "Partition", &note, place, buf);
@@ -362,14 +387,14 @@ pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: R
     let heading = theme.style(Slot::Heading);
     let mut titles = vec![span("  node", heading), spacer(label + 1 - width("  node"))];
     let mut columns = nodes::label_columns(state, 15);
-    for (group, letter) in LETTERS.iter().enumerate() {
+    for (group, letter) in LETTERS.iter().enumerate().take(groups) {
         titles.extend([span(*letter, theme.style(Slot::group(group))), spacer(EditorLayout::GROUP - 1)]);
         columns.push(TableColumn::left(u16::from(group == 0), EditorLayout::GROUP));
     }
     titles.push(span("alone", heading));
     let header = TableRow { cells: Vec::new(), rest: titles };
     let rows = draft.assignments.iter().enumerate();
-    let rows = rows.map(|(index, (id, side))| table_row(&context, *id, *side, index == draft.cursor)).collect();
+    let rows = rows.map(|(index, (id, side))| table_row(&context, *id, *side, groups, index == draft.cursor)).collect();
     let [table_area, _] = split_rows(inner, [Length(visible as u16 + 1), Fill(1)]);
     TableView { state, theme, columns, header, rows, selected: Some(draft.cursor) }.render(table_area, buf);
 
@@ -383,6 +408,10 @@ pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: R
     let mut writer = LineWriter::new(buf, inner, y, state);
     if let Some(error) = draft.error {
         writer.skip(2).write(error, theme.style(Slot::Error));
+    } else if draft.offers_preset(&state.view) {
+        writer
+            .skip(2)
+            .write("Enter puts the leader in the minority; p shows this and other presets", theme.style(Slot::Text));
     } else if !draft.cuts() {
         writer.skip(2).write("all nodes are connected", muted);
     } else {
@@ -421,7 +450,7 @@ fn draw_pause_option(context: &DrawContext<'_>, draft: &PartitionDraft, writer: 
     }
 }
 
-fn table_row(context: &DrawContext<'_>, id: NodeId, side: Side, is_selected: bool) -> TableRow {
+fn table_row(context: &DrawContext<'_>, id: NodeId, side: Side, groups: usize, is_selected: bool) -> TableRow {
     let theme = context.theme;
     let role = context.view.node(id).map(|node| context.role(node, false));
     let (role, style) = role.unwrap_or_else(|| (String::from("?"), theme.style(Slot::Unknown)));
@@ -430,7 +459,7 @@ fn table_row(context: &DrawContext<'_>, id: NodeId, side: Side, is_selected: boo
         vec![span(symbol, theme.style(slot))]
     };
     let mut cells = nodes::label_cells(context, id, span(role, style), is_selected);
-    cells.extend((0..GROUPS).map(|group| side_cell(Side::Group(group), LETTERS[group], Slot::group(group))));
+    cells.extend((0..groups).map(|group| side_cell(Side::Group(group), LETTERS[group], Slot::group(group))));
     TableRow { cells, rest: side_cell(Side::Alone, "0", Slot::Warn) }
 }
 

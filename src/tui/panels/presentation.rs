@@ -10,9 +10,10 @@ use ratatui::layout::Rect;
 use ratatui::widgets::Widget;
 
 use super::{diagram, log};
-use crate::drill::scene::{Scene, Show};
-use crate::model::{Hosting, Operation, OperationId};
+use crate::drill::scene::{Scene, Show, catalog};
+use crate::model::{Operation, OperationId};
 use crate::tui::action::{BrowseAction, PresentationAction};
+use crate::tui::availability;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::event::{Key, KeyCode};
@@ -60,13 +61,14 @@ pub(crate) fn active_show(state: &State) -> Option<&Show> {
     state.presentation.as_ref().filter(|presentation| presentation.is_active).map(|presentation| &presentation.show)
 }
 
-/// Resumes the presentation where it was left.
+/// Resumes the presentation where it was left, or starts the built-in scenes.
 pub(crate) fn open(state: &mut State) -> Vec<Effect> {
-    if state.view.session.hosting == Hosting::Attached {
-        return warn(state, "scenes need their own cluster: run raft-tui --present");
+    if state.presentation.is_none() && availability::is_demo(state) {
+        state.presentation = Presentation::begin(catalog::built_in());
+        state.tour = None;
     }
     let Some(presentation) = &mut state.presentation else {
-        return warn(state, "to show scenes, run raft-tui --present");
+        return warn(state, "scenes need their own cluster: run raft-tui --present");
     };
     presentation.is_active = true;
     state.layout.show_diagram(true);
@@ -84,10 +86,13 @@ pub(crate) fn handle_action(state: &mut State, action: PresentationAction, key: 
             }
         }
         PresentationAction::Back => presentation.show.back(),
+        PresentationAction::NextScene => presentation.show.next_scene(),
+        PresentationAction::PreviousScene => presentation.show.previous_scene(),
         PresentationAction::Hold if view.stopped => return request(state, Operation::Resume),
         PresentationAction::Hold => return request(state, Operation::Stop),
         PresentationAction::Leave => {
             presentation.is_active = false;
+            layout::apply_automatic(state);
             toast(state, Tone::Info, String::from("F5 resumes the scenes"));
         }
         PresentationAction::Guess => {

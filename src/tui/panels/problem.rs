@@ -4,8 +4,9 @@ use ratatui::buffer::Buffer;
 use ratatui::widgets::Widget;
 
 use super::health;
-use crate::model::policy;
+use crate::model::{Hosting, policy};
 use crate::tui::action::BrowseAction;
+use crate::tui::command;
 use crate::tui::layout::Areas;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
@@ -36,7 +37,7 @@ pub(crate) fn lines(state: &State, columns: u16, rows: u16) -> Vec<ProblemLine> 
         let parts = wrap(&sanitize(text), columns.saturating_sub(LABEL_WIDTH + 2));
         labels.zip(parts).map(|(label, text)| ProblemLine { label, text, slot }).collect()
     };
-    let next = match worst.remedy.as_ref().zip(worst.remedy_line()) {
+    let next = match worst.remedy.as_ref().map(|remedy| (remedy, command::line(state.session.grammar(), remedy))) {
         Some((remedy, line)) if policy::required_for(remedy).is_met(&view.session) => format!("type :{line}"),
         Some((_, line)) => format!("run `{line}`; {} unlocks changes", state.keymap.key_of(BrowseAction::Arm)),
         None => worst.next_step.to_string(),
@@ -57,12 +58,33 @@ pub(crate) fn lines(state: &State, columns: u16, rows: u16) -> Vec<ProblemLine> 
     lines
 }
 
+/// Returns the command that the pane suggests, in a form that a shell can run.
+pub(crate) fn suggested_command(state: &State) -> Option<String> {
+    if state.view.session.hosting != Hosting::Attached {
+        return None;
+    }
+    let worst = health::findings(state, &state.view).into_iter().next()?;
+    match (&worst.remedy, worst.remedy_line()) {
+        (Some(remedy), Some(line)) => Some(state.session.attachment().shell_command(&state.view, &line, Some(remedy))),
+        _ => worst.next_step.command.or_else(|| quoted_command(&worst.next_step.text)),
+    }
+}
+
+/// Returns the last command that a step quotes, for a step that is more than one command.
+fn quoted_command(step: &str) -> Option<String> {
+    step.split('`').skip(1).step_by(2).filter(|quoted| quoted.contains(' ')).last().map(str::to_owned)
+}
+
 pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
     if areas.problem.is_empty() {
         return;
     }
     let muted = theme.style(Slot::Muted);
-    let note = [span(format!("{} details", state.keymap.key_of(BrowseAction::Why)), muted)];
+    let mut note = format!("{} details", state.keymap.key_of(BrowseAction::Why));
+    if suggested_command(state).is_some() {
+        note = format!("{} copies the command  {note}", state.keymap.key_of(BrowseAction::Copy));
+    }
+    let note = [span(note, muted)];
     let frame = PaneFrame { title: "What is wrong", note: &note, focused: false, boxed: areas.boxed };
     let inner = draw_frame(state, theme, areas.problem, buf, &frame);
     let styled =

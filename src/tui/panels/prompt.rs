@@ -7,6 +7,7 @@ use ratatui::layout::Rect;
 use tui_input::{Input, InputRequest};
 
 use super::search::FilteredList;
+use super::tabs::{self, Tab};
 use crate::model::grammar::Grammar;
 use crate::model::{ClusterView, NodeView};
 use crate::raft::MessageKind;
@@ -123,15 +124,15 @@ pub(crate) fn open(state: &mut State, kind: PromptKind) {
     open_with(state, kind, String::new());
 }
 
-/// Opens the prompt for a write. If the selected node is a leader that is cut off from the
-/// majority, prefills the prompt with `via NODE`. Otherwise the write would bypass that node and go
-/// to the majority's leader.
+/// Opens the prompt for a write. If a leader is cut off from the majority, prefills the prompt with
+/// `via NODE`, or else the write would be sent again to the next leader. Once the majority has its
+/// own leader, that one gets the write unless the old one is selected.
 pub(crate) fn open_submit(state: &mut State) {
     let view = &state.view;
     let is_cut_off =
         |node: &&NodeView| node.is_leader() && !view.members.is_majority(|it| view.are_connected(node.id, it));
-    let via = state.selected_node().filter(is_cut_off).map(|node| format!("via {} ", node.id));
-    open_with(state, PromptKind::Submit, via.unwrap_or_default());
+    let target = state.selected_node().filter(is_cut_off).or_else(|| view.leader().filter(is_cut_off));
+    open_with(state, PromptKind::Submit, target.map(|node| format!("via {} ", node.id)).unwrap_or_default());
 }
 
 /// Opens a prompt that is prefilled with `line`.
@@ -270,6 +271,13 @@ fn accept(state: &mut State) -> Vec<Effect> {
         let chosen = state.session.attachment().context(name, &state.view);
         prompt.error = chosen.as_ref().err().map(|reason| sanitize(reason));
         return chosen.map(Effect::SwitchContext).into_iter().collect();
+    }
+    if let Some(tab) = Tab::named(&line).filter(|_| kind == PromptKind::Command) {
+        return tabs::open(state, tab);
+    }
+    if let (PromptKind::Command, ("theme", name)) = (kind, crate::model::values::split_first_word(&line)) {
+        state.mode = InputMode::Browse;
+        return vec![if name.is_empty() { Effect::NextTheme } else { Effect::Theme(name.to_owned()) }];
     }
     if let Some(hidden) = prompt.hidden {
         prompt.error = Some(format!("{}; clear the line with Ctrl-U and type it again", invisible_char_error(hidden)));

@@ -1,8 +1,8 @@
 //! The Safety page, which lists Raft's safety properties with the evidence for any violation.
 //!
-//! A property that cannot be checked is shown as `unknown`, never as `ok`.
+//! The properties that cannot be checked are named together, and never shown as `ok`.
 
-use crate::model::{SafetyVerdict, SafetyView};
+use crate::model::SafetyVerdict;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::text::{Span, sanitize, span, wrap};
@@ -24,17 +24,6 @@ pub(crate) const fn slot(verdict: &SafetyVerdict) -> Slot {
     }
 }
 
-/// Returns the safety summary for the header, and its style slot.
-pub(crate) fn header_label(safety: &SafetyView) -> (&'static str, Slot) {
-    let verdict = safety.verdict();
-    let word = match verdict {
-        SafetyVerdict::Ok => "SAFETY ok",
-        SafetyVerdict::Violated { .. } => " SAFETY VIOLATED ",
-        SafetyVerdict::Unknown { .. } => "SAFETY unknown",
-    };
-    (word, slot(&verdict))
-}
-
 /// Returns the lines of the Safety page for the given width.
 pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
     let safety = &state.view.safety;
@@ -42,6 +31,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     let text = theme.style(Slot::Text);
     let has_room = usize::from(columns) >= NAME_WIDTH + VERDICT_WIDTH + 50;
     let mut lines = Vec::new();
+    let mut unknown: Vec<(&str, Vec<&str>)> = Vec::new();
     for line in &safety.rules {
         let checks = format!("({})", checks(line.checks));
         let (verdict, evidence) = match &line.verdict {
@@ -49,7 +39,13 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
             SafetyVerdict::Violated { evidence, at_us, .. } => {
                 (String::from(" VIOLATED "), Some(format!("{}, detected at {}", sanitize(evidence), clock(*at_us))))
             }
-            SafetyVerdict::Unknown { reason } => (format!("unknown: {}", sanitize(reason)), None),
+            SafetyVerdict::Unknown { reason } => {
+                match unknown.iter_mut().find(|(known, _)| known == reason) {
+                    Some((_, names)) => names.push(line.rule.name()),
+                    None => unknown.push((reason, vec![line.rule.name()])),
+                }
+                continue;
+            }
         };
         let style = theme.style(slot(&line.verdict));
         let mut spans = vec![span(format!("{:<NAME_WIDTH$}", line.rule.name()), text)];
@@ -65,7 +61,10 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         let evidence = evidence.into_iter().flat_map(|evidence| wrap(&evidence, wide));
         lines.extend(evidence.map(|part| vec![span(format!("  {part}"), theme.style(Slot::Bad))]));
     }
-    lines.push(Vec::new());
+    for (reason, names) in unknown {
+        let text = format!("unknown, because {}: {}", sanitize(reason), names.join(", "));
+        lines.extend(wrap(&text, columns).into_iter().map(|part| vec![span(part, theme.style(Slot::Unknown))]));
+    }
     let seen = format!("{} of {} checked", safety.covered, counted(safety.members, "node", "nodes"));
     let missed = format!(", {} events missed", grouped(safety.missed));
     lines.push(vec![span(if safety.missed > 0 { seen + &missed } else { seen }, muted)]);

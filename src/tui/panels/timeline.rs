@@ -364,6 +364,7 @@ impl Lanes<'_> {
         let (word, symbol, slot) = match cell.moment.as_ref()?.writes {
             VerdictKind::Ok => ("ok", self.glyphs.horizontal, Slot::Ok),
             VerdictKind::Idle => ("idle", self.glyphs.missing, Slot::Muted),
+            VerdictKind::Slow if cell.leader.is_none() => ("wait", "~", Slot::Warn),
             VerdictKind::Slow => ("slow", "~", Slot::Warn),
             VerdictKind::Stalled => ("STALLED", self.glyphs.levels[7], Slot::Bad),
             VerdictKind::Unknown => ("unknown", "?", Slot::Unknown),
@@ -468,7 +469,7 @@ impl Lanes<'_> {
         let seen = past.faults.iter().map(|fault| Note {
             from_us: fault.began_us.cast_signed(),
             to_us: fault.ended_us.map(u64::cast_signed),
-            text: fault.text.clone(),
+            text: fault.text.replace(" paused", " frozen"),
             slot: Slot::Warn,
         });
         earlier.chain(seen).collect()
@@ -484,7 +485,7 @@ impl Lanes<'_> {
         });
         let stopped = self.state.view.history.interruptions.iter().map(|one| {
             let outage = one.outage(self.state.view.now_us);
-            let text = format!("stopped {}", duration(outage.duration_us));
+            let text = format!("waited {}", duration(outage.duration_us));
             let from_us = one.began_us.cast_signed();
             Note { from_us, to_us: Some(from_us), text, slot: Slot::Bad }
         });
@@ -538,7 +539,11 @@ impl Lanes<'_> {
             let written = moment.per_second.filter(|per_second| *per_second > 0.0);
             let written = written.map_or_else(String::new, |per_second| format!(" {}/s", rate(per_second)));
             let p99 = moment.latency.p99_us.map_or_else(String::new, |us| format!(" p99 {}", duration(us)));
-            line.push(span(format!("  writes {}{written}{p99}", moment.writes.name()), text));
+            let waits = moment.writes == VerdictKind::Slow && moment.leader.is_none();
+            line.push(span(
+                format!("  writes {}{written}{p99}", if waits { "wait" } else { moment.writes.name() }),
+                text,
+            ));
         }
         LineWriter::new(buf, area, 0, self.state).spans(&line);
         let by_then = |line: &&EventLine| is_now || event_time_us(line) <= at_us.min(now_us);

@@ -70,7 +70,7 @@ impl Tour {
             TourStep::Partition if successor.is_some() => Some(Self::at(TourStep::Partition, view)),
             TourStep::MinorityWrite if view.links.is_empty() => Some(Self::at(TourStep::Partition, view)),
             TourStep::MinorityWrite if successor.is_some() => {
-                let lost = logs::conflicting_write(view).map(|(value, _)| value.to_owned());
+                let lost = logs::conflicting_write(view).map(|write| write.value);
                 Some(Self { lost, ..keep(TourStep::Heal) })
             }
             TourStep::Heal if view.links.is_empty() && (is_settled || view.load.is_some()) => Some(keep(TourStep::End)),
@@ -120,10 +120,7 @@ fn enter(state: &mut State, tour: Option<Tour>) {
 pub(crate) fn step(state: &mut State) -> Vec<Effect> {
     let Some(tour) = &state.tour else { return Vec::new() };
     if let Some(next) = tour.next(&state.view) {
-        // Stop the clock only in an in-process cluster. Nodes in other processes cannot be
-        // partitioned or healed while the clock is stopped.
-        let pauses = matches!(next.step, TourStep::Partition | TourStep::Heal)
-            && state.view.session.hosting == Hosting::InProcess;
+        let pauses = matches!(next.step, TourStep::Partition | TourStep::Heal);
         enter(state, Some(next));
         return if pauses { send(state, Operation::Stop) } else { Vec::new() };
     }
@@ -207,7 +204,7 @@ fn texts(state: &State, tour: &Tour) -> (String, String, Option<NodeId>) {
             None,
         ),
         (TourStep::Log, _) => (
-            format!("Your write is [committed]: at least {majority} nodes have it on disk. Only then does the client get an answer. Raft added the * entries itself."),
+            format!("Your write is committed: at least {majority} nodes have it on disk. Only then does the client get an answer. Raft added the * entries itself."),
             enter(),
             None,
         ),
@@ -222,7 +219,7 @@ fn texts(state: &State, tour: &Tour) -> (String, String, Option<NodeId>) {
             (format!("{id} won the election for term {term}, and it has your write."), restart.unwrap_or_default(), Some(id))
         }
         (TourStep::Partition, _) => (
-            format!("The tour has paused the clock, to give you time. Now split the network, with the leader {id} on the smaller side."),
+            format!("{}Now split the network, with the leader {id} on the smaller side.", if view.stopped { "The clock is paused, to give you time. " } else { "" }),
             format!("Press {}, then p, then Enter.", key(BrowseAction::Partition)),
             Some(id),
         ),
@@ -233,12 +230,12 @@ fn texts(state: &State, tour: &Tour) -> (String, String, Option<NodeId>) {
             (format!("{old} cannot commit anything without a majority. The other side elects a new leader."), String::new(), Some(old))
         }
         (TourStep::Heal, lost) => {
-            let conflict = lost.as_ref().map(|value| format!(" {old} has !{value}! where {id} has another entry: the logs conflict."));
+            let conflict = lost.as_ref().map(|value| format!(" {old} has {value} where {id} has another entry: the logs conflict."));
             let text = format!("The majority elected {id}, and only {id} can commit.{}", conflict.unwrap_or_default());
             (text, format!("Press {} to heal the network.", key(BrowseAction::Heal)), lost.is_none().then_some(id))
         }
         (TourStep::End, lost) => {
-            let replaced = lost.as_ref().map(|value| format!(" {id} replaced {value}. That write was never acknowledged, so no promise was broken."));
+            let replaced = lost.as_ref().map(|value| format!(" {id} replaced {value}. That entry was never committed, so no promise was broken."));
             let keys = format!("Press Enter to finish. {} lists all keys, and {} explains any problem.", key(BrowseAction::Help), key(BrowseAction::Why));
             (format!("The logs agree again.{}", replaced.unwrap_or_default()), keys, None)
         }

@@ -2,6 +2,7 @@
 
 use super::snapshot;
 use crate::engine::attach::CAPABILITIES;
+use crate::model::ConnectFailure;
 use crate::model::{
     Access, ActiveFault, Answer, ClusterView, Hosting, Observation, Operation, RefusalCode, RunState, SessionMode,
     Supported, Target,
@@ -14,6 +15,7 @@ use crate::tui::event::UiEvent;
 use crate::tui::panels::dialog::Dialog;
 use crate::tui::state::InputMode;
 use crate::tui::theme::Depth;
+use crate::tui::theme::Slot;
 
 const SIZES: [(u16, u16); 3] = [(80, 24), (120, 40), (200, 60)];
 const THEMES: [(&str, &str, Depth); 2] = [("light", "light", Depth::True), ("mono", "default", Depth::Mono)];
@@ -104,26 +106,23 @@ fn attached_popups_match_snapshots() {
 fn header_shows_cluster_and_session_mode() {
     for (width, height) in SIZES {
         let observe = Screen::new(width, height, views::attached());
-        assert!(
-            observe.shows(&["prod-eu", "ATTACHED", "OBSERVE read-only", "n3 leads term 7", "age 0.1s"]),
-            "{}",
-            observe.text()
-        );
-        assert!(observe.shows(&["CHAOS ENABLED"]));
+        assert!(observe.shows(&["prod-eu", "n3 leads term 7", "age 0.1s"]), "{}", observe.text());
+        assert!(observe.shows(&["Cluster", "read-only"]) && observe.shows(&["accept injected faults"]));
 
         let drill = Screen::new(width, height, views::drill());
-        assert!(drill.shows(&["prod-eu", "ATTACHED", "DRILL 09:58 left"]), "{}", drill.text());
+        assert!(drill.shows(&["DRILL 09:58 left"]), "{}", drill.text());
         assert!(Screen::new(width, height, operate()).shows(&["OPERATE 14:32 left"]));
         assert!(Screen::new(width, height, views::partly_unreachable()).shows(&["ALARMS 2"]));
     }
-    assert!(!Screen::new(80, 24, views::healthy(5)).shows(&["ATTACHED"]));
-    assert!(!Screen::new(80, 24, views::healthy(5)).shows(&["CHAOS"]));
+    assert!(!Screen::new(80, 24, views::healthy(5)).shows(&["read-only"]));
+    assert!(!Screen::new(80, 24, views::healthy(5)).shows(&["injected faults"]));
     let mut processes = views::stopped();
     processes.session.hosting = Hosting::Processes;
-    assert!(Screen::new(120, 40, processes).shows(&["PROCESSES", "PAUSED"]));
+    let processes = Screen::new(120, 40, processes);
+    assert!(processes.shows(&["processes"]) && processes.shows(&["PAUSED"]));
     let mut safe = views::attached();
     safe.session.chaos = false;
-    assert!(!Screen::new(80, 24, safe).shows(&["CHAOS"]));
+    assert!(!Screen::new(80, 24, safe).shows(&["injected faults"]));
     assert!(Screen::new(70, 3, views::attached()).shows(&["ATTACHED OBSERVE n3 leads"]));
 }
 
@@ -147,20 +146,35 @@ fn down_unreachable_stale_and_paused_nodes_look_different() {
         let mut screen = Screen::new(width, height, view);
         assert!(screen.shows(&["n1 ✗ DOWN 12s"]), "{}", screen.text());
         assert!(screen.shows(&["n2 ○ stale 3s"]));
-        assert!(screen.shows(&["n4 ‖ PAUSED"]));
-        assert!(screen.shows(&["n5 ? no data 12s"]));
+        assert!(screen.shows(&["n4 ‖ FROZEN"]));
+        assert!(screen.shows(&["n5 ? no data", "12s"]), "{}", screen.text());
         assert!(screen.shows(&["age"]) && screen.shows(&["3.2s"]));
         screen.tick(2_000);
-        assert!(screen.shows(&["n5 ? no data 14s"]), "{}", screen.text());
+        assert!(screen.shows(&["n5 ? no data", "14s"]), "{}", screen.text());
         assert!(screen.shows(&["n3 ★ stale 2s"]), "a session that has stopped to publish is old too");
     }
+}
+
+#[test]
+fn only_the_row_of_a_lost_member_is_filled() {
+    let filled_rows = |view: ClusterView| -> Vec<u16> {
+        let screen = Screen::new(120, 40, view).theme("dark", Depth::True);
+        let buffer = screen.buffer();
+        let loud = screen.theme.style(Slot::Violation).bg;
+        (0..40).filter(|y| (0..120).any(|x| Some(buffer[(x, *y)].bg) == loud)).collect()
+    };
+    assert!(filled_rows(views::attached()).is_empty());
+    assert_eq!(filled_rows(views::never_reached()), [8], "the row of n5");
+    let mut behind_a_broken_route = views::never_reached();
+    behind_a_broken_route.nodes[4].connection.as_mut().unwrap().failure = Some(ConnectFailure::Route);
+    assert!(filled_rows(behind_a_broken_route).is_empty());
 }
 
 #[test]
 fn node_without_report_shows_no_numbers() {
     for (width, height) in SIZES {
         let rendered = Screen::new(width, height, views::never_reached()).text();
-        let row = rendered.lines().find_map(|line| line.split_once("n5 ? no data 3m30s")).map(|(_, cells)| cells);
+        let row = rendered.lines().find_map(|line| line.split_once("n5 ? no answer")).map(|(_, cells)| cells);
         let cells = row.unwrap_or_else(|| panic!("{rendered}"));
         assert!(cells.contains('–') && !cells.contains(|c: char| c.is_ascii_digit()), "{cells}");
     }
@@ -286,15 +300,13 @@ fn arm_key_in_armed_session_sends_disarm_only_after_enter() {
 }
 
 #[test]
-fn local_cluster_hides_arm_and_freeze_keys() {
+fn local_cluster_hides_the_arm_key() {
     let mut screen = Screen::new(120, 40, views::healthy(5));
-    assert!(!screen.shows(&["A arm"]) && !screen.shows(&["P pause node"]));
+    assert!(!screen.shows(&["A arm"]));
     screen.keys("A");
     assert!(screen.shows(&["no need to arm"]), "{}", screen.text());
     screen.keys("?arm");
     assert!(!screen.shows(&["allow changes"]), "{}", screen.text());
-    screen.keys("<esc>?freeze");
-    assert!(!screen.shows(&["freeze the selected node"]), "{}", screen.text());
 }
 
 #[test]
@@ -305,10 +317,10 @@ fn pause_key_pauses_or_resumes_only_reachable_nodes() {
     let reason = String::from("timed out");
     view.nodes[2].run_state = RunState::Unreachable { since_us: 0, reason };
     let mut screen = Screen::new(160, 24, view);
-    assert!(screen.shows(&["P pause node"]), "{}", screen.text());
+    assert!(screen.shows(&["P freeze"]), "{}", screen.text());
     screen.keys("1P2P3P");
     assert_eq!(screen.take_requests(), [Operation::Pause(n(1)), Operation::Unpause(n(2))]);
-    assert!(screen.shows(&["n3 is not responding", ":unpause n3"]), "{}", screen.text());
+    assert!(screen.shows(&["n3 is not responding", ":thaw n3"]), "{}", screen.text());
 }
 
 #[test]
@@ -566,7 +578,7 @@ fn node_recovery_is_logged_as_event() {
     let reported: Vec<&str> = screen.state.events.lines.iter().map(|line| line.text.as_str()).collect();
     assert_eq!(reported.len(), 4, "{reported:?}");
     assert!(reported[0].contains("n5 is unreachable") && reported[0].contains("connection refused"));
-    assert_eq!((reported[1], reported[3]), ("n5 is reachable again after 0.0s", "n5 resumes where it was paused"));
+    assert_eq!((reported[1], reported[3]), ("n5 is reachable again after 0.0s", "n5 continues where it was frozen"));
 }
 
 #[test]

@@ -1,6 +1,9 @@
 //! Tests of the charts and the problem pane of an attached dashboard.
 
+use std::sync::Arc;
+
 use crate::insight::HistoryTracker;
+use crate::insight::group_list::{GroupHealth, GroupList, GroupState};
 use crate::insight::trends::Metric;
 use crate::model::grammar::Grammar;
 use crate::model::{ClusterView, DatabaseSize, Figure, RunState};
@@ -8,6 +11,7 @@ use crate::raft::{Index, NodeId, Term};
 use crate::recording::{Record, SessionRecorder};
 use crate::support::screen::Screen;
 use crate::support::views;
+use crate::tui::panels::groups;
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 
@@ -48,35 +52,77 @@ fn chart_rows(screen: &Screen) -> Vec<String> {
     screen.text().lines().skip(area.y.into()).take(area.height.into()).map(str::to_owned).collect()
 }
 
+/// Returns the titles of the charts, from the top.
+fn titles(screen: &Screen) -> Vec<String> {
+    let rows = chart_rows(screen);
+    rows.iter()
+        .filter_map(|row| Some(row.split_once("  0 to ")?.0.trim_start_matches(['│', '┃', ' ']).to_owned()))
+        .collect()
+}
+
 #[test]
-fn charts_show_current_values_and_scale_to_the_peak_or_quota() {
-    for (width, height) in [(80, 24), (120, 40), (160, 50)] {
+fn at_most_three_charts_are_shown_and_each_member_has_a_lane() {
+    for (width, height) in [(80, 24), (120, 40), (200, 70)] {
         let screen = watch(width, height, 20);
-        for row in [["commits", "50/s", "40/s"], ["sync p99", "500ms", "2ms"], ["database", "2.0 GiB", "512.0 MiB 25%"]]
-        {
-            assert!(screen.shows(&row), "{row:?}\n{}", screen.text());
+        let titles = titles(&screen);
+        assert!((1..=3).contains(&titles.len()) && titles[0] == "write p99", "{titles:?}\n{}", screen.text());
+        for node in &screen.state.view.nodes {
+            let lanes = chart_rows(&screen).into_iter().filter(|row| row.contains(&format!(" {}  ", node.id)));
+            // Only a leader times writes.
+            assert_eq!(lanes.count(), titles.len() - usize::from(!node.is_leader()), "{}", screen.text());
         }
         assert!(!screen.shows(&["What is wrong"]), "{}", screen.text());
     }
 }
 
 #[test]
-fn election_is_marked_at_its_time_in_every_chart() {
-    let marks = |seconds| -> Vec<_> {
+fn zoomed_charts_show_current_values_and_scale_to_the_peak_or_quota() {
+    let mut screen = watch(120, 60, 20);
+    screen.keys("<shift-tab>z");
+    for row in [["commits", "0 to 50/s"], ["n2", "40/s"], ["sync p99", "0 to 500ms"], ["n2", "512.0 MiB 25%"]] {
+        assert!(screen.shows(&row), "{row:?}\n{}", screen.text());
+    }
+}
+
+#[test]
+fn chart_of_the_resource_at_fault_comes_first() {
+    let mut screen = watch(120, 40, 20);
+    for mut view in (21..30).map(view_at) {
+        view.nodes[1].vitals.database.as_mut().unwrap().bytes = 2_100_000_000;
+        screen.view(view);
+    }
+    assert!(screen.shows(&["What is wrong"]) && titles(&screen)[0] == "database", "{}", screen.text());
+}
+
+#[test]
+fn lag_beside_the_chart_is_that_of_the_table() {
+    let mut screen = watch(120, 60, 20);
+    let mut view = view_at(20);
+    view.now_us += SECOND / 2;
+    view.nodes[1].applied = Some(Index(40 * 20 - 35));
+    screen.view(view);
+    screen.keys("<shift-tab>z");
+    let rows = chart_rows(&screen);
+    let mut lanes = rows.iter().skip_while(|row| !row.contains("lag  0 to"));
+    assert!(lanes.find(|row| row.contains(" n2 ")).unwrap().contains(" 35 "), "{}", screen.text());
+}
+
+#[test]
+fn election_is_marked_at_its_time() {
+    let mark = |seconds| {
         let rows = chart_rows(&watch(80, 24, seconds));
-        rows[1..rows.len() - 2].iter().map(|row| row.chars().skip(20).position(|symbol| symbol == '│')).collect()
+        rows.iter().find(|row| row.starts_with(" leader ")).unwrap().chars().skip(8).position(|symbol| symbol == '│')
     };
-    assert!(marks(29).iter().all(Option::is_none));
-    // The charts are 41 columns wide and cover 60 s, of which 51 s precede the election.
-    let marks = marks(39);
-    assert!(marks.len() >= 4 && marks.iter().all(|column| *column == Some(41 * 51 / 60)), "{marks:?}");
+    assert_eq!(mark(29), None);
+    // The charts are 56 columns wide and cover 60 s, of which 51 s precede the election.
+    assert_eq!(mark(39), Some(56 * 51 / 60));
 }
 
 #[test]
 fn stopped_node_has_no_samples_and_is_named_as_the_cause() {
     let screen = watch(80, 24, 45);
     let sample = screen.state.panels.charts.trends.between(45 * SECOND, u64::MAX).next().unwrap();
-    assert_eq!(Metric::ALL.map(|metric| sample.value(NodeId(1), metric)), [None; 7]);
+    assert_eq!(Metric::ALL.map(|metric| sample.value(NodeId(1), metric)), [None; 12]);
     assert_eq!(sample.value(NodeId(2), Metric::Commits), Some(40.0));
     assert!(screen.shows(&["cause", "n1 is down"]) && screen.shows(&["next", "n1"]), "{}", screen.text());
 }
@@ -92,7 +138,7 @@ fn replay_draws_the_charts_as_they_were_at_that_time() {
         let mut screen = Screen::new(120, 40, view_at(0));
         replay.seek(Seek::At(second * SECOND));
         replay.show(&mut screen.state);
-        assert!(screen.shows(&["contact", "30ms"]), "{}", screen.text());
+        assert!(screen.shows(&["write p99", "0 to"]), "{}", screen.text());
         assert_eq!(chart_rows(&screen), chart_rows(&watch(120, 40, second)));
     }
 }
@@ -102,7 +148,7 @@ fn time_span_grows_with_the_session_until_the_user_chooses_one() {
     assert!(watch(120, 40, 180).shows(&["Last 1 min"]));
     let mut screen = watch(120, 40, 181);
     assert!(screen.shows(&["Last 5 min"]));
-    assert!(screen.keys("hhh").shows(&["Last 60 min"]) && screen.shows(&["sync p99", "500ms"]));
+    assert!(screen.keys("hhh").shows(&["Last 60 min"]) && screen.shows(&["-60m", "now"]), "{}", screen.text());
     assert!(screen.keys("llll").shows(&["Last 1 min"]));
 }
 
@@ -116,4 +162,27 @@ fn focused_pane_is_visible_at_every_size() {
             assert!(text.contains(title) && text.is_ascii(), "{title}\n{text}");
         }
     }
+}
+
+#[test]
+fn charts_follow_the_groups_if_the_cluster_has_some() {
+    let group = |name: &str, commit| GroupHealth {
+        name: name.into(),
+        state: GroupState::Ok,
+        leader: None,
+        term: None,
+        commit: Some(commit),
+        members: 3,
+        up: Some(3),
+        lag: Some(0),
+        causes: Vec::new(),
+    };
+    let mut screen = watch(120, 50, 0);
+    for second in [1, 11, 21] {
+        screen.view(view_at(second));
+        let list = GroupList::of(vec![group("_meta_", 5), group("ORDERS", 7 * second)]);
+        groups::replace(&mut screen.state, Ok(Arc::new(list)));
+    }
+    assert!(titles(&screen).contains(&"commits of each group".into()), "{}", screen.text());
+    assert!(screen.shows(&["ORDERS", "7.0/s"]) && screen.shows(&["_meta_", " 0/s"]), "{}", screen.text());
 }

@@ -40,8 +40,11 @@ fn header_distinguishes_election_from_lost_majority() {
 #[test]
 fn help_lists_main_keys_and_glossary() {
     for keys in ["?", ":help<enter>"] {
-        let mut screen = Screen::new(80, 24, views::healthy(5));
-        assert!(screen.keys(keys).shows(&["Main keys"]) && screen.shows(&["Glossary"]), "{}", screen.text());
+        let mut screen = Screen::new(120, 40, views::healthy(5));
+        let text = screen.keys(keys).text();
+        let main_keys = text.lines().skip_while(|line| !line.contains("Main keys")).skip(1);
+        let count = main_keys.take_while(|line| !line.contains("Type to search")).count();
+        assert!((10..=20).contains(&count), "{count} keys:\n{text}");
     }
     for word in ["term", "commit", "applied", "quorum", "pre-vote", "timeout", "heartbeat"] {
         let mut screen = Screen::new(120, 60, views::healthy(5));

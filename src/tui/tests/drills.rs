@@ -114,8 +114,8 @@ fn drill_can_be_previewed_run_and_aborted() {
 
 #[test]
 fn unsupported_drill_does_not_start() {
-    // The drill pauses a single node, which an in-process cluster does not support.
-    let mut screen = Screen::new(120, 40, views::healthy(5));
+    let capabilities = crate::model::Capabilities { pause: views::NONE.pause, ..views::IN_PROCESS };
+    let mut screen = Screen::with(120, 40, views::healthy(5), capabilities);
     screen.keys("Djj<enter>");
     assert!(screen.shows(&["cannot run here"]), "{}", screen.text());
     screen.keys("<enter>");

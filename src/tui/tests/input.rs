@@ -64,11 +64,11 @@ fn fragmented_terminal_replies_are_not_keys() {
                 let late = parse_keys(&cut, 300);
                 assert!(late.iter().all(|key| key == "esc"), "{shown} as {cut:?}, 300 ms apart: {late:?}");
             }
-            // When every byte is delayed, only Esc and `P` may be reported as keys.
+            // When every byte is delayed, only Esc and the byte after it may be reported as keys.
             if cut.len() == reply.len() {
                 let late = parse_keys(&cut, 150);
                 assert!(
-                    !late.iter().any(|key| !["esc", "P"].contains(&key.as_str())) || reply[1] == b'P',
+                    !late.iter().any(|key| !["esc", "P", "[", "]"].contains(&key.as_str())) || reply[1] == b'P',
                     "{shown}: {late:?}"
                 );
             }
@@ -113,7 +113,7 @@ fn fragmented_key_sequences_are_parsed() {
 fn key_after_esc_is_reported_separately() {
     assert_eq!(parse_keys(&[b"\x1b"], 0), ["esc"]);
     assert_eq!(parse_keys(&[b"\x1b", b"\x1b"], 20), ["esc", "esc"]);
-    for key in ["c", "P", "H", ":"] {
+    for key in ["c", "P", "H", ":", "[", "]"] {
         assert_eq!(parse_keys(&[b"\x1b", key.as_bytes()], 300), ["esc", key], "pressed one after the other");
     }
     assert_eq!(parse_keys(&[b"\x1b", b"P", b"j"], 300), ["esc", "P", "j"]);

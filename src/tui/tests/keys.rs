@@ -118,9 +118,16 @@ fn partition_editor_previews_majority_side() {
 }
 
 #[test]
-fn partition_editor_sends_nothing_if_all_nodes_are_in_one_group() {
+fn partition_editor_applies_the_first_preset_if_nothing_is_drafted() {
     let mut screen = Screen::new(80, 24, views::healthy(5));
-    screen.keys("pj<enter>");
+    let preset = screen.duplicate().keys("pp<enter>").take_requests();
+    assert_eq!((preset.len(), screen.keys("p<enter>").take_requests()), (1, preset));
+}
+
+#[test]
+fn partition_editor_sends_nothing_if_all_nodes_are_in_one_group() {
+    let mut screen = Screen::new(80, 24, views::partitioned());
+    screen.keys("paaaaa<enter>");
     assert_eq!(screen.take_requests(), []);
     assert!(screen.shows(&["all nodes are in one group"]), "{}", screen.text());
 }
@@ -351,7 +358,7 @@ fn event_selection_stays_fixed_as_events_arrive() {
 fn prefix_key_opens_menu_of_continuations() {
     let mut screen = console();
     screen.keys("o");
-    assert!(screen.shows(&["t theme", "next theme"]) && screen.shows(&["g glyphs"]), "{}", screen.text());
+    assert!(screen.shows(&["t theme", "next theme"]) && !screen.shows(&["g glyphs"]), "{}", screen.text());
     screen.keys("t");
     assert_eq!(screen.effects, [Effect::NextTheme]);
     screen.keys("og");

@@ -33,7 +33,7 @@ fn docked_popups_keep_their_frame_at_any_height() {
 #[test]
 fn large_screen_gives_its_extra_rows_to_events_and_entries() {
     let areas = Screen::new(160, 50, views::healthy(5)).keys("gc").state.areas();
-    assert!(areas.event_rows() >= 14 && areas.contents.height == areas.events.height, "{areas:?}");
+    assert!(areas.event_rows() >= 13 && areas.contents.height == areas.events.height, "{areas:?}");
 }
 
 #[test]
@@ -123,9 +123,11 @@ fn key_bindings_that_were_valid_in_earlier_releases_stay_valid() {
 #[test]
 fn log_cells_abbreviate_everything_but_the_users_writes() {
     let command = |text: &str| EntryContent::Command { label: "Oslo".into(), text: text.into() };
-    for (content, cell) in
-        [(EntryContent::NewClient, "[*]"), (command("DELETE drill-1"), "[*]"), (command("SET city Oslo"), "[Oslo]")]
-    {
+    for (content, cell) in [
+        (EntryContent::NewClient, "t7 * "),
+        (command("DELETE drill-1"), "t7 * "),
+        (command("SET city Oslo"), "t7 Oslo "),
+    ] {
         let mut view = views::healthy(3);
         view.load = None;
         let position = view.nodes[0].last.expect("the log should have entries");

@@ -39,9 +39,10 @@ fn node_menu_sends_same_operation_as_typed_command() {
 }
 
 #[test]
-fn unavailable_menu_item_shows_reason_and_sends_nothing() {
-    let mut screen = Screen::new(80, 24, views::attached());
-    assert!(screen.keys("x").shows(&["d delay", "read-only: press A"]), "{}", screen.text());
+fn unavailable_menu_items_are_hidden_and_send_nothing() {
+    let capabilities = crate::model::Capabilities { owns_cluster: false, ..views::ALL };
+    let mut screen = Screen::with(80, 24, views::attached(), capabilities);
+    assert!(!screen.keys("x").shows(&["d delay"]) && screen.shows(&["A arms the console"]), "{}", screen.text());
     assert_eq!(screen.keys("d<enter><esc>xc<enter>").take_requests(), []);
 }
 
@@ -157,7 +158,7 @@ fn header_names_the_kubernetes_cluster() {
     for width in [80, 160] {
         let mut screen = Screen::new(width, 24, views::drill());
         screen.state.session.attachment_mut().kube_context = Some("arn:aws:eks:eu-west-1:1:cluster/staging".into());
-        assert!(screen.text().lines().next().unwrap().contains("staging"), "{}", screen.text());
+        assert!(screen.text().lines().nth(1).unwrap().contains("staging"), "{}", screen.text());
     }
 }
 

@@ -23,6 +23,7 @@ mod theme;
 mod timeline;
 mod update;
 mod view;
+mod walk;
 
 /// Compares a rendered screen with its file in `tests/snapshots`.
 fn snapshot(name: &str, rendered: &str) {

@@ -78,7 +78,7 @@ fn wheel_scrolls_pane_under_pointer() {
     let inside = (areas.events.x + 3, areas.events.y + 2);
     mouse(&mut screen, inside, MouseAction::Down);
     assert!(screen.state.layout.focus() == Pane::Events && screen.state.events.cursor.is_some());
-    let log = (areas.log.x + areas.log_label_width(&screen.state) + 3, areas.log.y + 3);
+    let log = (areas.log.x + areas.log_label_width(&screen.state) + 30, areas.log.y + 3);
     mouse(&mut screen, log, MouseAction::Click);
     assert!(
         screen.state.layout.focus() == Pane::Log && screen.state.panels.log.cursor().is_some(),

@@ -95,7 +95,7 @@ fn chosen_columns_appear_in_given_order() {
     // The `database` and `reads` columns exist only for external engines.
     let [all @ .., "database", "reads"] = filters::COLUMNS else { panic!("the columns have changed") };
     assert_eq!(heading(300, &all), all.join("-"));
-    assert_eq!(heading(300, &[]), all.join("-"), "no column lacks a name");
+    assert_eq!(heading(300, &[]), all.join("-").replace("data-", ""), "no column lacks a name");
     assert!(all.join("-").starts_with(&heading(80, &all)), "the last ones are left out first");
 }
 

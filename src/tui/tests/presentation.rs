@@ -123,7 +123,7 @@ fn esc_shows_dashboard_and_f5_resumes_scenes() {
     assert_eq!(screen.take_requests(), [Operation::Crash(Target::Node(NodeId(2)))]);
     let mut plain = Screen::new(120, 40, healthy_cluster());
     plain.keys("<f5>");
-    assert!(plain.shows(&["raft-tui --present"]), "{}", plain.text());
+    assert!(plain.shows(&["1/9", "Elect a leader"]), "{}", plain.text());
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn log_scene_shows_headline_and_all_logs_on_small_screens() {
         let mut screen = Screen::new(width, height, healthy_cluster());
         screen.state.presentation = Presentation::begin(vec![scene.clone()]);
         screen.view(healthy_cluster());
-        assert!(["n1", "n5"].iter().all(|node| screen.shows(&[node, "[7]"])), "{}", screen.text());
+        assert!(["n1", "n5"].iter().all(|node| screen.shows(&[node, " 7 ◀"])), "{}", screen.text());
         assert!(screen.shows(&["█"]), "{}", screen.text());
         assert!(screen.keys("gc").shows(&["press Esc"]), "{}", screen.text());
     }
@@ -160,4 +160,14 @@ fn log_scene_shows_headline_and_all_logs_on_small_screens() {
 fn space_pauses_and_period_steps_as_on_the_dashboard() {
     let step = Operation::Simulation(crate::model::SimulationOperation::Step);
     assert_eq!(presenting(80, 24).keys("<space>.").take_requests(), [Operation::Stop, step]);
+}
+
+#[test]
+fn scene_that_counts_five_nodes_is_skipped_on_six() {
+    let six = ClusterView { load: None, version: 1, ..views::healthy(6) };
+    let mut screen = Screen::new(120, 40, six.clone());
+    screen.keys("<f5>]]");
+    screen.view(six.clone());
+    screen.view(ClusterView { version: 2, ..six });
+    assert!(screen.shows(&["This scene is skipped"]) && screen.shows(&["needs 5 nodes, not 6"]), "{}", screen.text());
 }

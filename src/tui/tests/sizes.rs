@@ -146,7 +146,7 @@ fn panels_cover_screen_without_overlap() {
                 let screen = Rect::new(0, 0, width, height);
                 let all = [
                     areas.header,
-                    areas.verdict,
+                    areas.tabs,
                     areas.nodes,
                     areas.log,
                     areas.events,

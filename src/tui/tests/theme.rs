@@ -156,7 +156,7 @@ fn status_colors_have_distinct_ansi_hues() {
         let theme = Theme::built_in(name, Depth::Sixteen);
         let hue = |style: ratatui::style::Style| format!("{:?}", style.fg).replace("Light", "");
         let plain = [Slot::Info, Slot::Key].into_iter().chain((0..6).map(Slot::group)).map(|slot| theme.style(slot));
-        let mut taken: Vec<_> = plain.chain(theme.terms().iter().copied()).map(hue).collect();
+        let mut taken: Vec<_> = plain.map(hue).collect();
         for slot in STATUS_SLOTS {
             assert!(!taken.contains(&hue(theme.style(slot))), "{name}: {}", slot.name());
             taken.push(hue(theme.style(slot)));

@@ -43,7 +43,7 @@ fn lanes_show_terms_faults_and_outages() {
         &["term", "t7", "t8"][..],
         &["faults", "n1 crashed", "delay n3>n5 80ms", "slow-disk n2 200ms"],
         &["verdict", "ok", "ok"],
-        &["marks", "stopped"],
+        &["marks", "waited"],
         &["now", "n3 leads term 8", "writes ok"],
     ] {
         assert!(screen.shows(texts), "{texts:?}\n{}", screen.text());

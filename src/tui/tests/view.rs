@@ -222,7 +222,7 @@ fn entry_states_differ_in_monochrome() {
     views::change(&mut view.nodes[4], |own| own.status.first_index = Index(120));
     let mut screen = Screen::new(80, 24, view).theme("default", Depth::Mono);
     screen.keys("<tab>");
-    for form in ["[7]", "(7)", " 7 ", "!6!", "·", "=="] {
+    for form in ["[7]", "(7)", " 7 ", "!6!", "·", "[snapshot 1–96]", "◀"] {
         assert!(screen.text().contains(form), "{form} is missing:\n{}", screen.text());
     }
 }
@@ -252,7 +252,7 @@ fn unknown_values_are_drawn_as_dashes() {
 #[test]
 fn header_names_both_competing_leaders() {
     let screen = Screen::new(120, 40, views::partitioned());
-    assert!(screen.shows(&["2 LEADERS: n3 in term 7, n1 in term 6"]), "{}", screen.text());
+    assert!(screen.shows(&["2 LEADERS: n3 term 7, n1 term 6"]), "{}", screen.text());
     assert!(screen.shows(&["n1", "EX-LEADER"]));
     assert!(screen.shows(&["none may fail"]), "the side that leads has three of five");
 }

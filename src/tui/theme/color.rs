@@ -26,6 +26,12 @@ pub(crate) fn contrast(one: (u8, u8, u8), other: (u8, u8, u8)) -> f64 {
     (one.max(other) + 0.05) / (one.min(other) + 0.05)
 }
 
+/// Returns the background `ground` with a fifth of `color` mixed in.
+pub(crate) fn tint(color: (u8, u8, u8), ground: (u8, u8, u8)) -> Color {
+    let mix = |color: u8, ground: u8| ((u16::from(color) + 4 * u16::from(ground)) / 5) as u8;
+    Color::Rgb(mix(color.0, ground.0), mix(color.1, ground.1), mix(color.2, ground.2))
+}
+
 /// Converts an sRGB color to the `OKLab` color space.
 fn oklab((r, g, b): (u8, u8, u8)) -> [f64; 3] {
     let [red, green, blue] = [r, g, b].map(linear);

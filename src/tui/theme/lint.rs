@@ -11,8 +11,7 @@ const MIN_DISTANCE: f64 = 0.055;
 /// The slots for lines and symbols, which need less contrast than text.
 const GRAPHIC_SLOTS: [Slot; 5] =
     [Slot::Border, Slot::BorderFocus, Slot::TimerRest, Slot::TimerElapsed, Slot::EntryMissing];
-/// The slots whose colors carry meaning. They must differ from each other, from the info color and
-/// from the term colors.
+/// The slots whose colors carry meaning. They must differ from each other and from the info color.
 pub(crate) const STATUS_SLOTS: [Slot; 5] = [Slot::Leader, Slot::Candidate, Slot::Down, Slot::Warn, Slot::Ok];
 
 /// Returns one message per readability problem. Only RGB colors are checked, because palette colors
@@ -47,8 +46,7 @@ pub(crate) fn lint(theme: &Theme) -> Vec<String> {
         check_contrast(&format!("color {term} of term_cycle"), fg, MIN_CONTRAST.0, &backgrounds);
     }
     let slots = STATUS_SLOTS.into_iter().chain([Slot::Info]).map(|slot| (slot.name(), theme.style(slot)));
-    let terms = theme.terms().iter().map(|style| ("a color of term_cycle", *style));
-    let colors: Vec<_> = slots.chain(terms).map(|(name, style)| (name, style.fg.and_then(rgb))).collect();
+    let colors: Vec<_> = slots.map(|(name, style)| (name, style.fg.and_then(rgb))).collect();
     for (at, (one, color)) in colors.iter().enumerate().take(STATUS_SLOTS.len()) {
         let is_alike =
             |other: Option<_>| color.zip(other).is_some_and(|(one, other)| difference(one, other) < MIN_DISTANCE);

@@ -159,6 +159,9 @@ pub struct Theme {
     pub warnings: Vec<String>,
     styles: Vec<Style>,
     terms: Vec<Style>,
+    /// A faint background in each color of `terms`, if the colors are known well enough to mix.
+    tints: Vec<Option<Color>>,
+    has_color: bool,
 }
 
 macro_rules! built_in {
@@ -269,7 +272,7 @@ impl Theme {
     }
 
     /// Returns a theme without colors, used before loading and if the default theme fails to load.
-    pub(super) fn plain() -> Self {
+    pub(crate) fn plain() -> Self {
         let styles = vec![Style::reset(); Slot::ALL.len()];
         Self {
             name: String::from("plain"),
@@ -278,6 +281,8 @@ impl Theme {
             warnings: Vec::new(),
             styles,
             terms: vec![Style::reset()],
+            tints: Vec::new(),
+            has_color: false,
         }
     }
 
@@ -292,19 +297,17 @@ impl Theme {
             (_, Some(style)) => style.resolve(depth),
             (_, None) => foreground(text, depth),
         };
-        let terms: Vec<Style> = chain
-            .iter()
-            .find(|file| !file.terms.is_empty())
-            .map_or_else(Vec::new, |file| file.terms.clone())
-            .iter()
-            .map(|paint| paint.style(depth))
-            .collect();
+        let paints = chain.iter().map(|file| &file.terms[..]).find(|terms| !terms.is_empty()).unwrap_or_default();
+        let terms: Vec<Style> = paints.iter().map(|paint| paint.style(depth)).collect();
+        let ground = find(Slot::Background).and_then(|style| style.bg);
         Self {
             name: chain.first().map_or_else(String::new, |file| file.name.clone()),
             ascii: chain.iter().find_map(|file| file.ascii),
             files: chain.iter().map(|file| PathBuf::from(&file.source)).filter(|path| path.exists()).collect(),
             warnings: chain.iter().flat_map(|file| file.warnings.clone()).collect(),
             styles: Slot::ALL.iter().map(style).collect(),
+            tints: paints.iter().map(|paint| paint.tint(ground?, depth)).collect(),
+            has_color: depth != Depth::Mono && !terms.is_empty(),
             terms: if terms.is_empty() { vec![foreground(text, depth)] } else { terms },
         }
     }
@@ -317,6 +320,16 @@ impl Theme {
     /// Returns the style of a Raft term. The colors repeat in a cycle.
     pub(crate) fn term(&self, term: u64) -> Style {
         self.terms.get(usize::try_from(term).unwrap_or(0) % self.terms.len().max(1)).copied().unwrap_or_default()
+    }
+
+    /// Returns a faint background in the color of a Raft term, if the terminal can show one.
+    pub(crate) fn term_tint(&self, term: u64) -> Option<Color> {
+        *self.tints.get(usize::try_from(term).unwrap_or(0) % self.tints.len().max(1))?
+    }
+
+    /// Returns whether Raft terms have colors.
+    pub(crate) const fn has_color(&self) -> bool {
+        self.has_color
     }
 
     /// Returns the cycle of styles for Raft terms.
@@ -353,6 +366,15 @@ impl Paint {
             Depth::True => self.color,
             Depth::Indexed => self.c256.map_or_else(|| color::nearest_indexed(self.color), Color::Indexed),
             Depth::Sixteen => self.ansi.unwrap_or_else(|| color::nearest_sixteen(self.color)),
+        }
+    }
+
+    fn tint(&self, ground: Self, depth: Depth) -> Option<Color> {
+        let tint = color::tint(color::rgb(self.color)?, color::rgb(ground.color)?);
+        match depth {
+            Depth::True => Some(tint),
+            Depth::Indexed => Some(color::nearest_indexed(tint)),
+            Depth::Sixteen | Depth::Mono => None,
         }
     }
 

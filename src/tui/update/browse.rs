@@ -12,7 +12,8 @@ use crate::tui::panels::menu::Menu;
 use crate::tui::panels::prompt::{self, PromptKind};
 use crate::tui::panels::search::FilteredList;
 use crate::tui::panels::{
-    diagnosis, diagram, dialog, drills, events, groups, members, nodes, partition, presentation, timeline, tour,
+    diagnosis, diagram, dialog, drills, events, groups, members, nodes, partition, presentation, problem, tabs,
+    timeline, tour,
 };
 use crate::tui::seek::Seek;
 use crate::tui::state::{InputMode, State};
@@ -38,12 +39,15 @@ pub(crate) fn handle_action(state: &mut State, action: BrowseAction, key: Key) -
         BrowseAction::Zoom => state.layout.set_zoomed(!state.layout.is_zoomed()),
         BrowseAction::NextEntry => log::select_next_problem(state),
         BrowseAction::Follow => follow(state),
-        BrowseAction::Back => back(state),
+        BrowseAction::Back => return back(state),
         BrowseAction::Groups => groups::open(state),
         BrowseAction::Help => state.mode = InputMode::Help(FilteredList::default()),
         BrowseAction::Why => diagnosis::open(state),
         BrowseAction::Tour => tour::begin(state),
-        BrowseAction::Faults | BrowseAction::Forecasts => open_page(state, Detail::Faults(None)),
+        BrowseAction::Faults => open_page(state, Detail::Faults),
+        BrowseAction::Forecasts => open_page(state, Detail::Forecasts(None)),
+        BrowseAction::NextTab | BrowseAction::PreviousTab => return tabs::step(state, action == BrowseAction::NextTab),
+        BrowseAction::Snapshot => return request(state, Operation::Snapshot(Target::All)),
         BrowseAction::Safety => open_page(state, Detail::Safety),
         BrowseAction::Timeline => timeline::open(state),
         BrowseAction::Diagram => diagram::toggle(state),
@@ -85,9 +89,7 @@ pub(crate) fn handle_action(state: &mut State, action: BrowseAction, key: Key) -
         BrowseAction::Filter => prompt::open_filter(state),
         BrowseAction::Past => return vec![Effect::Replay(Seek::Step { forward: false })],
         BrowseAction::SaveRecording => return vec![Effect::SaveRecording],
-        BrowseAction::Copy => {
-            return selected_page(state).map(|of| Effect::Copy(ClipboardContent::Page(of))).into_iter().collect();
-        }
+        BrowseAction::Copy => return copy(state),
         BrowseAction::CopyCommand => return copy_command(state),
         BrowseAction::Pin if state.layout.focus() == Pane::Events => events::toggle_pin(state),
         BrowseAction::Pin => state.panels.nodes.toggle_pin(),
@@ -136,6 +138,14 @@ fn simulate(state: &mut State, operation: SimulationOperation) -> Vec<Effect> {
     request(state, Operation::Simulation(operation))
 }
 
+/// Copies the command that is suggested for a problem, or else the selection's details.
+fn copy(state: &State) -> Vec<Effect> {
+    let command =
+        problem::suggested_command(state).filter(|_| matches!(state.layout.focus(), Pane::Nodes | Pane::Charts));
+    let content = command.map(ClipboardContent::Line).or_else(|| selected_page(state).map(ClipboardContent::Page));
+    content.map(Effect::Copy).into_iter().collect()
+}
+
 /// Copies the last operation as a shell command.
 fn copy_command(state: &mut State) -> Vec<Effect> {
     let Some(line) = state.requests.last_line() else {
@@ -178,14 +188,14 @@ fn transfer(state: &mut State) -> Vec<Effect> {
     request(state, Operation::Transfer((!leads).then_some(state.panels.nodes.selected())))
 }
 
-/// Pauses the selected node, or resumes it if it is paused.
+/// Freezes the selected node, or thaws it if it is frozen.
 fn pause(state: &mut State) -> Vec<Effect> {
     let node = state.panels.nodes.selected();
     match state.selected_node().map(|node| &node.run_state) {
         Some(RunState::Paused) => request(state, Operation::Unpause(Target::Node(node))),
         // An unreachable node may or may not be paused, so the user must choose the operation.
         Some(RunState::Unreachable { .. }) => {
-            let text = format!("{node} is not responding: type :pause {node} or :unpause {node}");
+            let text = format!("{node} is not responding: type :freeze {node} or :thaw {node}");
             toast(state, Tone::Warn, text);
             Vec::new()
         }
@@ -202,9 +212,9 @@ fn pause(state: &mut State) -> Vec<Effect> {
     }
 }
 
-fn back(state: &mut State) {
+fn back(state: &mut State) -> Vec<Effect> {
     if state.toast.take().is_some() | state.tour.take().is_some() {
-        return;
+        return Vec::new();
     }
     if state.layout.is_zoomed() {
         state.layout.set_zoomed(false);
@@ -216,9 +226,12 @@ fn back(state: &mut State) {
         || state.panels.log.cursor().is_some()
     {
         follow(state);
+    } else if state.replay.as_ref().is_some_and(|position| position.is_live) {
+        return vec![Effect::Replay(Seek::Last)];
     } else {
         state.layout.set_focus(Pane::Nodes);
     }
+    Vec::new()
 }
 
 /// Isolates the selected node, or reconnects it if it is isolated.

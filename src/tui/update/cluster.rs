@@ -7,8 +7,8 @@ use super::toast;
 use crate::insight;
 use crate::model::narrate::{self, Severity};
 use crate::model::{
-    Answer, ClusterEvent, ClusterEventKind, ClusterView, EarlierEvent, Hosting, Observation, Operation, OperationId,
-    SimulationOperation,
+    Answer, ClusterEvent, ClusterEventKind, ClusterView, EarlierEvent, Hosting, LogEntry, Observation, Operation,
+    OperationId, SimulationOperation,
 };
 use crate::raft::{EventKind, NodeId};
 use crate::recording::Record;
@@ -161,6 +161,7 @@ fn on_event(state: &mut State, cluster_event: &ClusterEvent) {
         | ClusterEventKind::Finding { .. }
         | ClusterEventKind::Faults { .. }
         | ClusterEventKind::Dropped { .. }
+        | ClusterEventKind::LostElection { .. }
         | ClusterEventKind::Outage(_)
         | ClusterEventKind::Forecast { .. }
         | ClusterEventKind::Clock { .. } => {}
@@ -172,7 +173,7 @@ fn on_event(state: &mut State, cluster_event: &ClusterEvent) {
         cluster_event,
         &message,
         state.view.unix_us_at(cluster_event.at_us),
-        dropped.as_deref(),
+        dropped.as_ref(),
     ));
     let can_wait = state.display.is_steady && routine(cluster_event).is_some_and(Routine::is_normal_work);
     state.display.invalidate_if(!can_wait);
@@ -183,7 +184,7 @@ fn event_line(
     cluster_event: &ClusterEvent,
     message: &str,
     unix_us: Option<u64>,
-    dropped: Option<&str>,
+    dropped: Option<&LogEntry>,
 ) -> EventLine {
     let cause = match &cluster_event.kind {
         ClusterEventKind::Node { event, .. } => Some(event.cause.to_string()),
@@ -196,6 +197,7 @@ fn event_line(
         | ClusterEventKind::Dropped { .. }
         | ClusterEventKind::Forecast { .. }
         | ClusterEventKind::Clock { .. }
+        | ClusterEventKind::LostElection { .. }
         | ClusterEventKind::Outage(_) => None,
     };
     EventLine {
@@ -226,6 +228,7 @@ fn node(what: &ClusterEventKind) -> Option<NodeId> {
         ClusterEventKind::Faults { .. }
         | ClusterEventKind::Forecast { .. }
         | ClusterEventKind::Clock { .. }
+        | ClusterEventKind::LostElection { .. }
         | ClusterEventKind::Outage(_) => None,
     }
 }
@@ -249,6 +252,7 @@ fn routine(cluster_event: &ClusterEvent) -> Option<Routine> {
         | ClusterEventKind::Dropped { .. }
         | ClusterEventKind::Forecast { .. }
         | ClusterEventKind::Clock { .. }
+        | ClusterEventKind::LostElection { .. }
         | ClusterEventKind::Outage(_) => None,
     }
 }
@@ -270,7 +274,8 @@ fn tone(cluster_event: &ClusterEvent) -> Tone {
         | ClusterEventKind::Dropped { .. }
         | ClusterEventKind::Forecast { .. }
         | ClusterEventKind::Clock { .. }
-        | ClusterEventKind::Outage(_) => false,
+        | ClusterEventKind::LostElection { .. } => false,
+        ClusterEventKind::Outage(_) => true,
     };
     match narrate::severity(cluster_event) {
         _ if good => Tone::Good,

@@ -18,7 +18,7 @@ use super::panels::dialog::{self, Dialog, Question};
 use super::panels::drills::{self, stop_all};
 use super::panels::menu::{self, Menu};
 use super::panels::presentation::{self, active_show};
-use super::panels::{groups, help, members, page, partition, prompt, search, timeline, tour};
+use super::panels::{groups, help, members, page, partition, prompt, search, tabs, timeline, tour};
 use super::state::{InputMode, State};
 use super::{command, layout, replay};
 use crate::model::{Operation, Pace, SimulationOperation, Supported, Topic};
@@ -150,6 +150,12 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
             state.toast = None;
             Vec::new()
         }
+        KeyMatch::Nothing if tabs::can_switch(state) && state.keymap.is_bound_to(key, BrowseAction::NextTab) => {
+            tabs::step(state, true)
+        }
+        KeyMatch::Nothing if tabs::can_switch(state) && state.keymap.is_bound_to(key, BrowseAction::PreviousTab) => {
+            tabs::step(state, false)
+        }
         KeyMatch::Nothing => {
             match &mut state.mode {
                 InputMode::Prompt(_) => prompt::edit(state, key),
@@ -158,7 +164,11 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
                 InputMode::Detail { .. } => return page::on_unbound_key(state, key),
                 InputMode::Dialog(_) => dialog::edit(state, key),
                 InputMode::Partition(_) => {
-                    toast(state, Tone::Warn, format!("{key} does nothing here: a-f move, Enter applies, Esc cancels"));
+                    toast(
+                        state,
+                        Tone::Warn,
+                        format!("{key} does nothing here: a, b and c move, Enter applies, Esc cancels"),
+                    );
                 }
                 InputMode::Timeline(_) => return close_and_forward(state, key, Some(Topic::Outage)),
                 InputMode::Drills(_) => return close_and_forward(state, key, None),

@@ -1,7 +1,7 @@
 //! Handles the mouse. A click selects, a second click opens, a right click shows a menu, and the
 //! wheel scrolls.
 //!
-//! No single click changes the cluster, and every mouse action has a keyboard equivalent.
+//! A click on a key hint presses that key. Every other mouse action has a keyboard equivalent too.
 
 use ratatui::layout::{Position, Rect};
 
@@ -9,13 +9,12 @@ use crate::raft::NodeId;
 use crate::tui::action::{BrowseAction, OverlayAction};
 use crate::tui::effect::Effect;
 use crate::tui::elements::{Pane, Tone};
-use crate::tui::event::{Key, KeyCode, Mouse, MouseAction};
+use crate::tui::event::{Key, KeyCode, Mouse, MouseAction, UiEvent};
 use crate::tui::layout::Areas;
 use crate::tui::panels::diagram::placement;
-use crate::tui::panels::log::{self, LogColumn};
 use crate::tui::panels::menu::{self, Menu};
 use crate::tui::panels::presentation::active_show;
-use crate::tui::panels::{nodes, partition};
+use crate::tui::panels::{header, hints, log, nodes, partition, tabs};
 use crate::tui::state::{InputMode, State};
 use crate::tui::update::{self, browse, toast};
 
@@ -40,6 +39,17 @@ pub(super) fn handle_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
     state.display.invalidate();
     if let Some(menu) = state.menu.take() {
         return menu::on_mouse(state, menu, mouse);
+    }
+    if mouse.action == MouseAction::Click {
+        let areas = state.areas();
+        let at = Position { x: mouse.column, y: mouse.row };
+        if let Some(key) = hints::key_at(state, areas.hints, at) {
+            return update::update(state, UiEvent::Key(key));
+        }
+        let has_tabs = tabs::can_switch(state) && active_show(state).is_none();
+        if let Some(tab) = tabs::tab_at(state, header::tabs_area(state, &areas), at).filter(|_| has_tabs) {
+            return tabs::open(state, tab);
+        }
     }
     match (&state.mode, wheel) {
         (InputMode::Partition(_), _) => partition::on_mouse(state, mouse),
@@ -122,13 +132,7 @@ fn card_at(state: &State, inner: Rect, at: Position) -> Option<NodeId> {
 /// Selects the entry under the pointer, or opens it if it is already selected.
 fn click_entry(state: &mut State, areas: &Areas, at: Position) -> Vec<Effect> {
     let inner = areas.inner(areas.log);
-    let mut left = inner.x + areas.log_label_width(state);
-    let is_below = |column: &LogColumn| {
-        left += column.width;
-        (left - column.width..left).contains(&at.x)
-    };
-    let column = log::visible_columns(state, areas.log_cells_width(state)).into_iter().find(is_below);
-    let Some(index) = column.and_then(|column| column.index) else { return Vec::new() };
+    let Some(index) = log::index_at(state, areas, at.x.saturating_sub(inner.x)) else { return Vec::new() };
     if state.panels.log.cursor().is_some_and(|entry| entry.0 == index) {
         return browse::handle_action(state, BrowseAction::Open, Key::plain(KeyCode::Other));
     }

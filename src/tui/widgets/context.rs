@@ -3,8 +3,8 @@
 use ratatui::style::Style;
 
 use super::text::{Span, span};
-use crate::insight;
-use crate::model::{ClusterView, FollowerProgress, Hosting, NodeView, RunState};
+use crate::insight::{self, Presence};
+use crate::model::{ClusterView, ConnectFailure, FollowerProgress, Hosting, NodeView, RunState};
 use crate::raft::{Index, NodeId, Role};
 use crate::tui::glyphs::Glyphs;
 use crate::tui::state::State;
@@ -96,15 +96,20 @@ impl<'a> DrawContext<'a> {
             (RunState::Halted { .. }, _) => ("HALTED", Slot::Halted),
             (RunState::Stopped, _) => ("STOPPED", Slot::Down),
             (RunState::Sealed, _) => ("SEALED", Slot::Paused),
-            (RunState::Paused, _) => ("PAUSED", Slot::Paused),
-            (RunState::Unreachable { since_us, .. }, _) => {
-                let since = seconds(self.state.real_us().saturating_sub(*since_us));
-                let text = if short { format!("{glyph} no data") } else { format!("{glyph} no data {since}") };
-                return (text, self.theme.style(Slot::Unreachable));
-            }
+            (RunState::Paused, _) => ("FROZEN", Slot::Paused),
+            (RunState::Unreachable { .. }, _) => match node.failure() {
+                _ if !self.is_lost(node) => ("no data", Slot::Unreachable),
+                Some(ConnectFailure::Refused) => ("refused", Slot::Down),
+                Some(ConnectFailure::NoAnswer) => ("frozen?", Slot::Down),
+                Some(ConnectFailure::Reported(_)) => ("not ready", Slot::Down),
+                _ => ("no answer", Slot::Down),
+            },
             (RunState::Starting, _) => ("starting", Slot::Starting),
             (RunState::Running, _) if let Some(age) = self.state.stale_us(node) => {
                 return (format!("{glyph} stale {}", seconds(age)), self.theme.style(Slot::Stale));
+            }
+            (RunState::Running, None | Some(Role::Follower)) if self.view.is_outsider(node.id) => {
+                ("no member", Slot::Starting)
             }
             (RunState::Running, Some(Role::Leader)) if stale => ("EX-LEADER", Slot::Bad),
             (RunState::Running, _) if node.is_quarantined() => ("QUARANTINE", Slot::Quarantined),
@@ -120,6 +125,24 @@ impl<'a> DrawContext<'a> {
             (RunState::Running, None) => ("running", Slot::Muted),
         };
         (format!("{glyph} {word}"), self.theme.style(slot))
+    }
+
+    /// Returns whether a node is known to take no part in the cluster. It is not if only the
+    /// console's way to it fails.
+    pub(crate) fn is_lost(&self, node: &NodeView) -> bool {
+        match node.run_state {
+            RunState::Crashed { .. }
+            | RunState::Stopped
+            | RunState::Halted { .. }
+            | RunState::Sealed
+            | RunState::Paused => true,
+            RunState::Unreachable { .. } => {
+                let is_console_at_fault = node.indirect().is_out_of_reach
+                    || node.failure().is_some_and(|failure| failure.is_rejection() || failure == ConnectFailure::Route);
+                !is_console_at_fault && insight::presence(self.view, node) != Presence::Up
+            }
+            RunState::Connecting | RunState::Starting | RunState::Running => false,
+        }
     }
 
     /// Returns the percentage of the log that a learner has, or `None` once it has caught up.

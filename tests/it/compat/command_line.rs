@@ -55,7 +55,10 @@ fn released_operations_still_exist() {
     let directory = tempfile::tempdir().expect("the temp dir should be created");
     let help = run(&release.program, directory.path(), &["--plain", "--memory", "--nodes", "1"], "help\n").stdout;
     let verb = |line: &str| Some(line.strip_prefix("= ")?.split(' ').next()?.to_owned());
-    release.compare("operations.txt", &String::from_utf8_lossy(&help).lines().filter_map(verb).collect());
+    let older_verb = |line: &str| Some(line.split_once("also written `")?.1.split([' ', '`']).next()?.to_owned());
+    let help = String::from_utf8_lossy(&help);
+    release
+        .compare("operations.txt", &help.lines().flat_map(|line| [verb(line), older_verb(line)]).flatten().collect());
 }
 
 #[test]

@@ -185,7 +185,7 @@ async fn minimal_engine_health_is_unknown_until_commit_index_advances() {
     );
     let shown = conforms(&view, session.capabilities);
     assert!(!["writes work", "may fail"].iter().any(|words| shown.contains(words)), "{shown}");
-    assert!(!shown.contains("peer rtt") && shown.contains("does not report individual messages"), "{shown}");
+    assert!(!shown.contains("round trip to peers") && shown.contains("does not report individual messages"), "{shown}");
     let status = document(&view);
     let cluster = &status["cluster"];
     let node = &status["nodes"][1];

@@ -45,7 +45,7 @@ fn dashboard_injects_faults_and_members_exit_with_console() {
         ("i", isolated_role),
         ("H", "1 more node may fail"),
         ("RLIST\r", "(read from"),
-        ("P", "n1 ‖ PAUSED"),
+        ("P", "n1 ‖ FROZEN"),
     ] {
         terminal.press(keys);
         terminal.until(shown, |screen| screen.to_lowercase().contains(&shown.to_lowercase()));

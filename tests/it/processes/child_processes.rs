@@ -18,7 +18,7 @@ fn child_processes_support_crashes_pauses_and_network_faults() {
     let (printed, status) = run_plain(&["--processes", "--pace", "real", "--nodes", "5"], script, dir.path());
     assert!(status.success(), "{printed}");
     assert!(printed.contains("= read city: Bonn"), "{printed}");
-    assert!(printed.contains("n1 is paused"), "{printed}");
+    assert!(printed.contains("n1 is frozen"), "{printed}");
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn wait_is_refused_while_majority_is_paused() {
     console.request_ok("wait leader");
     console.request_ok("pause n1");
     console.request_ok("pause n2");
-    for (line, expected) in [("wait leader", "unpause first"), ("wait applied n1 9", "unpause it first")] {
+    for (line, expected) in [("wait leader", "thaw first"), ("wait applied n1 9", "thaw it first")] {
         let refused = console.request(&format!("{line} timeout 10m"));
         assert!(refused["kind"] == "refused" && refused.to_string().contains(expected), "{refused}");
     }

@@ -30,7 +30,7 @@ fn keys_control_child_processes_and_quit_stops_them() {
     let data = dir.path().join("data").display().to_string();
     let mut terminal =
         Terminal::start(120, 40, &["--processes", "--nodes", "3", "--pace", "real", "--data-dir", &data]);
-    terminal.until_shown("PROCESSES");
+    terminal.until_shown("processes");
     terminal.until_shown("leads t");
     terminal.press("sSET colour blue\r");
     terminal.until_shown("stored (entry");
@@ -39,9 +39,9 @@ fn keys_control_child_processes_and_quit_stops_them() {
     terminal.press("r");
     terminal.until_shown("3 of 3 up");
     terminal.press("2P");
-    terminal.until_shown("n2 ‖ PAUSED");
+    terminal.until_shown("n2 ‖ FROZEN");
     terminal.press("P");
-    terminal.until("the node to resume", |screen| !screen.contains("PAUSED"));
+    terminal.until("the node to resume", |screen| !screen.contains("FROZEN"));
     terminal.press(" ");
     terminal.until_shown("PAUSED");
     // Quitting must also terminate the paused processes.
@@ -70,7 +70,7 @@ fn dashboard_heals_remote_faults_on_quit() {
     let token = nodes.token("chaos");
     let arguments = ["attach", &nodes.address(1), "--token-file", &token];
     let mut terminal = Terminal::start(120, 40, &arguments);
-    terminal.until_shown("OBSERVE read-only");
+    terminal.until_shown("read-only");
     terminal.until_shown("3 of 3 up");
     terminal.press("c");
     terminal.until_shown("read-only: press A and arm for a drill");
@@ -94,11 +94,11 @@ fn dashboard_heals_remote_faults_on_quit() {
     terminal.until_shown("1 fault: delay n1>n2 20ms");
     let mut other = Terminal::start(120, 40, &["attach", &nodes.address(2), "--token-file", &nodes.token("viewer")]);
     other.until_shown("by carl");
-    // A node that is suspended from outside first appears stale, and then shows `no data`.
+    // A node that is suspended from outside first appears stale, and then as lost.
     let paused = pids_matching(&nodes.path("n3").display().to_string());
     let pid = paused.first().and_then(|pid| Pid::from_raw(pid.cast_signed())).expect("the node should be running");
     kill_process(pid, Signal::STOP).expect("the signal should be sent");
-    terminal.until_shown("n3 ? no data");
+    terminal.until("n3 to be lost", |screen| screen.contains("n3 ? frozen?") || screen.contains("n3 ? no answer"));
     kill_process(pid, Signal::CONT).expect("the signal should be sent");
     terminal.until_shown("3 of 3 up");
     terminal.press("q");
@@ -133,7 +133,7 @@ fn refused_login_prints_reason_without_opening_dashboard() {
         let status = terminal.wait();
         assert_eq!(status.exit_code(), 77, "{}", terminal.screen());
         terminal.until_shown(reason);
-        assert!(!terminal.is_alternate_screen() && !terminal.screen().contains("OBSERVE"), "{}", terminal.screen());
+        assert!(!terminal.is_alternate_screen() && !terminal.screen().contains("read-only"), "{}", terminal.screen());
     }
 }
 

@@ -136,7 +136,7 @@ fn html_export_matches_replay_in_a_browser() {
 fn readme_animation_shows_lost_write() {
     let image = run_ok(&["scene", "animate", "partition", "heal"]);
     assert!(image.starts_with("<svg ") && image.ends_with("</svg>\n"));
-    for text in ["<animate ", "EX-LEADER", "!Rome!", "[Oslo]"] {
+    for text in ["<animate ", "EX-LEADER", " Rome ", " Oslo "] {
         assert!(image.contains(text), "{text}");
     }
 }
@@ -148,10 +148,10 @@ fn svg_export_keeps_recorded_layout_and_logs() {
     let mut terminal = Terminal::start(120, 40, &["--memory", "--pace", "real", "--record", &recording]);
     terminal.until_shown("writes work");
     terminal.press("gcsSET city Oslo\r");
-    terminal.until("the write on all nodes", |screen| screen.matches("[Oslo]").count() == 5);
+    terminal.until("the write on all nodes", |screen| screen.matches("city = Oslo").count() == 5);
     terminal.press("q");
     assert!(terminal.wait().success());
     run_ok(&["export", &recording, "--svg", &image]);
     let image = std::fs::read_to_string(image).expect("the file should be readable");
-    assert!(image.contains("Nodes and their logs") && image.contains("[Oslo]"), "{image}");
+    assert!(image.contains("Nodes and their logs") && image.contains("city =") && image.contains(" Oslo"), "{image}");
 }

@@ -109,6 +109,9 @@ load stop
 load stop
 pause one
 unpause one
+freeze one
+thaw one
+snapshot
 stop
 resume
 pace real

@@ -386,7 +386,7 @@ async fn chaos_token_allows_faults_and_is_never_written_to_data_dir() {
     assert!(console.welcome.chaos);
     console.request(arm(Access::Chaos)).await;
     let reply = console.request(cut(1, 60_000)).await;
-    assert!(matches!(reply, ControlReply::Refused { .. }), "n3 is not a member: {reply:?}");
+    assert!(matches!(reply, ControlReply::Done(_)), "n3 may be a member that is unknown to n1: {reply:?}");
     let crashed = console.request(ControlRequest::Crash).await;
     assert_eq!(crashed, ControlReply::Done("n1 is crashing".into()));
     assert_eq!(wait_for_exit(process).signal(), Some(9));

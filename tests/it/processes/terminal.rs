@@ -119,28 +119,32 @@ fn dashboard_adapts_to_terminal_query_replies() {
     let mut dark = start();
     dark.answer_queries("\x1b]11;rgb:0000/0000/0000\x07\x1b[?2026;0$y\x1b[1;3R\x1b[?62;22c");
     dark.until_shown("★ LEADER");
-    assert_eq!((dark.background(), dark.synchronized_frames()), (vt100::Color::Default, 0));
+    assert!(matches!(dark.background(), vt100::Color::Idx(232..=238)), "{:?}", dark.background());
+    assert_eq!(dark.synchronized_frames(), 0);
     dark.press("q");
     dark.until_normal_screen();
 }
 
 #[test]
-fn copying_selection_requires_clipboard_flag() {
-    let start = |extra_args: &[&str]| {
-        let arguments = [&["--nodes", "3", "--pace", "real", "--memory"], extra_args].concat();
-        let mut terminal = Terminal::start(100, 30, &arguments);
+fn selection_is_copied_unless_the_settings_forbid_it() {
+    let start = |environment: &[(&str, &str)]| {
+        let arguments = ["--nodes", "3", "--pace", "real", "--memory"];
+        let mut terminal = Terminal::start_with_env(100, 30, &arguments, environment);
         terminal.allow_clipboard();
         terminal.until_shown("LEADER");
         terminal.press("2y");
         terminal
     };
-    let mut silent = start(&[]);
+    let home = tempfile::tempdir().expect("the temp dir should be created");
+    std::fs::create_dir(home.path().join("raft-tui")).unwrap();
+    std::fs::write(home.path().join("raft-tui/config.toml"), "clipboard = false\n").unwrap();
+    let mut silent = start(&[("XDG_CONFIG_HOME", home.path().to_str().unwrap())]);
     silent.until_shown("copying is off");
     assert_eq!(silent.copied(), None);
     silent.press("q");
     silent.until_normal_screen();
 
-    let mut terminal = start(&["--clipboard"]);
+    let mut terminal = start(&[]);
     terminal.until("the copied node", |_| {
         terminal.copied().is_some_and(|text| text.contains("n2") && text.lines().count() > 3)
     });

@@ -312,14 +312,6 @@ async fn quarantined_node_is_reported_and_reduces_fault_tolerance() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hung_node_with_open_connection_is_not_counted_as_up() {
-    // In-process nodes share threads, so pausing one of them is refused.
-    let mut tasks = in_process(3);
-    let refused = tasks.request("pause n1").await;
-    assert!(
-        matches!(&refused, Answer::Refused { message: explanation, .. } if explanation.contains("--processes")),
-        "{refused:?}"
-    );
-    tasks.finish().await;
     let nodes = Nodes::start(3, &[]);
     let mut console = attached(&nodes, Arc::new(Tcp)).await;
     let view = console.until("a healthy cluster", is_healthy).await;

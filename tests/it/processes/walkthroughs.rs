@@ -19,9 +19,15 @@ impl Walkthrough {
     /// Runs the first command in `page` that begins with `prefix`. The steps are taken from the
     /// numbered list under `heading`.
     fn start(page: &str, prefix: &str, heading: &str) -> Self {
+        Self::start_with(page, prefix, heading, &[])
+    }
+
+    /// Like [`Self::start`], with `words` before the arguments of the command.
+    fn start_with(page: &str, prefix: &str, heading: &str, words: &[&str]) -> Self {
         let command =
             page.lines().find_map(|line| line.strip_prefix(prefix)).expect("the page should have the command");
-        let arguments: Vec<_> = command.split_whitespace().take_while(|word| *word != "#").collect();
+        let mut arguments = words.to_vec();
+        arguments.extend(command.split_whitespace().take_while(|word| *word != "#"));
         let section = page.split_once(heading).expect("the page should have the heading").1.split("\n## ").next();
         let list = section
             .unwrap_or_default()
@@ -86,25 +92,38 @@ impl Walkthrough {
 
 #[test]
 fn tutorial_steps_work_as_documented() {
-    let mut walkthrough = Walkthrough::start(TUTORIAL, "cargo run -- ", "## The first minute");
+    follow_tutorial(&[]);
+}
+
+#[test]
+fn tutorial_steps_work_on_processes() {
+    follow_tutorial(&["--processes", "--pace", "1/5"]);
+}
+
+#[test]
+fn tutorial_steps_work_in_the_simulator() {
+    follow_tutorial(&["sim", "--screen"]);
+}
+
+fn follow_tutorial(hosting: &[&str]) {
+    let mut walkthrough = Walkthrough::start_with(TUTORIAL, "cargo run -- ", "## The first minute", hosting);
     walkthrough.step(&[]);
-    until_logs(&walkthrough.terminal, "[Oslo]", 5);
+    until_nodes_show(&walkthrough.terminal, "city = Oslo", 5);
     walkthrough.step(&["PAUSED"]);
-    walkthrough.step(&["minority"]);
+    walkthrough.step(&["3 of 5 connected"]);
     walkthrough.step(&["waiting:"]);
     walkthrough.step(&[]);
-    until_logs(&walkthrough.terminal, "!Rome!", 2);
+    until_nodes_show(&walkthrough.terminal, "!Rome!", 2);
     walkthrough.step(&[]);
-    walkthrough.until_event("never acknowledged");
-    until_logs(&walkthrough.terminal, "!Rome!", 0);
-    until_logs(&walkthrough.terminal, "[Oslo]", 5);
+    walkthrough.until_event("was never committed");
+    until_nodes_show(&walkthrough.terminal, "!Rome!", 0);
+    until_nodes_show(&walkthrough.terminal, "city = Oslo", 5);
     walkthrough.quit();
 }
 
-/// Waits until the screen shows the log entry `cell`, such as `[Oslo]`, on exactly the given number
-/// of nodes.
-fn until_logs(terminal: &Terminal, cell: &str, nodes: usize) {
-    terminal.until(&format!("{cell} on {nodes} nodes"), |screen| screen.matches(cell).count() == nodes);
+/// Waits until the screen shows `text` for exactly the given number of nodes.
+fn until_nodes_show(terminal: &Terminal, text: &str, nodes: usize) {
+    terminal.until(&format!("{text} on {nodes} nodes"), |screen| screen.matches(text).count() == nodes);
 }
 
 #[test]
@@ -113,12 +132,12 @@ fn tour_creates_and_resolves_log_conflict() {
     let steps = [
         ("is the leader", "\r"),
         ("Press s, type SET city Oslo", "sSET city Oslo\r"),
-        ("Your write is [committed]", "\r"),
+        ("Your write is committed", "\r"),
         ("Press c to crash", "c"),
         ("Press r to restart", "r"),
         ("Press p, then p, then Enter", "pp\r"),
         ("Press s, type SET city Rome", "sSET city Rome\r"),
-        ("has !Rome! where", "H"),
+        ("has Rome where", "H"),
         ("replaced Rome", "\r"),
     ];
     for (number, (text, keys)) in (1..).zip(steps) {

@@ -113,6 +113,7 @@ impl NodeService for FakeNode {
             environment: NodeEnvironment { certificate_days: Some(30), ..NodeEnvironment::default() },
             sent: Vec::new(),
             tail: [].into(),
+            data: None,
         }
     }
 
@@ -183,6 +184,10 @@ impl NodeService for FakeNode {
     fn cancel_disk_failure(&self) {
         self.failed_disks.store(0, Ordering::Relaxed);
     }
+
+    fn nudge(&self, _: raft_tui::model::request::Nudge) {}
+
+    fn set_clock_stopped(&self, _: bool) {}
 
     fn crash(&self) {
         self.crashes.fetch_add(1, Ordering::Relaxed);

@@ -115,6 +115,7 @@ pub fn sample_state(epoch: u64, now_us: u64) -> NodeState {
         environment: NodeEnvironment::default(),
         sent: Vec::new(),
         tail: [].into(),
+        data: None,
     }
 }
 

@@ -21,11 +21,8 @@ use super::board;
 
 pub const ALL: Capabilities = capabilities(Supported::Yes);
 /// The capabilities of an in-process cluster.
-pub const IN_PROCESS: Capabilities = Capabilities {
-    pause: Supported::No("nodes in this process cannot be paused one by one"),
-    arm: Supported::No("this console started the cluster: there is no need to arm"),
-    ..ALL
-};
+pub const IN_PROCESS: Capabilities =
+    Capabilities { arm: Supported::No("this console started the cluster: there is no need to arm"), ..ALL };
 pub const NONE: Capabilities = capabilities(Supported::No("that cannot be done from here"));
 
 const fn capabilities(all: Supported) -> Capabilities {
@@ -39,6 +36,7 @@ const fn capabilities(all: Supported) -> Capabilities {
         disks: all,
         files: all,
         arm: all,
+        nudge: all,
         simulation: all,
         clients: Supported::Yes,
         admin: Supported::Yes,

@@ -396,6 +396,7 @@ fn run_all(arguments: &RunArguments, out: &mut dyn Write, err: &mut (dyn Write +
     }
     if let Some(dir) = &arguments.report {
         write_files(dir, &suite)?;
+        writeln!(err, "report: {}", dir.join("drill.html").display())?;
     }
     Ok(suite.verdict.into())
 }

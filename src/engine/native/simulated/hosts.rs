@@ -11,8 +11,11 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use crate::engine::native::hosted::merge_rules;
+use crate::model::request::Nudge;
 use crate::model::{ClusterEventKind, RunState};
-use crate::node::driver::{self, HaltReason, Observed, PendingRequest, PendingTransfer, Report, Responder};
+use crate::node::driver::{
+    self, ClientRequest, HaltReason, Observed, PendingRequest, PendingTransfer, Report, Responder,
+};
 use crate::node::{ClientOutcome, FailureReason, FrozenState, NodeInput};
 use crate::raft::{Cause, Event, EventKind, Index, NodeId, Term, Ticket, TransferError};
 use crate::server::host::service::{Caller, HostedNode};
@@ -184,6 +187,11 @@ impl Inner {
 
     /// Submits a client request to a node.
     fn submit(&mut self, node: NodeId, PendingRequest { request, responder }: PendingRequest<Caller>) {
+        // The simulator checks that no timer fires early, so it must advance the clock itself.
+        if matches!(request, ClientRequest::Nudge(Nudge::Timeout)) {
+            let _ = self.world.campaign(node);
+            return self.dispatch_events();
+        }
         let mut backup = None;
         let ticket = self.world.request(node, |ticket| {
             let (input, to) = request.input(ticket);
@@ -209,7 +217,7 @@ impl Inner {
     }
 
     pub(super) fn set_rules(&mut self, node: NodeId, new: Rules) {
-        let base_rules = Rules::new(new.members().collect::<Vec<_>>(), new.base_delay_us());
+        let base_rules = Rules::new([], new.base_delay_us());
         self.rules.insert(node, new);
         self.probes.set_rules(merge_rules(&self.rules, base_rules));
         self.world.set_links(merge_rules(&self.rules, self.world.clean_links()));
@@ -309,6 +317,7 @@ impl Inner {
             metrics: report.metrics,
             facts: report.facts,
             tail: report.tail,
+            data: report.data,
             histograms: report.histograms,
             required_version: report.present_version,
             notes: report.notes,

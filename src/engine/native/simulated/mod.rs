@@ -24,7 +24,7 @@ use super::{Spec, in_process};
 use crate::machine::{self, CommandSet};
 use crate::model::{
     Capabilities, Dropped, Hosting, LinkMeasurements, NodeView, Pace, PeerTraffic, RunState, SentMessage, StoredFile,
-    Supported, Traffic,
+    Traffic,
 };
 use crate::node::driver::HaltReason;
 use crate::raft::{Epoch, NodeId, Term};
@@ -60,8 +60,6 @@ const START_UNIX_US: u64 = 1_767_225_600_000_000;
 
 /// The maximum number of queued requests per node. Further requests are rejected as busy.
 const REQUESTS_MAX: usize = 4_096;
-
-const CAPABILITIES: Capabilities = Capabilities { pause: Supported::Yes, ..in_process::CAPABILITIES };
 
 /// Starts a simulated cluster, which runs until the session quits or is dropped. The nodes always
 /// use in-memory logs and the default state machine, regardless of `spec`. Must be called within a
@@ -347,7 +345,7 @@ impl Simulated {
 
 impl Launcher for Simulated {
     fn capabilities(&self) -> Capabilities {
-        CAPABILITIES
+        in_process::CAPABILITIES
     }
 
     fn info(&self) -> ClusterInfo {

@@ -56,9 +56,9 @@ async fn simulated_cluster_stays_safe_through_member_changes_crashes_and_pauses(
         // Crash and pause nodes.
         ("crash n2", "n2 crashed"),
         ("restart n2", "n2 is running"),
-        ("pause n3", "n3 is paused"),
+        ("pause n3", "n3 is frozen"),
         ("submit SET k w", ""),
-        ("unpause n3", "n3 resumes"),
+        ("unpause n3", "n3 runs again"),
         // Inject link and disk faults.
         ("delay n2 20ms", "is active"),
         ("cut n2>n3", "is active"),
@@ -88,7 +88,7 @@ async fn simulated_cluster_stays_safe_through_member_changes_crashes_and_pauses(
 #[tokio::test(start_paused = true)]
 async fn paused_node_stops_reporting_and_invalid_command_is_refused() {
     let (mut session, guard) = native::start_simulated(&spec(3, 3)).expect("the cluster should start");
-    operate(&mut session, &[("wait leader", "leads"), ("pause n1", "paused"), ("load 10/s 5s", "applied")]).await;
+    operate(&mut session, &[("wait leader", "leads"), ("pause n1", "frozen"), ("load 10/s 5s", "applied")]).await;
     let view = session.view.borrow().clone();
     let paused = view.node(NodeId(1)).expect("the node should be a member");
     let age_us = paused.connection.as_ref().and_then(|reach| reach.age_us);

@@ -69,6 +69,7 @@ impl MemberTracker {
             },
             sent: Vec::new(),
             tail: std::sync::Arc::default(),
+            data: None,
         };
         Some((self.identity(id), state))
     }

@@ -15,6 +15,7 @@ use crate::machine::sessions::SessionRequest;
 use crate::model::policy;
 use crate::model::policy::Forbidden;
 use crate::model::refusal::{RefusalCode, Refused};
+use crate::model::request::Nudge;
 use crate::node::ClientOutcome;
 use crate::raft::{Index, MemberChange, NodeId, Role};
 use crate::server::control::access;
@@ -256,6 +257,14 @@ impl ServerState {
             ControlRequest::HealAll => Ok(self.heal_all(peer)),
             ControlRequest::HealLinks(links) => Ok(self.heal_links(peer, links)),
             ControlRequest::FailDisk => Ok(self.fail_disk(peer)),
+            ControlRequest::Nudge(nudge) => {
+                self.spec.node.nudge(nudge);
+                Ok(format!("{id} has queued the request"))
+            }
+            ControlRequest::SetClock { is_stopped } => {
+                self.spec.node.set_clock_stopped(is_stopped);
+                Ok(format!("the clock of {id} {}", if is_stopped { "is paused" } else { "runs" }))
+            }
             ControlRequest::Crash => {
                 let node = Arc::clone(&self.spec.node);
                 tokio::spawn(async move {
@@ -316,6 +325,10 @@ fn describe(request: &ControlRequest) -> String {
         ControlRequest::HealLinks(links) => format!("heal {links}"),
         ControlRequest::FailDisk => "fail-disk".into(),
         ControlRequest::Crash => "crash".into(),
+        ControlRequest::Nudge(Nudge::Timeout) => "campaign".into(),
+        ControlRequest::Nudge(Nudge::Snapshot) => "snapshot".into(),
+        ControlRequest::SetClock { is_stopped: true } => "stop".into(),
+        ControlRequest::SetClock { is_stopped: false } => "resume".into(),
         ControlRequest::Transfer { to: Some(to) } => format!("transfer {to}"),
         ControlRequest::Transfer { to: None } => "step-down".into(),
         ControlRequest::BeginBackup => "take a backup".into(),

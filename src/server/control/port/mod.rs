@@ -109,6 +109,12 @@ pub trait NodeService: Send + Sync + 'static {
     /// Cancels a pending failure requested by [`fail_disk`](Self::fail_disk).
     fn cancel_disk_failure(&self);
 
+    /// Queues a forced election timeout or snapshot, which happens once the node's clock runs.
+    fn nudge(&self, nudge: crate::model::request::Nudge);
+
+    /// Stops or resumes the node's clock.
+    fn set_clock_stopped(&self, is_stopped: bool);
+
     /// Terminates the node as if it had been killed.
     fn crash(&self);
 }

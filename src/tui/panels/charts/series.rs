@@ -1,94 +1,174 @@
-//! Prepares the lines and the scale of one chart from the samples in a time window.
+//! Prepares the lanes and the scale of one chart from the samples in a time window.
 
+use crate::insight::group_trends::{GroupReading, GroupSample};
 use crate::insight::trends::{self, Metric, TrendSample};
-use crate::model::{NodeView, Unit};
+use crate::model::{ClusterView, NodeView, Unit};
 use crate::raft::NodeId;
+use crate::util::text::safe;
 
-/// Samples that are further apart are not joined, because nothing was observed between them.
+/// A sample stands for the time until the next one, but no longer than this.
 pub(super) const GAP_US: u64 = 6_000_000;
 
 /// The time that the charts cover, and its samples.
 pub(super) struct Window<'a> {
-    pub(super) now_us: u64,
+    pub(super) view: &'a ClusterView,
+    pub(super) members: Vec<&'a NodeView>,
     pub(super) span_us: u64,
     pub(super) samples: Vec<&'a TrendSample>,
+    pub(super) group_samples: Vec<&'a GroupSample>,
 }
 
 impl Window<'_> {
-    /// Maps a time to one of `steps` positions on the time axis.
-    pub(super) fn position(&self, at_us: u64, steps: u16) -> u16 {
-        let elapsed_us = self.span_us.saturating_sub(self.now_us.saturating_sub(at_us));
-        ((elapsed_us * u64::from(steps) / self.span_us) as u16).min(steps.saturating_sub(1))
+    /// Maps a time to one of `columns` positions on the time axis.
+    pub(super) fn column(&self, at_us: u64, columns: u16) -> usize {
+        let elapsed_us = self.span_us.saturating_sub(self.view.now_us.saturating_sub(at_us));
+        usize::from(((elapsed_us * u64::from(columns) / self.span_us) as u16).min(columns.saturating_sub(1)))
+    }
+
+    /// Returns each sample with the end of the time for which it stands.
+    pub(super) fn stretches(&self) -> impl Iterator<Item = (&TrendSample, u64)> {
+        let next_us = self.samples.iter().skip(1).map(|next| next.at_us - 1).chain([self.view.now_us]);
+        self.samples.iter().zip(next_us).map(|(sample, us)| (*sample, us.min(sample.at_us.saturating_add(GAP_US))))
+    }
+
+    /// Returns whether any member has a value of `metric`.
+    pub(super) fn has(&self, metric: Metric) -> bool {
+        let has_value = |sample: &TrendSample| self.members.iter().any(|node| sample.value(node.id, metric).is_some());
+        self.samples.iter().any(|sample| has_value(sample))
     }
 }
 
-/// One member's values of one metric.
-pub(super) struct Series {
-    pub(super) id: NodeId,
-    /// The points of each stretch in which the value was known.
-    pub(super) runs: Vec<Vec<(f64, f64)>>,
-    pub(super) peak: f64,
+/// A value, and the time in which it held.
+struct Point {
+    from_us: u64,
+    to_us: u64,
+    value: f64,
+}
+
+/// The values of one member or one Raft group.
+pub(super) struct Lane {
+    pub(super) name: String,
+    pub(super) member: Option<NodeId>,
     pub(super) current: Option<f64>,
     pub(super) quota: Option<f64>,
+    points: Vec<Point>,
 }
 
-impl Series {
-    /// Samples that share a position are reduced to their maximum, so that no spike is lost.
-    fn new(window: &Window<'_>, node: &NodeView, metric: Metric, steps: u16) -> Self {
-        let quota = trends::quota(node).filter(|_| metric == Metric::Database);
-        let mut series = Self { id: node.id, runs: Vec::new(), peak: 0.0, current: None, quota };
-        let mut previous_us = 0;
-        for sample in &window.samples {
-            let is_joined = series.current.is_some() && sample.at_us - previous_us <= GAP_US;
-            previous_us = sample.at_us;
-            series.current = sample.value(node.id, metric);
-            let Some(value) = series.current else { continue };
-            series.peak = series.peak.max(value);
-            let x = f64::from(window.position(sample.at_us, steps));
-            match series.runs.last_mut().filter(|_| is_joined) {
-                Some(run) => match run.last_mut() {
-                    Some(point) if point.0 >= x => point.1 = point.1.max(value),
-                    _ => run.push((x, value)),
-                },
-                None => series.runs.push(vec![(x, value)]),
+impl Lane {
+    fn of_member(window: &Window<'_>, node: &NodeView, metric: Metric) -> Self {
+        let mut points = Vec::new();
+        for (sample, to_us) in window.stretches() {
+            if let Some(value) = sample.value(node.id, metric) {
+                points.push(Point { from_us: sample.at_us, to_us, value });
             }
         }
-        series
+        Self {
+            name: node.id.to_string(),
+            member: Some(node.id),
+            current: trends::current(window.view, node, metric, window.samples.last().copied()),
+            quota: if metric == Metric::Database { trends::quota(node) } else { None },
+            points,
+        }
+    }
+
+    fn of_group(window: &Window<'_>, newest: &GroupReading, read: fn(&GroupReading) -> Option<f64>) -> Self {
+        let mut points = Vec::new();
+        for sample in &window.group_samples {
+            if let Some(value) = sample.groups.iter().find(|group| group.name == newest.name).and_then(read) {
+                points.push(Point { from_us: sample.from_us, to_us: sample.to_us, value });
+            }
+        }
+        Self { name: safe(&newest.name), member: None, current: read(newest), quota: None, points }
+    }
+
+    pub(super) fn peak(&self) -> f64 {
+        self.points.iter().map(|point| point.value).fold(0.0, f64::max)
+    }
+
+    /// Returns the highest value in each column, so that no spike is lost.
+    pub(super) fn bars(&self, window: &Window<'_>, columns: u16) -> Vec<Option<f64>> {
+        let mut bars = vec![None; usize::from(columns)];
+        for point in &self.points {
+            let range = window.column(point.from_us, columns)..=window.column(point.to_us, columns);
+            for bar in bars.get_mut(range).unwrap_or_default() {
+                *bar = Some(point.value.max(bar.unwrap_or(0.0)));
+            }
+        }
+        bars
     }
 }
 
-/// All members' values of one metric.
+/// One chart: the lanes of one metric, on one scale.
 pub(super) struct Plot {
-    pub(super) metric: Metric,
-    pub(super) series: Vec<Series>,
-    /// The value at the top edge. The bottom edge is zero.
+    pub(super) title: &'static str,
+    pub(super) unit: Unit,
+    pub(super) lanes: Vec<Lane>,
+    /// The value at the top edge of each lane. The bottom edge is zero.
     pub(super) top: f64,
-    pub(super) quota: Option<f64>,
-    /// Whether the values are high enough to keep this chart when not all charts fit.
+    /// Whether the values are high enough to show this chart instead of an ordinary one.
     pub(super) is_notable: bool,
 }
 
 impl Plot {
     /// Returns `None` if no member has a value in the window.
-    pub(super) fn new(window: &Window<'_>, nodes: &[&NodeView], metric: Metric, steps: u16) -> Option<Self> {
-        let series: Vec<_> = nodes.iter().map(|node| Series::new(window, node, metric, steps)).collect();
-        let peak = series.iter().filter(|one| !one.runs.is_empty()).map(|one| one.peak).reduce(f64::max)?;
-        let quota = series.iter().filter_map(|one| one.quota).reduce(f64::min);
+    pub(super) fn of_members(window: &Window<'_>, metric: Metric) -> Option<Self> {
+        if !window.has(metric) {
+            return None;
+        }
+        let mut lanes = Vec::new();
+        for node in &window.members {
+            let lane = Lane::of_member(window, node, metric);
+            // Some metrics exist only on a leader, or only on followers.
+            if !lane.points.is_empty() || !node.is_running() {
+                lanes.push(lane);
+            }
+        }
+        Some(Self::new(metric.label(), metric, lanes))
+    }
+
+    /// Charts the commits or the lag of the Raft groups. Returns `None` before the second survey.
+    pub(super) fn of_groups(window: &Window<'_>, metric: Metric) -> Option<Self> {
+        let (title, read): (_, fn(&GroupReading) -> Option<f64>) = match metric {
+            Metric::Lag => ("largest lag of each group", |group| group.lag),
+            _ => ("commits of each group", |group| group.commits_per_second),
+        };
+        let newest = window.group_samples.last()?;
+        let lanes: Vec<_> = newest.groups.iter().map(|group| Lane::of_group(window, group, read)).collect();
+        (!lanes.is_empty()).then(|| Self::new(title, metric, lanes))
+    }
+
+    fn new(title: &'static str, metric: Metric, lanes: Vec<Lane>) -> Self {
+        let peak = lanes.iter().map(Lane::peak).fold(0.0, f64::max);
+        let quota = lanes.iter().filter_map(|lane| lane.quota).reduce(f64::min);
         // The smallest scale keeps ordinary noise looking small.
         let smallest = match metric {
             Metric::Commits => 10.0,
             Metric::Lag => 20.0,
             Metric::Sync | Metric::DiskWrite | Metric::RoundTrip => 10_000.0,
+            Metric::RequestTime | Metric::WriteTime | Metric::CommitTime | Metric::ReadTime | Metric::ResponseTime => {
+                20_000.0
+            }
             Metric::LeaderContact => 1_000_000.0,
             Metric::Database => 1_048_576.0,
         };
-        let top = quota.map_or_else(|| round_up(peak.max(smallest), metric.unit()), |quota| quota.max(peak));
+        let unit = metric.unit();
+        let top = quota.map_or_else(|| round_up(peak.max(smallest), unit), |quota| quota.max(peak));
         let is_notable = match metric {
             Metric::Commits => false,
+            Metric::Lag => peak > smallest,
             Metric::Database => quota.is_some_and(|quota| peak > quota / 2.0),
             _ => peak > 5.0 * smallest,
         };
-        Some(Self { metric, series, top, quota, is_notable })
+        Self { title, unit, lanes, top, is_notable }
+    }
+
+    /// Drops all but `count` lanes. Of members, those with the highest values remain. Groups are
+    /// already ranked.
+    pub(super) fn keep_lanes(&mut self, count: usize) {
+        if self.lanes.len() > count && self.lanes.iter().all(|lane| lane.member.is_some()) {
+            self.lanes.sort_by(|one, other| other.peak().total_cmp(&one.peak()));
+        }
+        self.lanes.truncate(count);
     }
 }
 

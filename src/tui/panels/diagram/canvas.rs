@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use ratatui::buffer::Buffer;
-use ratatui::layout::{Position, Rect};
+use ratatui::layout::{Margin, Position, Rect};
 use ratatui::style::Style;
 
 use super::link::{Link, overlay};
@@ -143,7 +143,7 @@ impl Canvas<'_> {
                 continue;
             }
             let link = Link::between(*from, *to);
-            self.draw_line(link, buf);
+            self.draw_line(link, [*from, *to], buf);
             let path = link.path();
             // Mark a blocked link with a cross. Put it near the receiver if one direction is
             // blocked, and in the middle if both are.
@@ -157,10 +157,16 @@ impl Canvas<'_> {
         }
     }
 
-    fn draw_line(&self, link: Link, buf: &mut Buffer) {
+    fn draw_line(&self, link: Link, ends: [Rect; 2], buf: &mut Buffer) {
         let style = reset_weight(self.context.theme.style(Slot::Muted));
         let cells = if self.context.state.display.is_ascii() { link.ascii() } else { link.braille() };
-        for (cell, symbol) in cells.into_iter().filter(|(cell, _)| !self.is_on_card(*cell)) {
+        // Leave a gap around the cards that the line only passes, so that it does not seem to end there.
+        let passed = self.cards.iter().map(|(_, card)| *card).filter(|card| !ends.contains(card));
+        let gaps: Vec<_> = passed.map(|card| card.outer(Margin::new(2, 1))).collect();
+        for (cell, symbol) in cells {
+            if self.is_on_card(cell) || gaps.iter().any(|gap| gap.contains(cell)) {
+                continue;
+            }
             let symbol = overlay(buf[cell].symbol(), symbol);
             buf[cell].set_char(symbol).set_style(style);
         }

@@ -9,6 +9,7 @@ use crate::model::NodeView;
 use crate::raft::Role;
 use crate::tui::glyphs::Glyphs;
 use crate::tui::layout;
+use crate::tui::panels::data;
 use crate::tui::panels::nodes::timer_spans;
 use crate::tui::theme::Slot;
 use crate::tui::widgets::big_text::{self, PixelSize};
@@ -31,13 +32,7 @@ pub(crate) fn draw_card(context: &DrawContext<'_>, node: &NodeView, card: Rect, 
     let mark = if context.is_selected(node) { glyphs.marker } else { " " };
     let title = title(context, node, edge.width - 1);
     LineWriter::new(buf, edge, 0, state).write(mark, style).write(&title, style).write(" ", style);
-    let votes = context.votes_in(node.id).map(|word| span(word, theme.style(Slot::Info)));
-    let snapshot = node.status().map(|status| status.snapshot).filter(|index| index.0 > 0 && !has_table);
-    let snapshot = snapshot.map(|index| span(format!("snapshot up to {index}"), theme.style(Slot::Info)));
-    let snapshot = snapshot.filter(|label| width(&label.content) + 2 <= edge.width);
-    if let Some(Span { content: word, style }) = votes.or_else(|| context.side(node.id)).or(snapshot) {
-        LineWriter::new(buf, edge, card.height - 1, state).write(&format!(" {word} "), reset_weight(style));
-    }
+    draw_footer(context, node, Rect { y: card.bottom() - 1, height: 1, ..edge }, has_table, buf);
 
     let inner = Rect { x: card.x + 2, y: card.y + 1, width: card.width - 4, height: card.height - 2 };
     let pixel_size = PixelSize::of(state.display.is_ascii());
@@ -45,12 +40,41 @@ pub(crate) fn draw_card(context: &DrawContext<'_>, node: &NodeView, card: Rect, 
     for (row, line) in (0..).zip(big_text::rows(&node.id.to_string(), pixel_size)).filter(|_| has_large_name) {
         LineWriter::new(buf, inner, row, state).write(&line, frame);
     }
-    let plain = theme.style(if context.is_fresh(node) { Slot::Text } else { Slot::Muted });
-    let term = term_line(node, inner.width, has_table).map(|text| vec![span(text, plain)]);
-    let lines: Vec<_> = term.into_iter().chain(activity(context, node, inner.width)).collect();
+    let mut lines = [data::line(context, node), activity(context, node, inner.width)];
+    // If only one line fits, it shows the data, except during an election.
+    if inner.height == 1 && lines[1].is_some() && (context.leader.is_none() || is_campaigning(node)) {
+        lines.reverse();
+    }
     let first = if has_large_name { pixel_size.rows() } else { 0 };
-    for (row, line) in (first..).zip(&lines[lines.len().saturating_sub(usize::from(inner.height))..]) {
+    for (row, line) in (first..).zip(lines.iter().flatten()) {
         LineWriter::new(buf, inner, row, state).spans(line);
+    }
+}
+
+fn is_campaigning(node: &NodeView) -> bool {
+    matches!(node.role, Some(Role::Candidate | Role::PreCandidate))
+}
+
+/// Draws on a card's lower border: the node's side at the left, and its term at the right.
+fn draw_footer(context: &DrawContext<'_>, node: &NodeView, edge: Rect, has_table: bool, buf: &mut Buffer) {
+    let theme = context.theme;
+    let votes = context.votes_in(node.id).map(|word| span(word, theme.style(Slot::Info)));
+    let side = votes.or_else(|| context.side(node.id));
+    let side_width = side.as_ref().map_or(0, |side| width(&side.content) + 2);
+    let mut term_width = 0;
+    if let Some(term) = node.term {
+        let mut text = format!(" term {term} ");
+        if let Some(commit) = node.commit.filter(|_| !has_table && !node.is_leader()) {
+            let longer = format!("{text} commit {commit} ");
+            text = if side_width + width(&longer) <= edge.width { longer } else { text };
+        }
+        term_width = width(&text);
+        let style = if context.is_fresh(node) { theme.term(term.0) } else { theme.style(Slot::Muted) };
+        let mut writer = LineWriter::new(buf, edge, 0, context.state);
+        writer.skip(edge.width.saturating_sub(term_width)).write(&text, reset_weight(style));
+    }
+    if let Some(side) = side.filter(|_| side_width + term_width <= edge.width) {
+        LineWriter::new(buf, edge, 0, context.state).write(&format!(" {} ", side.content), reset_weight(side.style));
     }
 }
 
@@ -64,19 +88,15 @@ fn title(context: &DrawContext<'_>, node: &NodeView, available: u16) -> String {
         .unwrap_or_else(|| format!("{} {}", node.id, context.glyphs.node(node)))
 }
 
-/// Returns `term T  commit C`, or only the term if both do not fit or `has_table` is set. Returns
-/// `None` if the term does not fit either.
-fn term_line(node: &NodeView, available: u16, has_table: bool) -> Option<String> {
-    let term = format!("term {}", node.term?);
-    let with_commit = node.commit.filter(|_| !has_table).map(|commit| format!("{term}  commit {commit}"));
-    with_commit.into_iter().chain([term]).find(|text| width(text) <= available)
-}
-
-/// Describes a node's part in elections. A candidate shows the votes that it has received. A
-/// follower shows whom it voted for during an election, and otherwise its election timer.
+/// Describes what a node is doing. A leader shows its commit index, and a candidate the votes that
+/// it has received. A follower shows whom it voted for during an election, and otherwise its
+/// election timer.
 fn activity(context: &DrawContext<'_>, node: &NodeView, available: u16) -> Option<Vec<Span>> {
     const TIMEOUT: &str = "timeout ";
-    let status = node.status().filter(|_| context.is_fresh(node) && !node.is_leader())?;
+    let status = node.status().filter(|_| context.is_fresh(node))?;
+    if node.is_leader() {
+        return Some(vec![span(format!("commit {}", status.commit), context.theme.style(Slot::Muted))]);
+    }
     let is_running_for_leader = |id: &_| {
         context
             .view

@@ -14,7 +14,8 @@ use ratatui::widgets::Widget;
 
 use self::placement::{Placement, RingOrder};
 use super::presentation::active_show;
-use crate::insight::{self, Presence, logs};
+use crate::insight::logs::{self, ConflictingWrite};
+use crate::insight::{self, Presence};
 use crate::model::ClusterView;
 use crate::raft::{NodeId, Role, format_node_ids};
 use crate::tui::action::BrowseAction;
@@ -93,7 +94,13 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     if !layout::is_popup_docked(state) && !matches!(state.mode, InputMode::Browse | InputMode::Prompt(_)) {
         return;
     }
-    Diagram { context: DrawContext::new(state, theme), has_table }.render(inner, buf);
+    let mut context = DrawContext::new(state, theme);
+    if let InputMode::Partition(draft) = &state.mode
+        && draft.cuts()
+    {
+        context.groups = draft.sides().into_iter().map(|(_, members)| members).collect();
+    }
+    Diagram { context, has_table }.render(inner, buf);
 }
 
 /// A widget that draws the nodes, the links and messages between them, and a caption.
@@ -160,14 +167,22 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
     };
     let id = leader.id;
     let next = leader.commit?.next();
-    Some(if let Some((value, nodes)) = logs::conflicting_write(view).filter(|_| logs::shows_values(view)) {
-        format!("{value} is only on {}, and was never committed. {id} will replace it.", format_node_ids(&nodes))
+    let has_majority = view.members.is_majority(|voter| {
+        view.are_connected(id, voter)
+            && view.node(voter).is_some_and(|node| node.is_running() && node.term <= leader.term)
+    });
+    let conflict = logs::find_anomalies(view).into_iter().find(|one| one.is_conflict);
+    Some(if let Some(write) = logs::conflicting_write(view).filter(|_| logs::shows_values(view)) {
+        describe_conflict(&write, id)
+    } else if view.nodes.iter().any(|node| node.is_running() && node.term > leader.term) && !has_majority {
+        format!("{id} still acts as leader, but a newer term has begun without it.")
+    } else if !has_majority {
+        format!("{id} cannot reach a majority ({majority}), so it accepts writes but cannot commit them.")
     } else if let Some(old) = view.self_declared_leaders().get(1) {
         format!("{} still acts as leader, but only {id} has a majority and can commit.", old.id)
-    } else if !view.members.is_majority(|voter| view.are_connected(id, voter)) {
-        format!("{id} cannot reach {majority} nodes, so it accepts writes but cannot commit them.")
-    } else if logs::find_anomalies(view).iter().any(|one| one.is_conflict) {
-        format!("The entries marked with ! were never committed. {id} will replace them.")
+    } else if let Some(conflict) = conflict {
+        let fate = if conflict.from < next.0 { "will" } else { "may" };
+        format!("The entries marked with ! are not committed. {id} {fate} replace them.")
     } else if view.load.is_some() {
         format!("{id} sends each write to the others. It is committed when {majority} have it.")
     } else if leader.last?.index >= next {
@@ -178,6 +193,19 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
     } else {
         format!("{id} leads. Its heartbeats reset the followers' election timeouts.")
     })
+}
+
+/// Describes a write that is not in the log of `leader`.
+fn describe_conflict(write: &ConflictingWrite, leader: NodeId) -> String {
+    let ConflictingWrite { value, index, .. } = write;
+    let holders = format_node_ids(&write.holders);
+    if let Some(again) = write.sent_again_as {
+        format!("{value} was sent again, as entry {again}. Entry {index} on {holders} is the first attempt.")
+    } else if write.is_lost {
+        format!("{value} is only on {holders}, and was never committed. {leader} will replace it.")
+    } else {
+        format!("{value} is only on {holders}, and is not committed. {leader} leads without it.")
+    }
 }
 
 /// Writes how many voters are up and how many are needed in each half of a joint configuration

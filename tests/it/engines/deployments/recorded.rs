@@ -76,9 +76,9 @@ fn recorded_consul_incidents_get_expected_diagnosis() {
 fn dashboard_has_only_the_figures_and_charts_that_an_engine_can_fill() {
     for (engine, shown, absent) in [
         ("etcd", ["memory", "read time", "database"], ["contact", "match"]),
-        ("nats", ["subscriptions", "peer rtt", "database"], ["sync p99", "reads"]),
-        ("vault", ["clock skew", "peer rtt", "response time"], ["term", "database"]),
-        ("nomad", ["apply queue", "gossip members", "contact"], ["sync p99", "received"]),
+        ("nats", ["subscriptions", "response time", "commits"], ["sync p99", "reads"]),
+        ("vault", ["clock skew", "commits", "response time"], ["term", "database"]),
+        ("nomad", ["apply queue", "gossip members", "response time"], ["sync p99", "received"]),
         ("consul", ["apply queue", "gossip members", "goroutines"], ["sync p99", "received"]),
     ] {
         let screen = &replay_edited(&format!("{engine}/default/healthy"), &[]).screens[1];

@@ -1,14 +1,16 @@
-//! The log pane, with one row per node and one column per entry. A cell shows the entry's value, or
-//! its term under load.
+//! The log pane, with one row per node and one column per entry. A block shows the entry's term and
+//! value, or only its term under load.
 //!
-//! `[Oslo]` is applied, `(Oslo)` is committed, `Oslo` is neither, and `!Rome!` conflicts with the
-//! leader's log. Color only distinguishes terms. `‹` and `›` point to problems beyond the edge.
+//! A marker follows each node's last committed entry. `‹` and `›` point to problems beyond the edge.
+
+mod blocks;
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
-use ratatui::style::{Modifier, Style};
+use ratatui::style::Modifier;
 use ratatui::widgets::Widget;
 
+use self::blocks::{Blocks, Label};
 use super::nodes;
 use crate::drill::verify::ledger;
 use crate::insight::logs::{self, Cell, LogAnomaly, cell, find_anomalies};
@@ -16,7 +18,6 @@ use crate::model::{ClusterView, EntryContent, NodeView, RunState};
 use crate::raft::{Index, NodeId};
 use crate::tui::action::BrowseAction;
 use crate::tui::elements::{Pane, Tone};
-use crate::tui::glyphs::Glyphs;
 use crate::tui::layout::{self, Areas, digits};
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
@@ -28,7 +29,7 @@ use crate::tui::widgets::writer::LineWriter;
 use crate::tui::widgets::{ListView, selection_marker};
 use crate::util::units::{clock, or_dash};
 
-const GAP: LogColumn = LogColumn { index: None, width: 2 };
+const GAP: LogColumn = LogColumn { content: Content::Gap, width: 2 };
 
 /// The scroll position and cursor of the log pane.
 #[derive(Clone, Debug, Default)]
@@ -67,72 +68,127 @@ pub(crate) enum LogScroll {
     From(Index),
 }
 
-/// One column of the log pane.
+/// What a column of the log pane shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LogColumn {
-    /// The entry's index, or `None` for a gap of omitted entries.
-    pub index: Option<u64>,
-    /// The width in terminal cells, including the leading space.
-    pub width: u16,
+enum Content {
+    Entry(u64),
+    /// Entries are omitted here.
+    Gap,
+    Snapshot,
 }
 
-/// Returns the text of an entry's cell. Internal entries and the writes of a drill are abbreviated,
-/// so that the user's writes stand out.
-fn cell_label(view: &ClusterView, node: &NodeView, index: Index) -> Option<String> {
+/// One column of the log pane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct LogColumn {
+    content: Content,
+    /// The width in terminal cells, including the leading space.
+    width: u16,
+}
+
+impl LogColumn {
+    const fn index(&self) -> Option<u64> {
+        match self.content {
+            Content::Entry(index) => Some(index),
+            Content::Gap | Content::Snapshot => None,
+        }
+    }
+}
+
+/// Returns the label of an entry's block. Internal entries and the writes of a drill are
+/// abbreviated, so that the user's writes stand out.
+fn block_label(view: &ClusterView, node: &NodeView, index: Index) -> Label {
     let is_from_drill = |text: &str| text.split(' ').nth(1).is_some_and(|key| key.starts_with(ledger::PREFIX));
-    match node.content_at(index) {
+    let label = match node.content_at(index) {
+        None => None,
         Some(EntryContent::Elected) => {
-            let leader = logs::leader_of(view, node.term_at(index)?);
+            let leader = node.term_at(index).and_then(|term| logs::leader_of(view, term));
             Some(leader.map_or_else(|| "*".into(), |id| format!("*{id}")))
         }
         Some(EntryContent::NewClient) => Some("*".into()),
         Some(EntryContent::Command { text, .. }) if is_from_drill(text) => Some("*".into()),
-        _ => logs::label(view, node, index),
-    }
+        Some(_) => logs::label(view, node, index),
+    };
+    label.map_or(Label::Unknown, Label::Value)
 }
 
 /// Returns columns for as many of `indexes` as fit in `available`.
-pub(crate) fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, mut available: u16) -> Vec<LogColumn> {
+fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, mut available: u16) -> Vec<LogColumn> {
     let view = &state.view;
     let term = view.nodes.iter().filter_map(|node| node.last).map(|last| last.term.0).max().unwrap_or(0);
-    let min = (digits(term) + 2).max(digits(layout::log_end(state)).min(4)) + 1;
+    let narrowest = Label::TermOnly.width(term).max(digits(layout::log_end(state)).min(4));
     let shows_values = logs::shows_values(view);
-    let column = |index: u64| {
-        let labels = view.nodes.iter().filter(|_| shows_values).filter_map(|node| cell_label(view, node, Index(index)));
-        let width = labels.map(|label| crate::util::text::width(&label) as u16 + 3).fold(min, u16::max);
-        available = available.checked_sub(width)?;
-        Some(LogColumn { index: Some(index), width })
-    };
-    indexes.map_while(column).collect()
+    let mut columns = Vec::new();
+    for index in indexes {
+        let mut widest = narrowest;
+        for node in view.nodes.iter().filter(|_| shows_values) {
+            if let Some(term) = node.term_at(Index(index)) {
+                widest = widest.max(block_label(view, node, Index(index)).width(term.0));
+            }
+        }
+        let Some(left) = available.checked_sub(widest + 1) else { break };
+        available = left;
+        columns.push(LogColumn { content: Content::Entry(index), width: widest + 1 });
+    }
+    columns
 }
 
-/// Returns the columns that fit in `available`. While the pane scrolls along with the end of the
-/// log, conflicting entries that would be out of view stay pinned at the left.
-pub(crate) fn visible_columns(state: &State, available: u16) -> Vec<LogColumn> {
+/// Returns the last index of a node's snapshot, if that has replaced entries of its log.
+fn snapshot_end(node: &NodeView) -> Option<Index> {
+    node.status().filter(|status| status.first_index > Index(1)).map(|status| status.snapshot)
+}
+
+/// Returns the column for the snapshots, if a node has one and it leaves room for the entries.
+fn snapshot_column(state: &State, available: u16) -> Option<LogColumn> {
+    let last = state.view.nodes.iter().filter_map(snapshot_end).max()?;
+    let width = width(&blocks::snapshot_text(state.glyphs(), last)) + 3;
+    (2 * width <= available).then_some(LogColumn { content: Content::Snapshot, width })
+}
+
+/// Returns the width that is left for entries beside the snapshots.
+fn entries_width(state: &State, available: u16) -> u16 {
+    available - snapshot_column(state, available).map_or(0, |column| column.width)
+}
+
+/// Returns the columns that fit in `available`. The snapshots are at the left. While the pane
+/// scrolls along with the end of the log, conflicting entries that would be out of view take their
+/// place.
+fn visible_columns(state: &State, available: u16) -> Vec<LogColumn> {
     let end = layout::log_end(state);
+    let oldest = oldest_index(state);
+    let snapshot: Vec<_> = snapshot_column(state, available).into_iter().collect();
     if let LogScroll::From(first) = state.panels.log.scroll {
-        return fit_columns(state, first.0.max(1)..=end, available);
+        return [snapshot, fit_columns(state, first.0.max(oldest)..=end, entries_width(state, available))].concat();
     }
     let newest = |from: u64, available: u16| {
         fit_columns(state, (from..=end).rev(), available).into_iter().rev().collect::<Vec<_>>()
     };
-    let first_of = |columns: &[LogColumn]| columns.first().and_then(|column| column.index);
-    let all = newest(1, available);
-    let hidden = find_anomalies(&state.view).into_iter().find(|one| one.is_conflict && Some(one.from) < first_of(&all));
-    let Some(conflict) = hidden else { return all };
-    let pinned = fit_columns(state, conflict.from..=conflict.to, available * 2 / 5);
-    if pinned.is_empty() {
-        return all;
-    }
-    let next = conflict.from + pinned.len() as u64;
+    let entries = newest(oldest, entries_width(state, available));
+    let first = entries.first().and_then(LogColumn::index);
+    let hidden = find_anomalies(&state.view).into_iter().find(|one| one.is_conflict && Some(one.from) < first);
+    let pinned = hidden.map(|one| fit_columns(state, one.from..=one.to, available * 2 / 5)).unwrap_or_default();
+    let Some(last_pinned) = pinned.last().and_then(LogColumn::index) else { return [snapshot, entries].concat() };
     let used = pinned.iter().map(|column| column.width).sum::<u16>();
-    [pinned, vec![GAP], newest(next, available.saturating_sub(used + GAP.width))].concat()
+    let rest = newest(last_pinned + 1, available.saturating_sub(used + GAP.width));
+    let is_adjacent = rest.first().and_then(LogColumn::index) == Some(last_pinned + 1);
+    [pinned, if is_adjacent { Vec::new() } else { vec![GAP] }, rest].concat()
 }
 
 /// Returns the indexes of the visible log entries.
 pub(crate) fn visible_indexes(state: &State) -> Vec<u64> {
     let available = state.areas().log_cells_width(state);
-    visible_columns(state, available).into_iter().filter_map(|column| column.index).collect()
+    visible_columns(state, available).iter().filter_map(LogColumn::index).collect()
+}
+
+/// Returns the index of the entry that is `x` cells from the left of the pane's inner area.
+pub(crate) fn index_at(state: &State, areas: &Areas, x: u16) -> Option<u64> {
+    let mut x = x.checked_sub(areas.log_label_width(state))?;
+    for column in visible_columns(state, areas.log_cells_width(state)) {
+        match x.checked_sub(column.width) {
+            Some(rest) => x = rest,
+            None => return column.index(),
+        }
+    }
+    None
 }
 
 /// Returns the entry under the cursor. Without a cursor, returns the selected node's first visible
@@ -154,8 +210,9 @@ pub(crate) fn selected_entry(state: &State) -> Option<Index> {
 
 /// Returns the log index at which the pane must start in order to end at index `last`.
 fn first_before(state: &State, last: u64) -> u64 {
-    let available = state.areas().log_cells_width(state);
-    fit_columns(state, (1..=last).rev(), available).last().and_then(|column| column.index).unwrap_or(last)
+    let available = entries_width(state, state.areas().log_cells_width(state));
+    let columns = fit_columns(state, (oldest_index(state)..=last).rev(), available);
+    columns.last().and_then(LogColumn::index).unwrap_or(last)
 }
 
 /// Returns the first entry that any log still has.
@@ -179,7 +236,7 @@ pub(crate) fn select_entry(state: &mut State, index: u64) {
 /// Moves the log cursor by `by` entries.
 pub(crate) fn move_cursor(state: &mut State, by: i64) {
     if let Some(now) = selected_entry(state) {
-        let next = now.0.saturating_add_signed(by).clamp(oldest_index(state), layout::log_end(state).max(1));
+        let next = now.0.saturating_add_signed(by).max(oldest_index(state)).min(layout::log_end(state).max(1));
         select_entry(state, next);
     }
 }
@@ -188,7 +245,7 @@ pub(crate) fn move_cursor(state: &mut State, by: i64) {
 pub(crate) fn scroll(state: &mut State, by: i64) {
     let at_end = first_before(state, layout::log_end(state));
     let first = if let LogScroll::From(first) = state.panels.log.scroll { first.0 } else { at_end };
-    let next = first.saturating_add_signed(by).max(oldest_index(state).saturating_sub(1).max(1));
+    let next = first.saturating_add_signed(by).max(oldest_index(state));
     let is_end = next >= at_end;
     state.panels.log.scroll = if is_end { LogScroll::Follow } else { LogScroll::From(Index(next)) };
 }
@@ -220,21 +277,6 @@ pub(crate) fn select_next_problem(state: &mut State) {
     }
 }
 
-fn cell_text(theme: &Theme, glyphs: &Glyphs, cell: Cell, label: Option<String>) -> (String, Style) {
-    let is_own = label.as_ref().is_some_and(|label| label.starts_with('*'));
-    let style = |term, slot| if is_own { theme.style(Slot::Muted) } else { theme.term(term).patch(theme.style(slot)) };
-    let (other, style) = match cell {
-        Cell::Unknown => (glyphs.unknown, theme.style(Slot::Unknown)),
-        Cell::Missing => (glyphs.missing, theme.style(Slot::EntryMissing)),
-        Cell::Snapshot => ("==", theme.style(Slot::EntrySnapshot)),
-        Cell::Conflict(_) => ("", theme.style(Slot::EntryConflict)),
-        Cell::Pending(term) => ("", style(term, Slot::EntryPending)),
-        Cell::Committed(term) => ("", style(term, Slot::EntryCommitted)),
-        Cell::Applied(term) => ("", style(term, Slot::EntryApplied)),
-    };
-    (cell.marked(label).unwrap_or_else(|| format!(" {other}")), style)
-}
-
 /// A widget that draws the visible log entries of each node, below their indexes.
 struct LogMatrix<'a> {
     context: &'a DrawContext<'a>,
@@ -242,6 +284,7 @@ struct LogMatrix<'a> {
     /// The width of the node labels before the first entry.
     label: u16,
     standouts: Vec<LogAnomaly>,
+    shows_values: bool,
     /// The entry that Enter opens, if the log pane has the focus.
     selected: Option<Index>,
 }
@@ -263,6 +306,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         columns: visible_columns(state, areas.log_cells_width(state)),
         label: areas.log_label_width(state),
         standouts: find_anomalies(&state.view),
+        shows_values: logs::shows_values(&state.view),
         selected: focused.then(|| selected_entry(state)).flatten(),
     };
     let has_footer = state.layout.is_zoomed() && state.view.nodes.len() + 1 < usize::from(inner.height);
@@ -274,24 +318,44 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
 
 /// Returns as much of the log's legend as fits in `available`.
 pub(crate) fn legend(state: &State, theme: &Theme, available: u16) -> Vec<Span> {
-    let follow = format!("{} follows the end", state.keymap.key_of(BrowseAction::Follow));
-    let commit = state.view.leader().and_then(|leader| leader.commit);
-    let parts = [
-        (state.panels.log.scroll != LogScroll::Follow).then_some(follow.as_str()),
-        Some("[ ] committed"),
-        // Say "will be replaced" only once the leader has committed its own entry at the
-        // conflicting index. Until then, either entry may survive.
-        find_anomalies(&state.view)
-            .iter()
-            .find(|one| one.is_conflict)
-            .map(|one| if Some(Index(one.from)) <= commit { "! will be replaced" } else { "! conflict" }),
-        Some(if logs::shows_values(&state.view) { "* internal entry" } else { "each cell shows its term" }),
-    ];
+    let view = &state.view;
+    let muted = theme.style(Slot::Muted);
+    let words = |text: &str| vec![span(text.to_owned(), muted)];
+    let mut parts = Vec::new();
+    if state.panels.log.scroll != LogScroll::Follow {
+        parts.push(words(&format!("{} follows the end", state.keymap.key_of(BrowseAction::Follow))));
+    }
+    let blocks = Blocks::new(state, theme);
+    let shows_values = logs::shows_values(view);
+    if blocks.are_filled {
+        let term = view.nodes.iter().filter_map(|node| node.last).map(|last| last.term.0).max().unwrap_or(1);
+        let sample = |cell, label: Label| blocks.entry(cell, &label, label.width(term));
+        let committed = sample(Cell::Committed(term), Label::Legend("solid: committed"));
+        parts.push([committed, vec![spacer(1)], sample(Cell::Pending(term), Label::Legend("faint: not yet"))].concat());
+    } else {
+        parts.push(words("[ ] committed"));
+    }
+    // Say "will be replaced" only once the leader has committed its own entry at the conflicting
+    // index. Until then, either entry may survive.
+    if let Some(conflict) = find_anomalies(view).iter().find(|one| one.is_conflict) {
+        let is_lost = Some(Index(conflict.from)) <= view.leader().and_then(|leader| leader.commit);
+        parts.push(words(if is_lost { "! will be replaced" } else { "! differs from the leader" }));
+    }
+    let mut entries = view.nodes.iter().flat_map(|node| node.tail.iter());
+    if shows_values && entries.any(|entry| entry.content.value().is_some_and(|label| label.starts_with('?'))) {
+        parts.push(words("?a>b: b if it was a"));
+    }
+    parts.push(words(if shows_values { "t: term" } else { "each cell shows its term" }));
+    parts.push(words(&format!("{} commit index", state.glyphs().commit)));
+    if shows_values {
+        parts.push(words("* internal"));
+    }
     let mut spans: Vec<Span> = Vec::new();
-    for part in parts.into_iter().flatten() {
-        let text = format!("{}{part}", if spans.is_empty() { "" } else { "   " });
-        if spans_width(&spans) + width(&text) <= available {
-            spans.push(span(text, theme.style(Slot::Muted)));
+    for part in parts {
+        let gap = if spans.is_empty() { 0 } else { 3 };
+        if spans_width(&spans) + gap + spans_width(&part) <= available {
+            spans.push(spacer(gap));
+            spans.extend(part);
         }
     }
     spans
@@ -321,7 +385,7 @@ impl LogMatrix<'_> {
             LineWriter::new(buf, area, 0, state).skip(self.label + 1).write("no entries yet", theme.style(Slot::Muted));
         }
         let places = self.columns.iter().enumerate().rev();
-        let mut indexes: Vec<_> = places.filter_map(|(place, column)| Some((place, Index(column.index?)))).collect();
+        let mut indexes: Vec<_> = places.filter_map(|(place, column)| Some((place, Index(column.index()?)))).collect();
         indexes.sort_by_key(|(_, index)| self.selected != Some(*index));
         let mut taken: Vec<(u16, u16)> = Vec::new();
         for (place, index) in indexes {
@@ -350,26 +414,68 @@ impl LogMatrix<'_> {
             writer.field(&[span(node.id.to_string(), style)], layout::name_width(state)).skip(1);
             writer.write(glyphs.node(node), style);
         }
-        let shows_values = logs::shows_values(context.view);
-        for column in &self.columns {
-            let Some(index) = column.index.map(Index) else {
-                writer.skip(column.width - 1).write(glyphs.ellipsis, theme.style(Slot::Muted));
-                continue;
+        let blocks = Blocks::new(state, theme);
+        let is_in_snapshot = |column: &LogColumn| match column.content {
+            Content::Snapshot => true,
+            Content::Entry(index) => cell(node, context.leader, Index(index)) == Cell::Snapshot,
+            Content::Gap => false,
+        };
+        // The space after a block holds the commit marker, or says that entries are left out.
+        let mut gap = None;
+        let first = self.columns.iter().find_map(LogColumn::index).map(Index);
+        for run in self.columns.chunk_by(|one, next| is_in_snapshot(one) && is_in_snapshot(next)) {
+            let columns = run.iter().map(|column| column.width).sum::<u16>() - 1;
+            let last = run[run.len() - 1];
+            let mut spans = match (last.content, snapshot_end(node)) {
+                (Content::Gap, _) => vec![span(glyphs.ellipsis, theme.style(Slot::Muted))],
+                (_, Some(end)) if is_in_snapshot(&last) => vec![blocks.snapshot(end, columns)],
+                (Content::Snapshot, _) => Vec::new(),
+                (Content::Entry(index), _) => self.entry(blocks, node, Index(index), columns),
             };
-            let label = shows_values.then(|| cell_label(context.view, node, index)).flatten();
-            let label = label.map(|label| label.replace('…', glyphs.ellipsis));
-            let (text, style) = cell_text(theme, glyphs, cell(node, context.leader, index), label);
-            let style = if is_old { style.remove_modifier(Modifier::BOLD).add_modifier(Modifier::DIM) } else { style };
-            let style = if is_selected && self.selected == Some(index) { theme.style(Slot::Cursor) } else { style };
-            writer.skip(1).field(&[span(text, style)], column.width - 1);
+            for part in &mut spans {
+                if is_selected && self.selected.is_some() && self.selected == last.index().map(Index) {
+                    part.style = theme.style(Slot::Cursor);
+                } else if is_old && !blocks.are_filled {
+                    part.style = part.style.remove_modifier(Modifier::BOLD).add_modifier(Modifier::DIM);
+                }
+            }
+            self.draw_gap(&mut writer, gap);
+            writer.field(&spans, columns);
+            let end = match last.content {
+                Content::Entry(index) => Some(Index(index)),
+                Content::Snapshot => snapshot_end(node).and(node.first_index).map(|first| Index(first.0 - 1)),
+                Content::Gap => None,
+            };
+            let is_committed = |index: Index| cell(node, context.leader, index).is_committed();
+            gap = match end {
+                Some(end) if last.content == Content::Snapshot && first > Some(end.next()) => Some(glyphs.ellipsis),
+                Some(end) if is_committed(end) && !is_committed(end.next()) => Some(glyphs.commit),
+                _ => None,
+            };
         }
+        self.draw_gap(&mut writer, gap);
         self.draw_edges(node.id, area, buf);
+    }
+
+    fn entry(&self, blocks: Blocks<'_>, node: &NodeView, index: Index, columns: u16) -> Vec<Span> {
+        let view = self.context.view;
+        let label = if self.shows_values { block_label(view, node, index) } else { Label::TermOnly };
+        let label = match label {
+            Label::Value(value) => Label::Value(value.replace('…', self.context.glyphs.ellipsis)),
+            other => other,
+        };
+        blocks.entry(cell(node, self.context.leader, index), &label, columns)
+    }
+
+    fn draw_gap(&self, writer: &mut LineWriter<'_>, symbol: Option<&'static str>) {
+        let style = self.context.theme.style(Slot::Title);
+        writer.field(symbol.map(|symbol| span(symbol, style)).as_slice(), 1);
     }
 
     /// Draws arrows at the edges of a row if the node has problem entries out of view.
     fn draw_edges(&self, node: NodeId, area: Rect, buf: &mut Buffer) {
         let DrawContext { state, theme, glyphs, .. } = self.context;
-        let mut entries = self.columns.iter().filter_map(|column| column.index);
+        let mut entries = self.columns.iter().filter_map(LogColumn::index);
         let Some((first, last)) = entries.next().map(|first| (first, entries.next_back().unwrap_or(first))) else {
             return;
         };
@@ -436,7 +542,9 @@ pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: 
             Some(Cell::Committed(term)) => ("committed", Some(term), Slot::EntryCommitted),
             Some(Cell::Pending(term) | Cell::Conflict(term)) => ("pending", Some(term), Slot::EntryPending),
             Some(Cell::Snapshot) => ("in snapshot", None, Slot::EntrySnapshot),
-            Some(Cell::Missing | Cell::Unknown) | None => ("no leader", None, Slot::Muted),
+            Some(Cell::Missing) => ("leader lacks", None, Slot::Muted),
+            Some(Cell::Unknown) => ("unknown", None, Slot::Muted),
+            None => ("no leader", None, Slot::Muted),
         };
         let term = term.map_or_else(String::new, |term| format!("t{term}"));
         let committed_at = state.entry_history.committed_us(index).map(clock).unwrap_or_default();

@@ -1,0 +1,114 @@
+//! Lets a demonstration decide when things happen: it pauses the clock, and forces election
+//! timeouts and snapshots.
+
+use std::collections::BTreeMap;
+
+use super::operations::{Progress, StartResult};
+use super::requests::refusals;
+use super::targets::not_running;
+use super::{Hub, REQUEST_TIMEOUT};
+use crate::model::narrate::{CLOCK_PACE, CLOCK_RUNS, CLOCK_STOPPED};
+use crate::model::request::{ControlRequest, Nudge};
+use crate::model::{ClusterEventKind, NodeView, OperationId, Pace, RefusalCode, Refused, Target};
+use crate::raft::{Epoch, NodeId, Role, format_node_ids};
+
+/// Whether each run of a node was last told to stop its clock. `None` means that it did not confirm.
+pub(super) type NodeClocks = BTreeMap<NodeId, (Epoch, Option<bool>)>;
+
+impl Hub {
+    pub(super) fn set_stopped(&mut self, stopped: bool) -> Progress {
+        self.stop_clock(stopped);
+        let text = if stopped { CLOCK_STOPPED } else { CLOCK_RUNS };
+        self.emit(ClusterEventKind::Clock { message: text.into() });
+        Progress::Done(text.into())
+    }
+
+    /// Stops or resumes the cluster clock.
+    pub(super) fn stop_clock(&mut self, stopped: bool) {
+        if let Some(clock) = self.launcher.clock_control() {
+            clock.set_stopped(stopped);
+        }
+        self.sync_node_clocks();
+        if !stopped {
+            self.faults.schedule_reinstall(|_| true);
+        }
+    }
+
+    /// Notifies the nodes that have separate clocks whether the cluster clock is stopped. A node
+    /// that has restarted is notified again.
+    pub(super) fn sync_node_clocks(&mut self) {
+        if !self.launcher.clock_control().is_some_and(|clock| clock.has_separate_clocks()) {
+            return;
+        }
+        let (_, is_stopped) = self.clock.cluster_now();
+        for node in self.nodes.ids() {
+            let Some(epoch) = self.nodes.epoch(node).filter(|_| !self.is_frozen(node)) else { continue };
+            let told = match self.node_clocks.get(&node) {
+                Some((of, told)) if *of == epoch => *told,
+                _ => Some(false),
+            };
+            if told == Some(is_stopped) {
+                continue;
+            }
+            self.node_clocks.insert(node, (epoch, Some(is_stopped)));
+            let sent = self.send_all(vec![(node, ControlRequest::SetClock { is_stopped }, None)], REQUEST_TIMEOUT);
+            self.spawn_then(sent, move |hub, replies| {
+                if !refusals(&replies).is_empty() {
+                    hub.node_clocks.insert(node, (epoch, None));
+                }
+            });
+        }
+    }
+
+    pub(super) fn set_pace(&mut self, pace: Pace) -> StartResult {
+        if let Some(clock) = self.launcher.clock_control() {
+            clock.set_pace(pace).map_err(|reason| Refused::new(RefusalCode::OutOfBounds, reason))?;
+        }
+        let text = format!("{CLOCK_PACE} {pace}");
+        self.emit(ClusterEventKind::Clock { message: text.clone() });
+        Ok(Progress::Done(text))
+    }
+
+    /// Lets the election timeout of a follower expire.
+    pub(super) fn campaign(&mut self, id: OperationId, node: NodeId) -> StartResult {
+        self.members().check_member(Some(node))?;
+        let view = self.publisher.latest();
+        let Some(running) = view.node(node).filter(|it| it.is_running()) else {
+            return Err(not_running(Target::Node(node)));
+        };
+        let obstacle = match running.role {
+            Some(Role::Leader) => Some("is the leader, so it has no election timer"),
+            Some(Role::PreCandidate | Role::Candidate) => Some("is already campaigning"),
+            _ if !view.members.is_voter(node) || running.is_quarantined() => Some("may not lead"),
+            _ => None,
+        };
+        if let Some(obstacle) = obstacle {
+            return Err(Refused::new(RefusalCode::OutOfBounds, format!("{node} {obstacle}")));
+        }
+        let mut done = format!("the election timeout of {node} expires{}", when(view.stopped));
+        if let Some(leader) = running.leader.filter(|leader| view.node(*leader).is_some_and(NodeView::is_leader)) {
+            done = format!("{done}; nodes that still hear from {leader} will not support it");
+        }
+        self.send_and_answer(id, vec![(node, ControlRequest::Nudge(Nudge::Timeout), None)], done);
+        Ok(Progress::Pending)
+    }
+
+    /// Makes the running nodes among `target` take a snapshot.
+    pub(super) fn snapshot(&mut self, id: OperationId, target: Target) -> StartResult {
+        let view = self.publisher.latest();
+        let mut nodes = self.members().targets(target)?;
+        nodes.retain(|node| view.members.is_member(*node) && view.node(*node).is_some_and(NodeView::is_running));
+        if nodes.is_empty() {
+            return Err(not_running(target));
+        }
+        let done =
+            format!("a snapshot replaces the applied entries of {}{}", format_node_ids(&nodes), when(view.stopped));
+        let requests = nodes.iter().map(|node| (*node, ControlRequest::Nudge(Nudge::Snapshot), None));
+        self.send_and_answer(id, requests.collect(), done);
+        Ok(Progress::Pending)
+    }
+}
+
+const fn when(is_stopped: bool) -> &'static str {
+    if is_stopped { " when the clock resumes" } else { "" }
+}
