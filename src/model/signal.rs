@@ -11,7 +11,7 @@ use super::figures::{Figure, Unit};
 pub struct SignalTable {
     /// Lists of rows, some of which engines share. Their order matters to [`Proof::Excluding`].
     pub(crate) rows: &'static [&'static [Signal]],
-    /// The figures for the dashboard's charts and lists.
+    /// The metrics for the dashboard's charts and lists.
     pub(crate) figures: &'static [(Figure, Source)],
     /// What cannot be known from outside.
     pub(crate) blind_spots: &'static [&'static str],

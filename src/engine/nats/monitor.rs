@@ -55,11 +55,11 @@ pub(super) struct Settings {
     pub(super) started_unix_ms: Option<u64>,
     pub(super) uptime: Option<Duration>,
     pub(super) sync_warning: Option<String>,
-    /// The signals and figures.
+    /// The signals and metrics.
     pub(super) measured: SourceReading,
 }
 
-/// Returns the signals and figures in the reply of `/varz`.
+/// Returns the signals and metrics in the reply of `/varz`.
 fn measure(varz: &Value, started: Option<Reading>) -> SourceReading {
     let mut reading = SourceReading { signals: Vec::from_iter(started), ..SourceReading::default() };
     reading.add_page(&signals::TABLE, signals::CALL, varz);

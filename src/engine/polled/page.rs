@@ -47,7 +47,7 @@ fn measurement(take: Take, value: Value) -> Measurement {
 }
 
 impl SourceReading {
-    /// Adds the signals and figures that `table` takes from the reply to `call`.
+    /// Adds the signals and metrics that `table` takes from the reply to `call`.
     pub(in crate::engine) fn add_page(&mut self, table: &SignalTable, call: &str, page: &impl Page) {
         let mut done = Vec::new();
         for source in table.signals().map(|signal| signal.source).filter(|source| source.call == call) {
