@@ -22,12 +22,17 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_rustls::TlsAcceptor;
 
 use super::deployments::replies::Replies;
-use crate::support::ports::free_ports;
+use crate::support::ports::{accept, free_ports};
 
 pub const MEMBERS: [u8; 3] = [1, 2, 3];
+
+/// Limits the clusters that exist at once. Behind a proxy, each takes over 50 file descriptors, and
+/// all tests together may have only 256.
+static CLUSTERS: Semaphore = Semaphore::const_new(2);
 
 /// The reply for each member and path.
 pub type RepliesByMember = BTreeMap<(u8, String), Reply>;
@@ -80,6 +85,7 @@ pub struct MockCluster {
     /// The member that leads.
     pub leader: u8,
     shared: Arc<Shared>,
+    _permit: SemaphorePermit<'static>,
 }
 
 impl MockCluster {
@@ -97,6 +103,7 @@ impl MockCluster {
         let shared = Arc::new(Shared { setup, replies, received: Mutex::default(), decoy_connections: Mutex::new(0) });
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.expect("the runtime should start");
+        let permit = runtime.block_on(CLUSTERS.acquire()).expect("the semaphore should stay open");
         let listen = |host: u8, port: u16| {
             runtime.block_on(TcpListener::bind(format!("127.0.0.{host}:{port}"))).expect("the port should be free")
         };
@@ -111,7 +118,8 @@ impl MockCluster {
                 runtime.spawn(Arc::clone(&shared).accept(listener, member, is_nats_client_port));
             }
         }
-        Self { runtime, ports, leader: recording.roles[0].parse().expect("a role should be a number"), shared }
+        let leader = recording.roles[0].parse().expect("a role should be a number");
+        Self { runtime, ports, leader, shared, _permit: permit }
     }
 
     /// Returns the API addresses of some members, separated by commas.
@@ -212,13 +220,15 @@ fn rewrite(recording: &Replies, ports: &Ports, uses_tls: bool) -> RepliesByMembe
 
 impl Shared {
     async fn count_connections(self: Arc<Self>, listener: TcpListener) {
-        while listener.accept().await.is_ok() {
+        loop {
+            accept(&listener).await;
             *lock(&self.decoy_connections) += 1;
         }
     }
 
     async fn accept(self: Arc<Self>, listener: TcpListener, member: u8, is_nats_client_port: bool) {
-        while let Ok((stream, _)) = listener.accept().await {
+        loop {
+            let stream = accept(&listener).await;
             if is_nats_client_port {
                 tokio::spawn(Arc::clone(&self).serve_nats(stream, member));
             } else {

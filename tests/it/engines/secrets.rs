@@ -213,7 +213,7 @@ fn check(row: Row) {
 
 fn check_all(rows: &[Row]) {
     std::thread::scope(|scope| {
-        for part in rows.chunks(rows.len().div_ceil(4)) {
+        for part in rows.chunks(rows.len().div_ceil(2)) {
             scope.spawn(|| part.iter().copied().for_each(check));
         }
     });

@@ -66,7 +66,8 @@ impl Proxy {
         });
         let shared = Arc::clone(&proxy);
         tokio::spawn(async move {
-            while let Ok((client, _)) = listener.accept().await {
+            loop {
+                let client = crate::support::ports::accept(&listener).await;
                 let Ok(server) = TcpStream::connect(("127.0.0.1", target)).await else { continue };
                 tokio::spawn(Arc::clone(&shared).forward(client, server));
             }

@@ -6,8 +6,9 @@
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
 use std::sync::Mutex;
+use std::time::Duration;
 
-use tokio::net::TcpSocket;
+use tokio::net::{TcpSocket, TcpStream};
 
 const PORTS: Range<u16> = 12_000..22_000;
 const BLOCK_SIZE: u16 = 250;
@@ -53,4 +54,16 @@ pub fn free_ports(count: usize) -> Vec<u16> {
 
 pub fn free_port() -> u16 {
     free_ports(1)[0]
+}
+
+/// Waits for the next connection. An error, such as a shortage of file descriptors, is printed and
+/// does not close the port.
+pub async fn accept(listener: &tokio::net::TcpListener) -> TcpStream {
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) => return stream,
+            Err(error) => println!("cannot accept a connection: {error}"),
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
 }

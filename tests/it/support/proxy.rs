@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 
-use super::ports::free_port;
+use super::ports::{accept, free_port};
 
 /// Starts a proxy, which stops with the runtime, and returns its login and address. `route` maps
 /// the host and port that a client asks for to a port of 127.0.0.1.
@@ -18,7 +18,8 @@ pub fn start(runtime: &Runtime, route: impl Fn(&str, u16) -> u16 + Send + Sync +
     let listener = runtime.block_on(TcpListener::bind(&address)).expect("the port should be free");
     let route = Arc::new(route);
     runtime.spawn(async move {
-        while let Ok((client, _)) = listener.accept().await {
+        loop {
+            let client = accept(&listener).await;
             let route = Arc::clone(&route);
             tokio::spawn(async move { serve(client, &*route).await });
         }
