@@ -19,6 +19,7 @@ impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match crate::util::labels::get(self.0) {
             Some(name) => f.pad(&name),
+            None if f.width().is_none() && f.precision().is_none() => write!(f, "n{}", self.0),
             None => f.pad(&format!("n{}", self.0)),
         }
     }

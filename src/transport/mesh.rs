@@ -164,9 +164,9 @@ impl Mesh {
         self.shared.delay_line.lock().link_counts(from, to, kind)
     }
 
-    /// Returns the sender, receiver and total counters of each link that has carried a message.
-    pub(crate) fn totals(&self) -> Vec<(NodeId, NodeId, Counts)> {
-        self.shared.delay_line.lock().totals().collect()
+    /// Returns the sender, receiver and total counters of each link of `node` that has been used.
+    pub(crate) fn totals_of(&self, node: NodeId) -> Vec<(NodeId, NodeId, Counts)> {
+        self.shared.delay_line.lock().totals().filter(|(from, to, _)| *from == node || *to == node).collect()
     }
 
     /// Returns the number of corrupted messages that a node has received since it was attached.

@@ -135,7 +135,7 @@ impl Network for NodeNetwork {
     }
 
     fn traffic(&self) -> Traffic {
-        let totals = self.network.mesh.totals();
+        let totals = self.network.mesh.totals_of(self.node);
         let received = |peer: NodeId| {
             let here = totals.iter().find(|(from, to, _)| (*from, *to) == (peer, self.node));
             here.map_or(0, |(.., counts)| counts.delivered)

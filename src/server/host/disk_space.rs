@@ -11,16 +11,21 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::model::DiskSpace;
+use crate::raft::Index;
 use crate::util::durable::is_system_entry;
 use crate::util::sync::lock;
 
 /// The real time between two disk space measurements.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
+/// The time between two walks of the data directory while the log does not change.
+const IDLE_INTERVAL: Duration = Duration::from_mins(1);
 
 #[derive(Clone, Copy, Default)]
 struct Latest {
-    started_at: Option<Instant>,
+    space_measured_at: Option<Instant>,
     space: Option<DiskSpace>,
+    data_measured_at: Option<Instant>,
+    log: Option<[Index; 2]>,
     data_bytes: Option<u64>,
 }
 
@@ -38,29 +43,35 @@ impl SpaceMeter {
     /// Returns the last measured disk space, or `None` if there is no measurement yet or the file
     /// system does not report it. Must be called within a Tokio runtime.
     pub(super) fn space(&self) -> Option<DiskSpace> {
-        self.latest().space
-    }
-
-    /// Returns the last measured size of the data directory.
-    pub(super) fn data_bytes(&self) -> Option<u64> {
-        self.latest().data_bytes
-    }
-
-    fn latest(&self) -> Latest {
         let mut latest = lock(&self.latest);
-        if latest.started_at.is_none_or(|at| at.elapsed() >= MEASURE_INTERVAL) {
-            latest.started_at = Some(Instant::now());
+        if latest.space_measured_at.is_none_or(|at| at.elapsed() >= MEASURE_INTERVAL) {
+            latest.space_measured_at = Some(Instant::now());
             let dir = self.dir.clone();
             let shared = Arc::clone(&self.latest);
             tokio::task::spawn_blocking(move || {
                 let space = measure(&dir);
-                let data_bytes = allocated(&dir);
-                let mut shared = lock(&shared);
-                shared.space = space;
-                shared.data_bytes = data_bytes;
+                lock(&shared).space = space;
             });
         }
-        *latest
+        latest.space
+    }
+
+    /// Returns the last measured size of the data directory. `log` is the first and last index of
+    /// the node's log.
+    pub(super) fn data_bytes(&self, log: Option<[Index; 2]>) -> Option<u64> {
+        let mut latest = lock(&self.latest);
+        let interval = if latest.log == log { IDLE_INTERVAL } else { MEASURE_INTERVAL };
+        if latest.data_measured_at.is_none_or(|at| at.elapsed() >= interval) {
+            latest.data_measured_at = Some(Instant::now());
+            latest.log = log;
+            let dir = self.dir.clone();
+            let shared = Arc::clone(&self.latest);
+            tokio::task::spawn_blocking(move || {
+                let bytes = allocated(&dir);
+                lock(&shared).data_bytes = bytes;
+            });
+        }
+        latest.data_bytes
     }
 }
 

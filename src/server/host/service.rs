@@ -228,7 +228,8 @@ impl HostedNode {
 
     /// Returns the disk space used by the data directory, as last measured.
     pub(super) fn data_bytes(&self) -> Option<u64> {
-        self.space.as_ref()?.data_bytes()
+        let log = self.report().map(|report| [report.status.first_index, report.status.last.index]);
+        self.space.as_ref()?.data_bytes(log)
     }
 
     /// Sets the node's network. Only the first call has an effect.

@@ -245,7 +245,7 @@ async fn probes_measure_links_without_counting_as_messages() {
     assert_eq!((one.lost_from.lost, one.lost_to.lost), (0, one.lost_to.total));
     // Node 3 was never attached.
     assert_eq!(probed(N1, N3).map(|link| link.last_received_us), Some(None));
-    assert!(two.incoming.try_recv().is_err() && mesh.totals().is_empty());
+    assert!(two.incoming.try_recv().is_err() && (1..=2).all(|id| mesh.totals_of(NodeId(id)).is_empty()));
 
     mesh.set_rules(rules(4_000));
     for _ in 0..3 {
