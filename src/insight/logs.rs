@@ -191,8 +191,8 @@ pub(crate) struct ConflictingWrite {
     pub holders: Vec<NodeId>,
     /// Whether the leader has committed its own entry. Until then, either entry may survive.
     pub is_lost: bool,
-    /// The entry of a later term that has the same command, because its client sent it again.
-    pub sent_again_as: Option<Index>,
+    /// The entry of a later term that has the same command. It may be a retry, or another write.
+    pub repeated_as: Option<Index>,
 }
 
 /// Returns the first write that conflicts with the leader's log.
@@ -210,12 +210,12 @@ pub(crate) fn conflicting_write(view: &ClusterView) -> Option<ConflictingWrite> 
         index,
         holders: view.nodes.iter().filter(|node| node.term_at(index) == Some(term)).map(|node| node.id).collect(),
         is_lost: view.leader()?.commit >= Some(first_conflict),
-        sent_again_as: sent_again_as(view, write),
+        repeated_as: repeated_as(view, write),
     })
 }
 
 /// Returns the index at which the leader has the same command as `lost`, from a later term.
-pub(crate) fn sent_again_as(view: &ClusterView, lost: &LogEntry) -> Option<Index> {
+pub(crate) fn repeated_as(view: &ClusterView, lost: &LogEntry) -> Option<Index> {
     let mut entries = view.leader().into_iter().chain(&view.nodes).flat_map(|node| node.tail.iter());
     let again = entries.find(|entry| entry.position.term > lost.position.term && entry.content == lost.content)?;
     Some(again.position.index)

@@ -75,6 +75,13 @@ impl Samples {
         let mut select = |percentile: usize| Some(*samples.select_nth_unstable(last * percentile / 100).1);
         *self.latency.insert(Latency { p50_us: select(50), p99_us: select(99) })
     }
+
+    /// Like [`Self::latency`], but the 99th percentile of fewer than 100 samples is the slowest.
+    /// Nodes leave that one out, so that a single slow sync raises no alarm.
+    pub(crate) fn latency_with_slowest(&mut self) -> Latency {
+        let latency = self.latency();
+        if self.ring.len() < 100 { Latency { p99_us: self.ring.iter().copied().max(), ..latency } } else { latency }
+    }
 }
 
 /// A counter with its recent rate.

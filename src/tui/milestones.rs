@@ -52,8 +52,9 @@ fn describe_node_event(view: &ClusterView, node: NodeId, event: &Event, dropped:
                 (None, more) => format!("{} entries", more + 1),
             };
             // The text is about this entry, because a client may still send its command again.
-            let fate = match dropped.and_then(|entry| logs::sent_again_as(view, entry)) {
-                Some(index) => format!("the client sent it again, as entry {index}"),
+            let fate = match dropped.and_then(|entry| logs::repeated_as(view, entry)) {
+                Some(index) if from == to => format!("the same command is now entry {index}"),
+                Some(index) => format!("the first command is now entry {index}"),
                 None if view.load.is_some() => "never committed; the clients retry".to_owned(),
                 None if from == to => format!("its entry {from} was never committed"),
                 None => format!("its entries from {from} were never committed"),

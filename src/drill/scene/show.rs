@@ -388,7 +388,8 @@ impl Show {
             self.step += 1;
             self.begin_step(view);
         } else if let Some(next) = self.scenes.get(self.scene + 1) {
-            let continues = next.continues;
+            // A skipped scene leaves nothing to continue.
+            let continues = next.continues && !self.is_skipped;
             self.scene += 1;
             self.step = 0;
             self.phase = Phase::Preparing;

@@ -505,7 +505,7 @@ impl Clients {
             reads: stats.reads,
             waiting: stats.waiting,
             applied_per_second: stats.applied.per_second(now_us),
-            latency: stats.latency.latency(),
+            latency: stats.latency.latency_with_slowest(),
         }
     }
 }

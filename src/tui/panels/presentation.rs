@@ -213,7 +213,14 @@ fn draw_title(state: &State, show: &Show, theme: &Theme, row: Rect, buf: &mut Bu
     if state.view.stopped {
         right.extend([span(" PAUSED ", bar.patch(theme.style(Slot::Stopped))), span("  ", bar)]);
     }
-    right.push(span(if show.is_ready() { "PgDn: next" } else { "wait " }, bar));
+    let hint = if show.is_over() {
+        "the end"
+    } else if show.is_ready() {
+        "PgDn: next"
+    } else {
+        "wait "
+    };
+    right.push(span(hint, bar));
     let column = row.right().saturating_sub(spans_width(&right) + 1);
     writer.advance_to(column).spans(&right);
 }

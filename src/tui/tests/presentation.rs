@@ -168,6 +168,14 @@ fn scene_that_counts_five_nodes_is_skipped_on_six() {
     let mut screen = Screen::new(120, 40, six.clone());
     screen.keys("<f5>]]");
     screen.view(six.clone());
-    screen.view(ClusterView { version: 2, ..six });
-    assert!(screen.shows(&["This scene is skipped"]) && screen.shows(&["needs 5 nodes, not 6"]), "{}", screen.text());
+    // This includes the scene that continues the one before it.
+    for version in 2..=6 {
+        screen.view(ClusterView { version, ..six.clone() });
+        assert!(
+            screen.shows(&["This scene is skipped"]) && screen.shows(&["needs 5 nodes, not 6"]),
+            "{}",
+            screen.text()
+        );
+        screen.keys("<pgdn>");
+    }
 }

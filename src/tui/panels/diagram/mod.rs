@@ -199,8 +199,8 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
 fn describe_conflict(write: &ConflictingWrite, leader: NodeId) -> String {
     let ConflictingWrite { value, index, .. } = write;
     let holders = format_node_ids(&write.holders);
-    if let Some(again) = write.sent_again_as {
-        format!("{value} was sent again, as entry {again}. Entry {index} on {holders} is the first attempt.")
+    if let Some(again) = write.repeated_as {
+        format!("{value} is entry {index} on {holders}. Entry {again} has the same command, from a later term.")
     } else if write.is_lost {
         format!("{value} is only on {holders}, and was never committed. {leader} will replace it.")
     } else {

@@ -157,8 +157,8 @@ fn check_caption(view: &ClusterView, caption: &str, truth: &mut Truth) -> Verdic
         let (index, term) = find_write(first, value, |_, _| true).ok_or("the holder lacks the value")?;
         truth.promises.insert(Promise::Lost(index, term));
         holds(holders_of(view, value) == holders && !is_stored && leads(named(view, leader)))
-    } else if let Some([value, again, index, holders]) =
-        parts(caption, "_ was sent again, as entry _. Entry _ on _ is the first attempt.")
+    } else if let Some([value, index, holders, again]) =
+        parts(caption, "_ is entry _ on _. Entry _ has the same command, from a later term.")
     {
         let has_it_at = |node: &NodeView, at: &str| find_write(node, value, |index, _| index.0 == number(at)).is_some();
         let is_resent = view.nodes.iter().any(|node| has_it_at(node, again));
@@ -284,7 +284,7 @@ pub(super) fn check_past(screen: &Screen, truth: &Truth) -> Verdict {
             let lost =
                 |term: &Term| truth.command(index, *term) == Some(command) && truth.committed.get(&index) != Some(term);
             require(command == "an entry" || !command.contains("city") || truth.leaders.keys().any(lost), claim)?;
-        } else if let Some([_, command, index]) = parts(event, "_ discards _: the client sent it again, as entry _") {
+        } else if let Some([_, command, _, index]) = parts(event, "_ discards _: the _ command is now entry _") {
             let has_it =
                 |term: &Term| truth.command(Index(number(index)), *term).is_some_and(|it| command.starts_with(it));
             require(!command.contains("city") || truth.leaders.keys().any(has_it), claim)?;
