@@ -430,6 +430,7 @@ impl Call {
             matches!(reply.message(), Ok(Ok(_))).then_some(reply)
         };
         let reply = tokio::select! {
+            biased;
             reply = self.member.unary(&mut self.channel, method, &[], CALL_TIMEOUT) => reply?,
             Some(reply) = with_separate_login => reply,
         };

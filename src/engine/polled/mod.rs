@@ -212,6 +212,7 @@ impl Member {
                     Some(_) | None => self.due(index, &*source, began, &alerts.borrow_and_update()),
                 };
                 tokio::select! {
+                    biased;
                     () = sleep_until(due) => break,
                     _ = alerts.changed() => {}
                     _ = outages.changed() => {}

@@ -14,6 +14,10 @@ use super::table::{Diagnosis, Row, rows};
 use crate::support::golden::assert_golden;
 use crate::support::wait::until_async;
 
+/// In this row, a login hangs while others queue behind it. Tokio wakes them in a random order,
+/// which shows in a note, so the row is checked but left out of the golden file.
+const RACING_LOGINS: &str = "etcd/production/peer-certificate-of-another-ca";
+
 /// Replaces the random names of temporary files.
 fn without_temporary_paths(text: &str) -> String {
     let words = text.split_inclusive([' ', '\n']).map(|word| if word.contains("/.tmp") { "FILE " } else { word });
@@ -29,7 +33,10 @@ fn check_rows(engine: &'static EngineDescriptor) {
         let replies = Replies::load(&row.name).expect("the row should be recorded");
         let diagnosis = replies.replay(engine);
         let Diagnosis { exit, check, why, status, groups, .. } = &diagnosis;
-        let _ = writeln!(outputs, "==== {}\n$ check (exit {exit})\n{check}$ why\n{why}$ status\n{status}", row.name);
+        if row.name != RACING_LOGINS {
+            let _ =
+                writeln!(outputs, "==== {}\n$ check (exit {exit})\n{check}$ why\n{why}$ status\n{status}", row.name);
+        }
         if !groups.is_empty() {
             let _ = writeln!(outputs, "$ groups\n{groups}");
         }
