@@ -502,7 +502,9 @@ pub(crate) fn quorum_margin(view: &ClusterView, voters: &[NodeId], added: Option
     let able: Vec<_> = voters.iter().copied().filter(is_able).collect();
     let largest_group = |lost: &[NodeId]| {
         let rest = || able.iter().filter(|voter| !lost.contains(voter));
-        rest().map(|one| rest().filter(|other| evidence.are_connected(*one, **other)).count()).max().unwrap_or(0)
+        // No link of the new node is cut yet, but it cannot join the sides of a partition.
+        let existing = rest().filter(|voter| added != Some(**voter) || able.len() == 1);
+        existing.map(|one| rest().filter(|other| evidence.are_connected(*one, **other)).count()).max().unwrap_or(0)
     };
     let available = largest_group(&[]);
     let majority = voters.len() / 2 + 1;

@@ -402,6 +402,13 @@ impl Show {
         Ok(())
     }
 
+    /// Continues after a detour. The scene starts again if what it has shown is no longer true.
+    pub(crate) fn resume(&mut self, view: &ClusterView) {
+        if matches!(self.phase, Phase::Done) && !self.is_skipped && self.false_fact(view).is_some() {
+            self.restart();
+        }
+    }
+
     /// Restarts the current scene, or goes to the previous scene if already at the first step.
     pub(crate) fn back(&mut self) {
         if self.step == 0 { self.previous_scene() } else { self.restart() }

@@ -15,7 +15,7 @@ use crate::util::units::{age, counted};
 pub(super) fn elections(evidence: &Evidence<'_>) -> Vec<Finding> {
     let view = evidence.view;
     let text = match (flapping(view), view.coverage.as_ref().and_then(|coverage| coverage.elections)) {
-        (Some(times), _) => format!("a leader was elected {times} times in the last minute"),
+        (Some(times), _) => format!("a leader was elected at least {times} times in the last minute"),
         // The journals of native nodes tell elections from transfers, which the readings cannot.
         (None, Some(Repeats { times, within_us })) if view.is_polled() => {
             format!("a leader was elected at least {times} times in the last {}", age(within_us))

@@ -9,7 +9,9 @@ use super::targets::not_running;
 use super::{Hub, REQUEST_TIMEOUT};
 use crate::model::narrate::{CLOCK_PACE, CLOCK_RUNS, CLOCK_STOPPED};
 use crate::model::request::{ControlRequest, Nudge};
-use crate::model::{ClusterEventKind, NodeView, OperationId, Pace, RefusalCode, Refused, Target};
+use crate::model::{
+    ClusterEventKind, ClusterView, NodeView, OperationId, Pace, RefusalCode, Refused, RunState, Target,
+};
 use crate::raft::{Epoch, NodeId, Role, format_node_ids};
 
 /// Whether each run of a node was last told to stop its clock. `None` means that it did not confirm.
@@ -74,7 +76,7 @@ impl Hub {
         self.members().check_member(Some(node))?;
         let view = self.publisher.latest();
         let Some(running) = view.node(node).filter(|it| it.is_running()) else {
-            return Err(not_running(Target::Node(node)));
+            return Err(cannot_act(&view, Target::Node(node)));
         };
         let obstacle = match running.role {
             Some(Role::Leader) => Some("is the leader, so it has no election timer"),
@@ -99,7 +101,7 @@ impl Hub {
         let mut nodes = self.members().targets(target)?;
         nodes.retain(|node| view.members.is_member(*node) && view.node(*node).is_some_and(NodeView::is_running));
         if nodes.is_empty() {
-            return Err(not_running(target));
+            return Err(cannot_act(&view, target));
         }
         let done =
             format!("a snapshot replaces the applied entries of {}{}", format_node_ids(&nodes), when(view.stopped));
@@ -111,4 +113,14 @@ impl Hub {
 
 const fn when(is_stopped: bool) -> &'static str {
     if is_stopped { " when the clock resumes" } else { "" }
+}
+
+/// Refuses a request to a node that is frozen or down.
+fn cannot_act(view: &ClusterView, target: Target) -> Refused {
+    match target {
+        Target::Node(id) if view.node(id).is_some_and(|node| matches!(node.run_state, RunState::Paused)) => {
+            Refused::new(RefusalCode::NotRunning, format!("{id} is frozen; thaw it first"))
+        }
+        _ => not_running(target),
+    }
 }

@@ -71,6 +71,7 @@ pub(crate) fn open(state: &mut State) -> Vec<Effect> {
         return warn(state, "scenes need their own cluster: run raft-tui --present");
     };
     presentation.is_active = true;
+    presentation.show.resume(&state.view);
     state.layout.show_diagram(true);
     step(state)
 }

@@ -83,3 +83,11 @@ fn adding_to_attached_cluster_prompts_for_address() {
     let wanted = MemberOperation::Add { node: NodeId(6), address: Some("10.0.0.6:7001".into()), learner: false };
     assert_eq!(requested(view, "Ma<enter>10.0.0.6:7001<enter>"), Some(wanted));
 }
+
+#[test]
+fn new_voter_does_not_bridge_a_partition() {
+    let mut view = views::partitioned();
+    view.nodes[2].role = Some(crate::raft::Role::Follower);
+    let mut screen = Screen::new(120, 40, view);
+    assert!(screen.keys("Ma").shows(&["then", "4 usable"]), "{}", screen.text());
+}

@@ -179,3 +179,21 @@ fn scene_that_counts_five_nodes_is_skipped_on_six() {
         screen.keys("<pgdn>");
     }
 }
+
+#[test]
+fn scene_starts_again_if_a_detour_has_undone_it() {
+    let text = format!("{SCENE}[step.facts]\n\"has crashed\" = [\"leader != s1\"]\n");
+    let mut screen = Screen::new(80, 24, healthy_cluster());
+    screen.state.presentation = Presentation::begin(vec![file::parse(&text).expect("the scene should parse")]);
+    for version in 1..=3 {
+        screen.view(ClusterView { version, ..healthy_cluster() });
+    }
+    screen.keys("<pgdn><pgdn>");
+    let id = screen.state.requests.next_id() - 1;
+    screen.observe(Observation::Answered { id, answer: Answer::Done("n3 crashed".into()) });
+    screen.view(after_the_crash());
+    screen.view(ClusterView { version: 10, ..after_the_crash() });
+    assert!(screen.keys("<esc><f5>").shows(&["n4 leads term 8."]), "{}", screen.text());
+    screen.keys("<esc>").view(ClusterView { version: 11, ..healthy_cluster() });
+    assert!(screen.keys("<f5>").shows(&["n3 leads."]), "{}", screen.text());
+}
