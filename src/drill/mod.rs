@@ -18,7 +18,7 @@ pub(crate) mod workload;
 
 pub use report::verdict::DrillVerdict;
 pub(crate) use report::{DrillReport, SuiteReport};
-pub(crate) use runner::{DrillSettings, needed_access, run, uses_hooks};
+pub(crate) use runner::{DrillSettings, dry_run, is_covered, needed_access, run, uses_hooks};
 pub use runner::{Interrupt, command, progress};
 pub(crate) use spec::file::DrillFileError;
 pub use spec::{Drill, catalog, fault, file, names};

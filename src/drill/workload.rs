@@ -48,6 +48,9 @@ pub(crate) enum Pacing {
     Unlimited,
     /// All clients together send this many operations per second.
     PerSecond(u32),
+    /// Like `PerSecond`, but operations for which no client is free are left out, so that no
+    /// backlog builds up.
+    AtMostPerSecond(u32),
     /// Each client pauses for this long after every response.
     Pause(Duration),
 }
@@ -116,7 +119,11 @@ impl<W: Workload> Run<W> {
     fn next_due(&self) -> Option<Instant> {
         let due = match self.pacing {
             Pacing::Unlimited | Pacing::Pause(_) => Instant::now(),
-            Pacing::PerSecond(rate) => {
+            Pacing::PerSecond(rate) | Pacing::AtMostPerSecond(rate) => {
+                if matches!(self.pacing, Pacing::AtMostPerSecond(_)) {
+                    let current = self.started.elapsed().as_micros() as u64 * u64::from(rate) / 1_000_000;
+                    self.scheduled.fetch_max(current, Ordering::Relaxed);
+                }
                 let number = self.scheduled.fetch_add(1, Ordering::Relaxed);
                 self.started + Duration::from_nanos((u128::from(number) * 1_000_000_000 / u128::from(rate)) as u64)
             }

@@ -61,8 +61,6 @@ pub struct EngineDescriptor {
     pub planner: Option<Planner>,
     /// Set if `snapshot inspect` can read the engine's backups.
     pub backup_format: Option<BackupFormat>,
-    /// Whether drills can run on an existing cluster, using hooks and `--key-prefix`.
-    pub supports_hook_drills: bool,
 }
 
 impl EngineDescriptor {
@@ -93,7 +91,6 @@ impl EngineDescriptor {
             is_read_only: true,
             planner: None,
             backup_format: None,
-            supports_hook_drills: false,
         }
     }
 
@@ -104,6 +101,11 @@ impl EngineDescriptor {
 
     pub(crate) fn accepts_flag(&self, flag: &str) -> bool {
         COMMON_FLAGS.contains(&flag) || self.flags.contains(&flag)
+    }
+
+    /// Whether a drill's own clients can write to a running cluster.
+    pub(crate) fn has_store(&self) -> bool {
+        self.accepts_flag("--key-prefix")
     }
 
     pub(super) fn info(&self, options: &EngineOptions) -> EngineInfo {

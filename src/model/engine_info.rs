@@ -109,7 +109,41 @@ impl EngineInfo {
         Self { name: env!("CARGO_PKG_NAME").to_owned(), procedures }
     }
 
+    /// Adds `flags` to each suggested raft-tui command that connects, so that it acts on the same
+    /// cluster when it is pasted.
+    #[cfg(feature = "console")]
+    pub(crate) fn add_connection(&mut self, flags: &str) {
+        for Procedure { steps, command, .. } in &mut self.procedures {
+            for text in command.iter_mut().chain([steps]) {
+                let mut parts = Vec::new();
+                for part in text.split('`') {
+                    let connects = part.starts_with("raft-tui ctl ") || part.starts_with("raft-tui snapshot save ");
+                    parts.push(if connects { format!("{part} {flags}") } else { part.to_owned() });
+                }
+                *text = parts.join("`");
+            }
+        }
+    }
+
     pub(crate) fn procedure(&self, repair: Repair) -> Option<&Procedure> {
         self.procedures.iter().find(|procedure| procedure.repair == repair)
+    }
+}
+
+#[cfg(all(test, feature = "console"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_commands_that_connect_get_the_connection() {
+        let steps = "`raft-tui ctl reclaim`, or `raft-tui snapshot inspect FILE`";
+        let procedures = vec![Procedure::new(Repair::Reclaim, steps, Some("raft-tui ctl transfer {node}"))];
+        let mut info = EngineInfo { name: String::new(), procedures };
+        info.add_connection("--context a");
+        let steps = "`raft-tui ctl reclaim --context a`, or `raft-tui snapshot inspect FILE`";
+        assert_eq!(
+            info.procedures,
+            [Procedure::new(Repair::Reclaim, steps, Some("raft-tui ctl transfer {node} --context a"))]
+        );
     }
 }

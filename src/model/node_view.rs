@@ -123,6 +123,9 @@ pub struct Polling {
     pub sources: Vec<SourceStatus>,
     /// The age of the process when its counters were read.
     pub uptime_us: Option<u64>,
+    /// When the process started, by its own clock.
+    #[serde(skip)]
+    pub started_unix_ms: Option<u64>,
     /// A warning about a risky setting or about limited monitoring data.
     pub warning: Option<String>,
     /// Whether `warning` is only advice about a setting, which a diagnosis leaves out.

@@ -125,7 +125,7 @@ impl App {
     fn open(mut session: Session, options: TuiOptions) -> Result<Self, TuiError> {
         let theme = CurrentTheme::new(&options)?;
         let channels = session.open_channels();
-        let drills = DrillTask::new(session.clone(), options.write_report);
+        let drills = DrillTask::new(session.clone(), options.attachment.clone(), options.write_report);
         let first = session.view.borrow_and_update().clone();
         let mut state = State::new(first, session.capabilities);
         state.session.set_grammar(Grammar::new(session.commands));

@@ -10,6 +10,8 @@ use crate::util::text::shell_word;
 pub struct Attachment {
     /// The arguments that connect another command to the same cluster.
     pub arguments: Vec<String>,
+    /// The same for the shell, as a context if there is one, which also brings its hooks.
+    pub connection_flags: String,
     /// Marks the cluster as production in the header, and makes the default theme red.
     pub is_production: bool,
     /// Whether server certificates are accepted without verification.
@@ -38,6 +40,19 @@ impl Attachment {
             }
             None => Err(format!("type `ctx` and one of: {}", self.contexts.join(", "))),
         }
+    }
+
+    /// Returns the shell command that runs a built-in drill on this cluster. If the console started
+    /// its cluster, the command starts one like it.
+    pub(crate) fn drill_command(&self, view: &ClusterView, name: &str) -> String {
+        let nodes = view.nodes.len();
+        let flags = match view.session.hosting {
+            Hosting::Attached => self.connection_flags.clone(),
+            _ if view.is_polled() => format!("-n {nodes} --engine {}", view.engine.name.to_lowercase()),
+            Hosting::Processes => format!("-n {nodes} --processes"),
+            Hosting::InProcess => format!("-n {nodes}"),
+        };
+        format!("raft-tui drill run {name} {flags}")
     }
 
     /// Formats an operation as a shell command. If the console started its cluster, the command

@@ -12,10 +12,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{Notify, broadcast, watch};
 use tokio::task::JoinSet;
 
+use super::attachment::Attachment;
 use super::panels::drills::{DrillRequest, DrillResult, DrillUpdate};
 use crate::drill::progress::DrillProgress;
 use crate::drill::report::text;
 use crate::drill::{DrillSettings, SuiteReport, catalog, file, run};
+use crate::model::SessionMode;
 use crate::session::Session;
 
 /// The timeout for each request to the cluster.
@@ -27,6 +29,7 @@ pub(crate) type WriteReport = fn(&SuiteReport) -> Result<PathBuf, String>;
 /// Runs drills on the cluster that is on the screen.
 pub(super) struct DrillTask {
     session: Session,
+    attachment: Attachment,
     write: Option<WriteReport>,
     running: Option<Running>,
 }
@@ -40,8 +43,8 @@ struct Running {
 }
 
 impl DrillTask {
-    pub(super) const fn new(session: Session, write: Option<WriteReport>) -> Self {
-        Self { session, write, running: None }
+    pub(super) const fn new(session: Session, attachment: Attachment, write: Option<WriteReport>) -> Self {
+        Self { session, attachment, write, running: None }
     }
 
     /// Starts a drill, unless one is already running.
@@ -53,10 +56,18 @@ impl DrillTask {
         let abort = Arc::new(Notify::new());
         let lines = broadcast::Sender::new(4);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;
+        let view = self.session.latest();
+        let command = self.attachment.drill_command(&view, request.name);
         let settings = DrillSettings {
             seed: now >> 20,
             run_id: now,
             reason: format!("drill {}, run from the dashboard", request.name),
+            occasion: if let SessionMode::Armed { reason, .. } = &view.session.mode {
+                Some(reason.clone())
+            } else {
+                None
+            },
+            connection_flags: self.attachment.connection_flags.clone(),
             confirmed: request.confirmed,
             request_timeout: REQUEST_TIMEOUT,
             input_lines: Some(lines.clone()),
@@ -73,7 +84,7 @@ impl DrillTask {
             let report = run(session, &drill, &settings, &mut |_| (), interrupt).await;
             let verdict = report.verdict;
             let lines = text::brief(&report);
-            let suite = SuiteReport::new(request.name.to_owned(), vec![report]);
+            let suite = SuiteReport { command, ..SuiteReport::new(request.name.to_owned(), vec![report]) };
             let dir = write.map_or_else(|| Err("this console does not save reports".to_owned()), |write| write(&suite));
             DrillResult { verdict, lines, report_dir: dir.map(|dir| dir.display().to_string()) }
         });

@@ -378,3 +378,9 @@ pub(crate) fn without_login(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
     format!("{scheme}://{}", rest.rsplit('@').next().unwrap_or_default())
 }
+
+/// Joins words into a command line for the shell.
+#[cfg(feature = "console")]
+pub(crate) fn shell_words(words: &[String]) -> String {
+    words.iter().map(|word| shell_word(word)).collect::<Vec<_>>().join(" ")
+}

@@ -91,6 +91,7 @@ pub(crate) fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
     let is_production = arguments.production || target.cluster.production;
     let attachment = Attachment {
         arguments: target.arguments(),
+        connection_flags: target.connection_flags(),
         is_production,
         is_unverified: spec.is_unverified,
         kube_context: spec.route.kube_context().map(str::to_owned),
@@ -158,6 +159,7 @@ impl AttachArguments {
                     spec = next_spec;
                     attachment = Attachment {
                         arguments: target.arguments(),
+                        connection_flags: target.connection_flags(),
                         is_production: target.cluster.production,
                         is_unverified: spec.is_unverified,
                         kube_context: spec.route.kube_context().map(str::to_owned),

@@ -49,6 +49,7 @@ fn check_contexts(path: &Path) -> anyhow::Result<()> {
             cluster.endpoints = split_endpoints(cluster.endpoints.iter().map(String::as_str));
             anyhow::ensure!(!cluster.endpoints.is_empty(), "no endpoints are set");
             check_cluster(&cluster)?;
+            cluster.probes()?;
             // Checking a file must not run kubectl.
             cluster.endpoints = crate::cli::target::route::endpoints(&cluster);
             cluster.kube = None;

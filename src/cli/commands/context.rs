@@ -195,7 +195,10 @@ fn show(name: &str, cluster: &ClusterContext, out: &mut dyn Write) -> std::io::R
         writeln!(out, "kube server {}", sanitize_str(server))?;
     }
     for (kind, hook) in &cluster.hooks {
-        writeln!(out, "hook        {}: {}", format!("{kind:?}").to_lowercase(), crate::drill::hooks::print(&hook.run))?;
+        writeln!(out, "hook        {kind}: {}", crate::drill::hooks::print(&hook.run))?;
+    }
+    for name in cluster.probe.keys() {
+        writeln!(out, "probe       {}", sanitize_str(name))?;
     }
     if cluster.production {
         writeln!(out, "production  yes")?;

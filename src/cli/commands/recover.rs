@@ -108,6 +108,12 @@ fn print_result(id: NodeId, name: Option<&str>, to: &Path, out: &mut dyn Write) 
     writeln!(out, "{id} is the only member of a new cluster in {}; the old directory is kept", to.display())?;
     let name = name.or_else(|| recovery::has_cluster_name(to, DEFAULT_CLUSTER_NAME).then_some(DEFAULT_CLUSTER_NAME));
     print_start_command(id, &[id], name.unwrap_or("ITS-FORMER-NAME"), to, out)?;
+    if name.is_none() {
+        writeln!(
+            out,
+            "the directory has only a hash of the cluster's name: take ITS-FORMER-NAME from the node's `cluster` setting"
+        )?;
+    }
     writeln!(out, "then start the others as new nodes with `node --join`, and add each with `member add`")?;
     Ok(Exit::Success)
 }

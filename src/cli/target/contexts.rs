@@ -21,7 +21,9 @@ use std::{env, fmt, io};
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 
+use crate::drill::file::{ProbeTable, parse_probe};
 use crate::drill::hooks::{Hook, HookKind, HookMembers};
+use crate::drill::spec::probe::ApplicationProbe;
 use crate::engine::ENGINES;
 use crate::model::Access;
 use crate::util::input;
@@ -96,6 +98,9 @@ pub struct ClusterContext {
     pub members: HookMembers,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub hooks: BTreeMap<HookKind, Hook>,
+    /// The probes for the drills that define none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub probe: BTreeMap<String, ProbeTable>,
 }
 
 /// The URL of a proxy as the user wrote it, which may include a password.
@@ -116,6 +121,16 @@ impl From<String> for ProxyUrl {
 }
 
 impl ClusterContext {
+    pub(in crate::cli) fn probes(&self) -> Result<Vec<ApplicationProbe>, TargetError> {
+        let mut probes = Vec::new();
+        for (name, table) in &self.probe {
+            let invalid =
+                |error| TargetError::Setting(format!("probe `{}` of the context: {error}", name.escape_debug()));
+            probes.push(parse_probe(name, 0, table).map_err(invalid)?);
+        }
+        Ok(probes)
+    }
+
     /// Returns the settings that are file paths.
     fn paths(&mut self) -> impl Iterator<Item = &mut PathBuf> {
         let Self { token_file, tls_ca, tls_cert, tls_key, password_file, creds, .. } = self;
@@ -135,7 +150,7 @@ impl ClusterContext {
         }
         let programs = cluster.hooks.values_mut().flat_map(|hook| [hook.run.first_mut(), hook.undo.first_mut()]);
         for program in programs.flatten().filter(|program| program.contains('/')) {
-            *program = resolve(Path::new(program)).display().to_string();
+            *program = std::path::absolute(resolve(Path::new(program))).unwrap_or_default().display().to_string();
         }
         cluster
     }

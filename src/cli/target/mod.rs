@@ -252,6 +252,17 @@ impl ClusterTarget {
         set.flat_map(|(flag, value)| [Some(flag.to_owned()), value]).flatten().collect()
     }
 
+    /// Returns the shortest flags that point another command at this cluster, quoted for the shell.
+    pub(super) fn connection_flags(&self) -> String {
+        if let Some(name) = &self.context
+            && let connect = (ConnectArgs { context: Some(name.clone()), ..ConnectArgs::default() })
+            && connect.resolve(&[], &Environment::default()).is_ok_and(|alone| alone.arguments() == self.arguments())
+        {
+            return format!("--context {name}");
+        }
+        crate::util::text::shell_words(&self.arguments())
+    }
+
     /// Returns the access level for a cluster of an external engine. No raft-tui token limits
     /// access to such a cluster, so it is read-only unless the user passes `--access`.
     pub(super) fn engine_access(&self, choice: TokenChoice) -> Result<Access, NotAllowed> {
@@ -309,7 +320,10 @@ impl ClusterTarget {
             && let access = self.engine_access(choice)?
             && let Some(options) = self.engine_options(timeout)?
         {
-            let spec = engine.attach_spec(EngineOptions { access: Some(access), ..options });
+            let mut spec = engine.attach_spec(EngineOptions { access: Some(access), ..options });
+            if let Some(engine) = &mut spec.engine {
+                engine.info.add_connection(&self.connection_flags());
+            }
             return Ok(AttachSpec { past_file: self.past_file(), ..spec });
         }
         let access_limit = access_limit.map(Access::from);

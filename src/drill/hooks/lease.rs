@@ -65,26 +65,9 @@ impl HookLease {
         Self::from_journal(journal)?.ok_or_else(|| format!("{} was removed", journal.display()))
     }
 
-    /// Spawns a command. Its stderr goes to a file, because a pipe would break if the console died.
-    fn spawn(&self, arguments: &[String], stdio: fn() -> Stdio) -> Result<Child, String> {
-        let (program, rest) = arguments.split_first().ok_or("the command is empty")?;
-        let log = File::options().create(true).append(true).open(self.journal.with_extension("log"));
-        let log = log.map_or_else(|_| Stdio::null(), Stdio::from);
-        let spawned =
-            Command::new(program).args(rest).process_group(0).stdin(stdio()).stdout(stdio()).stderr(log).spawn();
-        spawned.map_err(|error| format!("cannot start `{}`: {error}", print(arguments)))
-    }
-
-    fn failure(&self, arguments: &[String], problem: &str) -> String {
-        let log = fs::read(self.journal.with_extension("log")).unwrap_or_default();
-        let last = log.rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty());
-        let last = last.map(|line| format!(": {}", clip(&sanitize(line), 200))).unwrap_or_default();
-        format!("`{}` {problem}{last}", print(arguments))
-    }
-
     /// Starts the hook and waits until it prints `ready`.
     pub(in crate::drill) async fn start(&mut self) -> Result<(), String> {
-        let child = self.spawn(&self.call.run, Stdio::piped)?;
+        let child = spawn(&self.journal, &self.call.run, Stdio::piped)?;
         let output = self.child.insert(child).stdout.as_mut().expect("the output is piped");
         let mut lines = BufReader::new(output.take(OUTPUT_BYTES_MAX)).split(b'\n');
         let ready = async {
@@ -96,40 +79,72 @@ impl HookLease {
             Ok(None) => "exited without printing `ready`".to_owned(),
             Err(_) => format!("did not print `ready` within {} s", HOOK_TIMEOUT.as_secs()),
         };
-        Err(self.failure(&self.call.run, &problem))
+        Err(failure(&self.journal, 0, &self.call.run, &problem))
     }
 
-    /// Stops the hook and runs its `undo` command. The fault is removed from the journal only if
-    /// that command succeeds.
-    pub(crate) async fn undo(mut self) -> Result<(), String> {
-        // `wait` closes the hook's standard input, which tells the hook to undo its fault.
-        if let Some(mut hook) = self.child.take()
-            && timeout(RELEASE_TIMEOUT, hook.wait()).await.is_err()
-        {
-            // The hook hangs, so undo the fault now. The hook may still act until it exits, so
-            // `undo` runs again below and only that result counts.
-            let _ = self.run_undo().await;
-            wait_or_kill(hook).await;
+    /// Closes the hook's standard input, which tells it to undo its fault. Returns whether the hook
+    /// has exited in time.
+    pub(in crate::drill) async fn release(&mut self) -> bool {
+        match &mut self.child {
+            Some(hook) => timeout(RELEASE_TIMEOUT, hook.wait()).await.is_ok(),
+            None => true,
         }
+    }
+
+    /// Waits for a hook that hangs, and kills it if it does not exit.
+    pub(in crate::drill) async fn end_hook(&mut self) {
+        if let Some(hook) = self.child.take() {
+            let _ = wait_or_kill(hook).await;
+        }
+    }
+
+    /// Runs the `undo` command, and removes the fault from the journal if it succeeds.
+    pub(crate) async fn undo(&self) -> Result<(), String> {
         self.run_undo().await?;
         fs::remove_file(&self.journal).map_err(|error| format!("cannot remove {}: {error}", self.journal.display()))
     }
 
-    async fn run_undo(&self) -> Result<(), String> {
-        if wait_or_kill(self.spawn(&self.call.undo, Stdio::null)?).await {
-            Ok(())
-        } else {
-            Err(self.failure(&self.call.undo, "failed"))
-        }
+    pub(in crate::drill) async fn run_undo(&self) -> Result<(), String> {
+        try_undo(&self.call, &self.journal).await
     }
 }
 
-/// Waits for a command and returns whether it succeeded. Kills its process group on timeout.
-async fn wait_or_kill(mut child: Child) -> bool {
+/// Runs an `undo` command, and leaves the journal as it is.
+pub(in crate::drill) async fn try_undo(call: &HookCall, journal: &Path) -> Result<(), String> {
+    // Without the directory, only the command's error message is lost.
+    let _ = durable::create_dir_all(durable::parent(journal));
+    let logged = fs::metadata(journal.with_extension("log")).map_or(0, |log| log.len() as usize);
+    let result = wait_or_kill(spawn(journal, &call.undo, Stdio::null)?).await;
+    result.map_err(|problem| failure(journal, logged, &call.undo, &problem))
+}
+
+/// Spawns a command. Its stderr goes to a file, because a pipe would break if the console died.
+fn spawn(journal: &Path, arguments: &[String], stdio: fn() -> Stdio) -> Result<Child, String> {
+    let (program, rest) = arguments.split_first().ok_or("the command is empty")?;
+    let log = File::options().create(true).append(true).open(journal.with_extension("log"));
+    let log = log.map_or_else(|_| Stdio::null(), Stdio::from);
+    let spawned = Command::new(program).args(rest).process_group(0).stdin(stdio()).stdout(stdio()).stderr(log).spawn();
+    spawned.map_err(|error| format!("cannot start `{}`: {error}", print(arguments)))
+}
+
+/// Describes a failed command, with the last line that was logged after the first `logged` bytes.
+fn failure(journal: &Path, logged: usize, arguments: &[String], problem: &str) -> String {
+    let log = fs::read(journal.with_extension("log")).unwrap_or_default();
+    let last = log.get(logged..).unwrap_or_default().rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty());
+    let last = last.map(|line| format!(": {}", clip(&sanitize(line.trim_ascii()), 200))).unwrap_or_default();
+    format!("`{}` {problem}{last}", print(arguments))
+}
+
+/// Waits for a command to succeed. Kills its process group on timeout.
+async fn wait_or_kill(mut child: Child) -> Result<(), String> {
     let status = timeout(HOOK_TIMEOUT, child.wait()).await;
     if let Some(group) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
         // The kill fails harmlessly if the process has just exited.
         let _ = kill_process_group(group, Signal::KILL);
     }
-    matches!(status, Ok(Ok(status)) if status.success())
+    match status {
+        Ok(Ok(status)) if status.success() => Ok(()),
+        Ok(_) => Err("failed".to_owned()),
+        Err(_) => Err(format!("did not end within {} s", HOOK_TIMEOUT.as_secs())),
+    }
 }

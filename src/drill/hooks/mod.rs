@@ -6,13 +6,14 @@
 pub mod lease;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{env, fmt};
 
 use serde::{Deserialize, Serialize};
 
 use crate::model::{LinkRule, Links, Operation, Target, grammar};
 use crate::raft::NodeId;
-use crate::util::text::sanitize_str;
+use crate::util::text::{sanitize_str, shell_words};
 
 /// A hook's timeout is the step's duration plus this margin.
 const GRACE_SECONDS: u64 = 10;
@@ -24,6 +25,29 @@ pub enum HookKind {
     Pause,
     Isolate,
     Cut,
+}
+
+impl HookKind {
+    /// Returns the kind of hook that can inject `operation`, if any can.
+    pub(crate) fn of(operation: &Operation) -> Option<Self> {
+        classify(operation).map(|(kind, ..)| kind)
+    }
+
+    /// Returns this hook's fault on `node`. Only a cut uses `peer`.
+    pub(crate) const fn operation(self, node: NodeId, peer: NodeId) -> Operation {
+        match self {
+            Self::Crash => Operation::Crash(Target::Node(node)),
+            Self::Pause => Operation::Pause(Target::Node(node)),
+            Self::Isolate => Operation::Isolate(Target::Node(node)),
+            Self::Cut => Operation::Link { links: Links::Between(node, peer), rule: LinkRule::Cut { kind: None } },
+        }
+    }
+}
+
+impl fmt::Display for HookKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&format!("{self:?}").to_lowercase())
+    }
 }
 
 /// The commands that inject and undo one kind of fault, each as a program and its arguments.
@@ -46,6 +70,10 @@ pub(crate) struct Hooks {
     pub members: HookMembers,
     /// The file that records a fault until it is undone.
     pub journal: PathBuf,
+    /// The command line that undoes the fault in the journal.
+    pub undo_command: String,
+    /// Whether the user allows the hooks to run.
+    pub is_armed: bool,
 }
 
 /// One fault, with the placeholders of its commands filled in.
@@ -54,6 +82,30 @@ pub(crate) struct HookCall {
     pub fault: String,
     pub run: Vec<String>,
     pub undo: Vec<String>,
+    /// What the commands were made from. Journals of releases before 0.4.0 lack it.
+    pub target: Option<HookTarget>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct HookTarget {
+    kind: HookKind,
+    member: String,
+    peer: Option<String>,
+    seconds: u64,
+}
+
+/// Returns the time after which a hook ends a fault by itself.
+pub(crate) const fn timer_seconds(ttl_us: u64) -> u64 {
+    ttl_us.div_ceil(1_000_000) + GRACE_SECONDS
+}
+
+pub(crate) fn program_exists(program: &str) -> bool {
+    let is_executable = |path: &Path| rustix::fs::access(path, rustix::fs::Access::EXEC_OK).is_ok() && path.is_file();
+    if program.contains('/') {
+        return is_executable(Path::new(program));
+    }
+    let path = env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into());
+    env::split_paths(&path).any(|directory| is_executable(&directory.join(program)))
 }
 
 /// Returns the hook kind for `operation`, the target member, and the peer if a link is cut.
@@ -71,10 +123,9 @@ fn classify(operation: &Operation) -> Option<(HookKind, NodeId, Option<NodeId>)>
     }
 }
 
-/// Formats a command on one line for display.
+/// Formats a command on one line, so that it can be pasted into a shell.
 pub(crate) fn print(arguments: &[String]) -> String {
-    let word = |word: &String| if word.is_empty() || word.contains(' ') { format!("{word:?}") } else { word.clone() };
-    sanitize_str(&arguments.iter().map(word).collect::<Vec<_>>().join(" "))
+    sanitize_str(&shell_words(arguments))
 }
 
 /// Replaces each `{name}` placeholder. Other braces, as in JSON or `${HOME}`, are kept.
@@ -100,22 +151,29 @@ impl Hooks {
     /// Returns the commands for a fault that lasts `ttl_us`, or `None` if no hook covers it.
     pub(crate) fn call(&self, operation: &Operation, ttl_us: u64) -> Result<Option<HookCall>, String> {
         let Some((kind, node, peer)) = classify(operation) else { return Ok(None) };
-        let Some(hook) = self.commands.get(&kind) else { return Ok(None) };
-        let fault = grammar::print(operation);
+        let peer = peer.map(|peer| peer.to_string());
+        self.call_on(
+            grammar::print(operation),
+            &HookTarget { kind, member: node.to_string(), peer, seconds: timer_seconds(ttl_us) },
+        )
+    }
+
+    pub(crate) fn call_on(&self, fault: String, on: &HookTarget) -> Result<Option<HookCall>, String> {
+        let Some(hook) = self.commands.get(&on.kind) else { return Ok(None) };
         if hook.run.is_empty() || hook.undo.is_empty() {
             return Err(format!("the hook for `{fault}` has an empty `run` or `undo`"));
         }
-        let member = |node: NodeId| {
+        let member = |node: &String| {
             self.members
-                .get_key_value(&node.to_string())
+                .get_key_value(node)
                 .ok_or_else(|| format!("the context does not list {node}: add it to `members`"))
         };
-        let target = member(node)?;
-        let peer = peer.map(member).transpose()?;
+        let target = member(&on.member)?;
+        let peer = on.peer.as_ref().map(member).transpose()?;
         let value = |placeholder: &str| {
             let (key, (name, values)) = placeholder.strip_prefix("peer.").zip(peer).unwrap_or((placeholder, target));
             match (key, values.get(key)) {
-                ("seconds", _) => Ok((ttl_us.div_ceil(1_000_000) + GRACE_SECONDS).to_string()),
+                ("seconds", _) => Ok(on.seconds.to_string()),
                 (_, Some(value)) => Ok(value.clone()),
                 ("name", None) => Ok(name.clone()),
                 _ => {
@@ -125,6 +183,6 @@ impl Hooks {
         };
         let fill_all =
             |arguments: &[String]| arguments.iter().map(|argument| fill(argument, &value)).collect::<Result<_, _>>();
-        Ok(Some(HookCall { run: fill_all(&hook.run)?, undo: fill_all(&hook.undo)?, fault }))
+        Ok(Some(HookCall { run: fill_all(&hook.run)?, undo: fill_all(&hook.undo)?, fault, target: Some(on.clone()) }))
     }
 }

@@ -174,7 +174,7 @@ fn step_advice(step: &StepReport, timeout_us: u64) -> Vec<Advice> {
 
 fn outage_advice(step: &StepReport, outage: &Outage, timeout_us: u64) -> Option<Advice> {
     let total_us = outage.detect_us + outage.elect_us + outage.first_commit_us;
-    let total = duration(step.outage_us().unwrap_or(total_us));
+    let total = duration(step.outage_us().lower_bound().unwrap_or(total_us));
     if outage.terms > 1 {
         let evidence = format!("`{}`: electing a leader took {} terms", step.note, outage.terms);
         let action = "raise --election-timeout: its random range must be much larger than the network latency";
@@ -223,9 +223,10 @@ fn condition_advice(step: &StepReport) -> Vec<Advice> {
 
 fn needless_election(report: &DrillReport, step: &StepReport) -> Option<Advice> {
     let leader = report.leaders.iter().rev().find(|change| change.at_us < step.at_us)?.leader.as_ref()?;
-    let is_needless = step.elections > 0 && !step.targets.contains(leader);
+    let count = step.elections.lower_bound()?;
+    let is_needless = count > 0 && !step.targets.contains(leader);
     is_needless.then(|| {
-        let elections = counted(step.elections as usize, "election", "elections");
+        let elections = counted(count as usize, "election", "elections");
         let evidence = format!("`{}`: {elections}, although the leader {leader} was not the target", step.note);
         advice("needless-election", evidence, "raise --election-timeout, or check the leader's links and disk")
     })

@@ -1,4 +1,4 @@
-//! Draws a drill's faults, leaders, throughput and latency over time as an SVG chart.
+//! Draws a drill's faults, probes, leaders, throughput and latency over time as an SVG chart.
 //!
 //! Horizontal positions are percentages and text has a fixed size, so the chart fits any screen
 //! width. All text from a cluster or a file is escaped. The colors are defined in `page.css`.
@@ -6,22 +6,21 @@
 use std::fmt::Write as _;
 
 use super::DrillReport;
+use super::probe::{MAX_FAILURES, Period, ProbeReport};
 use crate::drill::verify::ledger::{LoadCurve, LoadSlot};
 use crate::util::text::{escape_markup, safe};
 use crate::util::units::duration;
 
 /// The vertical position of the faults row, in pixels from the top.
 const FAULTS_Y: u32 = 16;
-const LEADERS_Y: u32 = 56;
-const WRITES_Y: u32 = 108;
-const LATENCY_Y: u32 = 204;
+/// The vertical distances from a lane, and from a plot, to the next row.
+const LANE_STEP: u32 = 48;
+const PLOT_STEP: u32 = 96;
 const PLOT_HEIGHT: u32 = 60;
 const SPAN_HEIGHT: u32 = 24;
 
 /// The minimum width for a label, as a percentage of the chart's width.
 const MIN_LABEL_WIDTH: f64 = 5.0;
-const BOTTOM_Y: u32 = LATENCY_Y + PLOT_HEIGHT;
-const HEIGHT: u32 = BOTTOM_Y + 24;
 
 /// The tick intervals to choose from for the time axis, in seconds.
 const TICK_INTERVALS_S: [u64; 9] = [1, 2, 5, 10, 20, 30, 60, 120, 300];
@@ -37,6 +36,8 @@ const MIN_LATENCY_US: u64 = 1_000;
 
 struct Chart {
     duration_us: u64,
+    /// The vertical position of the time axis.
+    bottom: u32,
     svg: String,
 }
 
@@ -66,6 +67,7 @@ impl Chart {
     }
 
     fn faults(&mut self, report: &DrillReport) {
+        let bottom = self.bottom;
         self.title(FAULTS_Y, "Faults", "");
         for (index, step) in report.steps.iter().enumerate() {
             let from = self.x(step.at_us);
@@ -74,12 +76,12 @@ impl Chart {
             let _ = write!(
                 self.svg,
                 "<rect class=\"band\" x=\"{from:.2}%\" y=\"{FAULTS_Y}\" width=\"{width:.2}%\" height=\"{}\"/>",
-                BOTTOM_Y - FAULTS_Y
+                bottom - FAULTS_Y
             );
             for x in [from, to] {
                 let _ = write!(
                     self.svg,
-                    "<line class=\"edge\" x1=\"{x:.2}%\" x2=\"{x:.2}%\" y1=\"{FAULTS_Y}\" y2=\"{BOTTOM_Y}\"/>"
+                    "<line class=\"edge\" x1=\"{x:.2}%\" x2=\"{x:.2}%\" y1=\"{FAULTS_Y}\" y2=\"{bottom}\"/>"
                 );
             }
             // The label may extend to the start of the next step.
@@ -88,8 +90,30 @@ impl Chart {
         }
     }
 
-    fn leaders(&mut self, report: &DrillReport) {
-        self.title(LEADERS_Y, "Leader and term", "");
+    fn rectangle(&mut self, class: &str, period: Period, top: u32, height: u32) {
+        let from = self.x(period.from_us);
+        let width = self.x(period.to_us) - from;
+        let _ = write!(
+            self.svg,
+            "<rect class=\"{class}\" x=\"{from:.2}%\" y=\"{top}\" width=\"{width:.2}%\" height=\"{height}\"/>"
+        );
+    }
+
+    fn probe(&mut self, top: u32, probe: &ProbeReport) {
+        self.title(top, &format!("Probe {} (failed: red)", escape_markup(&safe(&probe.name))), "");
+        let Some(mut ran) = probe.ran else { return };
+        // The list of failures may be cut short, and what follows it must not look healthy.
+        if let Some(last) = probe.failures.get(MAX_FAILURES - 1) {
+            ran.to_us = last.to_us;
+        }
+        self.rectangle("works", ran, top, SPAN_HEIGHT);
+        for failure in &probe.failures {
+            self.rectangle("failed", *failure, top, SPAN_HEIGHT);
+        }
+    }
+
+    fn leaders(&mut self, top: u32, report: &DrillReport) {
+        self.title(top, "Leader and term", "");
         let mut known: Vec<&str> = Vec::new();
         for (index, change) in report.leaders.iter().enumerate() {
             let until_us = report.leaders.get(index + 1).map_or(self.duration_us, |next| next.at_us);
@@ -106,13 +130,9 @@ impl Chart {
                 }
                 None => ("nobody".to_owned(), "none".to_owned()),
             };
-            let width = to - from;
-            let _ = write!(
-                self.svg,
-                "<rect class=\"{class}\" x=\"{from:.2}%\" y=\"{LEADERS_Y}\" width=\"{width:.2}%\" height=\"{SPAN_HEIGHT}\"/>"
-            );
+            self.rectangle(&class, Period { from_us: change.at_us, to_us: until_us }, top, SPAN_HEIGHT);
             if to - from >= MIN_LABEL_WIDTH {
-                self.clipped_label(from, to, LEADERS_Y, &text);
+                self.clipped_label(from, to, top, &text);
             }
         }
     }
@@ -128,17 +148,18 @@ impl Chart {
         );
     }
 
-    fn writes(&mut self, load: &LoadCurve) {
+    fn writes(&mut self, top: u32, load: &LoadCurve) {
         let per_second = |count: u64| count * 1_000_000 / load.slot_us.max(1);
-        let max = load.slots.iter().map(|slot| slot.writes.max(slot.failed)).max().unwrap_or(0).max(1);
-        self.title(WRITES_Y, "Writes per second (failed: red)", &format!("up to {}", per_second(max)));
-        self.plot(WRITES_Y, load);
-        for (class, count) in
-            [("writes", (|slot| slot.writes) as fn(&LoadSlot) -> u64), ("failed", |slot: &LoadSlot| slot.failed)]
-        {
+        let max = load.slots.iter().filter_map(|slot| slot.writes.max(slot.failed)).max().unwrap_or(0).max(1);
+        self.title(top, "Writes per second (failed: red)", &format!("up to {}", per_second(max)));
+        self.plot(top, load);
+        for (class, count) in [
+            ("writes", (|slot| slot.writes) as fn(&LoadSlot) -> Option<u64>),
+            ("failed", |slot: &LoadSlot| slot.failed),
+        ] {
             let mut path = String::from("M0 100");
             for (slot, index) in load.slots.iter().zip(1..) {
-                let _ = write!(path, "V{:.1}H{index}", 100.0 - count(slot) as f64 * 100.0 / max as f64);
+                let _ = write!(path, "V{:.1}H{index}", 100.0 - count(slot).unwrap_or(0) as f64 * 100.0 / max as f64);
             }
             let _ = write!(self.svg, "<path class=\"{class}\" d=\"{path}V100Z\"/>");
         }
@@ -146,8 +167,8 @@ impl Chart {
     }
 
     /// Draws the latencies on a logarithmic scale.
-    fn latencies(&mut self, load: &LoadCurve) {
-        self.title(LATENCY_Y - 8, "Latency, 99th percentile", "");
+    fn latencies(&mut self, top: u32, load: &LoadCurve) {
+        self.title(top - 8, "Latency, 99th percentile", "");
         let max_us = load.slots.iter().filter_map(|slot| slot.p99_us).max().unwrap_or(0);
         let mut lines = vec![MIN_LATENCY_US * 10];
         while lines[lines.len() - 1] < max_us {
@@ -156,10 +177,10 @@ impl Chart {
         let decades = lines.len() as f64;
         let share = |us: u64| (us.max(MIN_LATENCY_US) as f64 / MIN_LATENCY_US as f64).log10() / decades;
         for us in &lines {
-            let y = f64::from(BOTTOM_Y) - share(*us) * f64::from(PLOT_HEIGHT);
+            let y = f64::from(self.bottom) - share(*us) * f64::from(PLOT_HEIGHT);
             let _ = write!(self.svg, "<line class=\"rule\" x1=\"0\" x2=\"100%\" y1=\"{y:.1}\" y2=\"{y:.1}\"/>");
         }
-        self.plot(LATENCY_Y, load);
+        self.plot(top, load);
         let mut path = String::new();
         let mut is_open = false;
         for (slot, index) in load.slots.iter().zip(0..) {
@@ -174,7 +195,7 @@ impl Chart {
         }
         let _ = write!(self.svg, "<path class=\"latency\" d=\"{path}\"/></svg>");
         for us in &lines {
-            let y = f64::from(BOTTOM_Y) - share(*us) * f64::from(PLOT_HEIGHT) + 4.0;
+            let y = f64::from(self.bottom) - share(*us) * f64::from(PLOT_HEIGHT) + 4.0;
             let text = duration(*us);
             let _ = write!(self.svg, "<text class=\"scale\" x=\"0\" y=\"{y:.1}\">{text}</text>");
         }
@@ -183,7 +204,8 @@ impl Chart {
     fn axis(&mut self) {
         let seconds = self.duration_us / 1_000_000;
         let interval_s = TICK_INTERVALS_S.into_iter().find(|interval| seconds / interval <= MAX_TICKS).unwrap_or(600);
-        let y = BOTTOM_Y + 16;
+        let bottom = self.bottom;
+        let y = bottom + 16;
         for at_s in (0..=seconds).step_by(interval_s as usize) {
             let x = self.x(at_s * 1_000_000);
             // A centered label would be clipped at either edge.
@@ -199,7 +221,7 @@ impl Chart {
                 "<text class=\"title\" x=\"{x:.2}%\" y=\"{y}\" text-anchor=\"{anchor}\">{at_s} s</text>"
             );
         }
-        let _ = write!(self.svg, "<line class=\"rule\" x1=\"0\" x2=\"100%\" y1=\"{BOTTOM_Y}\" y2=\"{BOTTOM_Y}\"/>");
+        let _ = write!(self.svg, "<line class=\"rule\" x1=\"0\" x2=\"100%\" y1=\"{bottom}\" y2=\"{bottom}\"/>");
     }
 }
 
@@ -210,15 +232,26 @@ pub(super) fn svg(report: &DrillReport) -> String {
         return String::new();
     }
     let name = escape_markup(&safe(&report.name));
-    let svg = format!(
-        "<svg class=\"chart\" role=\"img\" height=\"{HEIGHT}\" aria-label=\"Faults, leaders, writes and latencies during \
-         the drill {name}\">"
-    );
-    let mut chart = Chart { duration_us: report.duration_us, svg };
+    let leaders_y = FAULTS_Y + LANE_STEP * (report.probes.len() as u32 + 1);
+    let bottom = leaders_y + if report.has_clients() { LANE_STEP + PLOT_STEP + PLOT_HEIGHT } else { SPAN_HEIGHT };
+    let height = bottom + SPAN_HEIGHT;
+    let svg =
+        format!("<svg class=\"chart\" role=\"img\" height=\"{height}\" aria-label=\"The course of the drill {name}\">");
+    let mut chart = Chart { duration_us: report.duration_us, bottom, svg };
     chart.faults(report);
-    chart.leaders(report);
-    chart.writes(&report.load);
-    chart.latencies(&report.load);
+    for (number, probe) in (1..).zip(&report.probes) {
+        chart.probe(FAULTS_Y + number * LANE_STEP, probe);
+    }
+    chart.leaders(leaders_y, report);
+    if report.has_clients() {
+        chart.writes(leaders_y + LANE_STEP, &report.load);
+        chart.latencies(leaders_y + LANE_STEP + PLOT_STEP, &report.load);
+    }
+    let top = FAULTS_Y + LANE_STEP;
+    for spot in &report.blind_spots {
+        chart.rectangle("blind", Period { from_us: spot.from_us, to_us: spot.to_us }, top, bottom - top);
+        chart.clipped_label(chart.x(spot.from_us), chart.x(spot.to_us), top, "not observed");
+    }
     chart.axis();
     chart.svg + "</svg>"
 }

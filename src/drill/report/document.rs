@@ -127,11 +127,25 @@ impl ListItem {
 }
 
 enum Block {
-    Heading { level: usize, title: Vec<Span> },
-    Paragraph { class: Option<&'static str>, content: Vec<Span> },
+    Heading {
+        level: usize,
+        title: Vec<Span>,
+    },
+    Paragraph {
+        class: Option<&'static str>,
+        content: Vec<Span>,
+    },
     List(Vec<ListItem>),
-    Table { header: Vec<&'static str>, rows: Vec<Vec<Span>> },
-    Section { title: Vec<Span>, body: Document },
+    Table {
+        header: Vec<&'static str>,
+        rows: Vec<Vec<Span>>,
+    },
+    Section {
+        title: Vec<Span>,
+        body: Document,
+    },
+    /// The lines of a file, shown as they are.
+    Listing(Vec<String>),
     Html(String),
 }
 
@@ -145,6 +159,7 @@ impl Block {
                 let indented = body.to_lines().into_iter().map(|line| format!("  {line}"));
                 std::iter::once(inline_text(title)).chain(indented).collect()
             }
+            Self::Listing(lines) => lines.clone(),
             Self::Html(_) => Vec::new(),
         }
     }
@@ -161,6 +176,7 @@ impl Block {
                 format!("|{titles}|\n|{}\n{rows}", " --- |".repeat(header.len()))
             }
             Self::Section { title, body } => format!("### {}\n\n{}", inline_markdown(title), body.to_markdown()),
+            Self::Listing(lines) => join(lines, "", |line| format!("    {line}").trim_end().to_owned() + "\n"),
             Self::Html(_) => String::new(),
         }
     }
@@ -181,6 +197,7 @@ impl Block {
             Self::Section { title, body } => {
                 format!("<section class=\"step\">\n<h3>{}</h3>\n{}</section>\n", inline_html(title), body.to_html())
             }
+            Self::Listing(lines) => format!("<pre>{}</pre>\n", join(lines, "\n", |line| escape_html(line))),
             Self::Html(markup) => markup.clone(),
         }
     }
@@ -222,6 +239,10 @@ impl Document {
     /// Adds a titled section, whose body is indented in plain text.
     pub(super) fn section(&mut self, title: Vec<Span>, body: Self) {
         self.blocks.push(Block::Section { title, body });
+    }
+
+    pub(super) fn listing(&mut self, text: &str) {
+        self.blocks.push(Block::Listing(text.lines().map(|line| safe(&line.replace('\t', "    "))).collect()));
     }
 
     /// Adds trusted markup, such as a chart, that appears only in HTML.

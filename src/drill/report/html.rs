@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use super::document::{Document, ListItem, Span, escape_html, plain, prose, spans};
+use super::measured::Measured;
 use super::verdict::DrillVerdict;
 use super::{DrillReport, ForecastResult, StepReport, SuiteReport, chart, text};
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
@@ -30,20 +31,28 @@ fn stat(page: &mut String, name: &str, value: &str, detail: &str) {
 fn stats(report: &DrillReport) -> String {
     let mut html = String::from("<dl class=\"numbers\">\n");
     let page = &mut html;
-    let longest_us = report.longest_outage_us();
-    stat(page, "Longest time without a write", &or_dash(longest_us.map(duration)), "");
-    let elections: u64 = report.steps.iter().map(|step| step.elections).sum();
+    for probe in &report.probes {
+        let name = format!("Longest failure of {}", escape_html(&probe.name));
+        let slowest = probe.slowest_us.map(|us| format!("; slowest success {}", duration(us))).unwrap_or_default();
+        stat(page, &name, &text::longest_failure(probe), &(text::success_rate(probe) + &slowest));
+    }
+    if report.has_clients() {
+        stat(page, "Longest time without a write", &report.longest_outage_us().describe(duration), "");
+    }
+    let elections = Measured::combine(report.steps.iter().map(|step| step.elections), u64::saturating_add);
     let forecasts = text::forecasts(report.forecasts).map_or_else(String::new, |score| format!("forecasts: {score}"));
-    stat(page, "Elections", &elections.to_string(), &forecasts);
+    stat(page, "Elections", &elections.describe(grouped), &forecasts);
     let clients = &report.clients;
-    let bad = format!("{} failed, {} unknown", clients.failed, clients.unknown);
-    stat(page, "Operations that succeeded", &grouped(clients.ok), &bad);
+    if clients.requests() > 0 {
+        let bad = format!("{} failed, {} unknown", clients.failed, clients.unknown);
+        stat(page, "Operations that succeeded", &grouped(clients.ok), &bad);
+    }
     let linearizability = match report.linearizable {
         Some(true) => "the history is linearizable",
         Some(false) => "the history is NOT linearizable",
         None => "linearizability was not checked",
     };
-    stat(page, "Acknowledged writes lost", &or_dash(report.linearizable.map(|_| clients.lost_writes)), linearizability);
+    stat(page, "Acknowledged writes lost", &clients.lost_writes.describe(grouped), linearizability);
     if let Some(baseline) = &report.baseline {
         let p99 = format!("p99 {}", or_dash(baseline.p99_us.map(duration)));
         stat(page, "Baseline writes per second", &baseline.writes_per_second.to_string(), &p99);
@@ -68,7 +77,7 @@ fn outage_bar(outage: OutagePhases) -> Option<String> {
     Some(page + "</p>\n")
 }
 
-fn step(page: &mut Document, step: &StepReport) {
+fn step(page: &mut Document, step: &StepReport, report: &DrillReport) {
     let mut items = Vec::new();
     if let Some(proof) = &step.proof {
         let (status, label) = if proof.verified {
@@ -88,8 +97,7 @@ fn step(page: &mut Document, step: &StepReport) {
         let actual = Span::Muted(spans![prose(&forecast.actual)]);
         items.push(ListItem::checked(status, spans!["Forecast: ", prose(&forecast.expected), " ", actual]));
     }
-    items.extend(text::outage(step).map(|outage| ListItem::new(spans!["Outage: ", plain(&outage)])));
-    items.extend(text::observations(step));
+    items.extend(text::observations(step, report));
 
     let mut body = Document::default();
     body.styled("quiet", text::faults(step));
@@ -100,28 +108,17 @@ fn step(page: &mut Document, step: &StepReport) {
     page.section(spans![Span::Verdict(step.verdict), " ", plain(&step.note)], body);
 }
 
-/// Adds the collapsed section with the timeline and the environment.
+/// Adds the collapsed section with the timeline.
 fn details(page: &mut Document, report: &DrillReport) {
-    let environment = [
-        ("safety", or_dash(report.safety.as_ref().map(text::safety_coverage))),
-        ("cluster", text::cluster(report)),
-        ("began", or_dash(report.at.as_ref())),
-        ("took", duration(report.duration_us)),
-        ("seed", report.seed.to_string()),
-    ];
-    page.html("<details>\n<summary>Timeline and environment</summary>\n");
-    page.table(&[], text::timeline(report).chain(environment.map(|(name, value)| spans![name, plain(&value)])));
+    let safety = report.safety.iter().map(|checks| spans!["safety", plain(&text::safety_coverage(checks))]);
+    page.html("<details>\n<summary>Timeline</summary>\n");
+    page.table(&[], text::timeline(report).chain(safety));
     page.html("</details>\n");
 }
 
 fn header(page: &mut Document, report: &DrillReport) {
     page.html("<div class=\"head\">\n");
-    let mut verdict = spans![Span::Verdict(report.verdict)];
-    // Truncate the start time to the minute. The details section has the exact time.
-    if let Some(minute) = report.at.as_ref().and_then(|at| at.get(..16)) {
-        verdict.extend(spans![" ", Span::Muted(spans![plain(&minute.replace('T', " ")), " UTC"])]);
-    }
-    page.paragraph(verdict);
+    page.paragraph(spans![Span::Verdict(report.verdict)]);
     page.heading(2, spans![plain(&report.name)]);
     page.paragraph(spans![prose(&report.reason)]);
     if report.reason != report.hypothesis && !report.hypothesis.is_empty() {
@@ -136,9 +133,17 @@ fn header(page: &mut Document, report: &DrillReport) {
 fn drill(report: &DrillReport) -> Document {
     let mut page = Document::default();
     header(&mut page, report);
-    if report.baseline.is_some() {
+    for caveat in text::caveats(report) {
+        page.styled("advice", spans![prose(&caveat)]);
+    }
+    if report.has_clients() || !report.probes.is_empty() {
         page.html(stats(report));
     }
+    page.html("<div class=\"about\">\n");
+    page.table(&[], text::circumstances(report).into_iter().map(|(label, value)| spans![label, plain(&value)]));
+    page.html("<details>\n<summary>The drill file</summary>\n");
+    page.listing(&report.source);
+    page.html("</details>\n</div>\n");
     page.html(chart::svg(report) + "\n");
     if let Some(guess) = &report.guess {
         let mut body = Document::default();
@@ -147,7 +152,7 @@ fn drill(report: &DrillReport) -> Document {
         page.section(spans!["Guess"], body);
     }
     for step_report in &report.steps {
-        step(&mut page, step_report);
+        step(&mut page, step_report, report);
     }
     for (title, results) in report.notable_steady_states("Before", "Afterwards") {
         page.section(spans![title], Document::from_list(conditions(results)));
@@ -165,6 +170,12 @@ fn drill(report: &DrillReport) -> Document {
         let file = escape_html(file);
         page.html(format!("<p>Replay this drill: <code>raft-tui replay <a href=\"{file}\">{file}</a></code></p>\n"));
     }
+    if !report.clients.lost_keys.is_empty() {
+        page.styled(
+            "advice",
+            spans!["Keys that lost a write include ", plain(&report.clients.lost_keys.join(", ")), "."],
+        );
+    }
     for note in &report.notes {
         page.styled("advice", spans![prose(note)]);
     }
@@ -181,7 +192,7 @@ pub(crate) fn page(suite: &SuiteReport) -> String {
          <title>{}: {name}</title>\n<style>\n{STYLE}</style>\n</head>\n<body>\n<main>\n",
         suite.verdict
     );
-    if suite.drills.len() != 1 || !suite.not_run.is_empty() {
+    if suite.drills.len() != 1 || !suite.not_run.is_empty() || !suite.left_out.is_empty() {
         let held = suite.drills.iter().filter(|drill| drill.verdict == DrillVerdict::Held).count();
         let all = counted(suite.drills.len() + suite.not_run.len(), "drill", "drills");
         let _ = writeln!(

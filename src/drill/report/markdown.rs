@@ -2,9 +2,8 @@
 
 use super::document::{Document, ListItem, Span, code, literal, plain, spans};
 use super::{Baseline, DrillReport, StepReport, SuiteReport, text};
-use crate::drill::verify::ledger::ClientTotals;
 use crate::drill::verify::watch::ConditionResult;
-use crate::util::units::{duration, or_dash};
+use crate::util::units::{duration, grouped};
 
 fn conditions(page: &mut Document, title: &'static str, results: &[ConditionResult]) {
     if !results.is_empty() {
@@ -16,7 +15,7 @@ fn conditions(page: &mut Document, title: &'static str, results: &[ConditionResu
     }
 }
 
-fn step(page: &mut Document, number: usize, step: &StepReport) {
+fn step(page: &mut Document, number: usize, step: &StepReport, report: &DrillReport) {
     let mut items = vec![[spans!["Fault: "], text::faults(step)].concat()];
     for forecast in &step.forecasts {
         let result = Span::Strong(spans![forecast.result.name()]);
@@ -28,12 +27,11 @@ fn step(page: &mut Document, number: usize, step: &StepReport) {
         let label = if proof.verified { "Proved" } else { text::NOT_VERIFIED };
         items.push(spans![label, ": ", plain(&proof.evidence)]);
     }
-    items.push(spans!["Outage: ", literal(or_dash(text::outage(step)))]);
-    items.push(spans!["Elections: ", literal(step.elections)]);
+    items.push(spans!["Elections: ", literal(step.elections.describe(grouped))]);
 
     let mut body = Document::default();
     body.paragraph(spans![plain(&step.reason)]);
-    body.list(items.into_iter().map(ListItem::new).chain(text::observations(step)));
+    body.list(items.into_iter().map(ListItem::new).chain(text::observations(step, report)));
     conditions(&mut body, "during the fault", &step.expect);
     conditions(&mut body, "afterwards", &step.after);
     page.section(spans![literal(number), ". ", plain(&step.note), ": ", Span::Verdict(step.verdict)], body);
@@ -41,14 +39,27 @@ fn step(page: &mut Document, number: usize, step: &StepReport) {
 
 /// Adds a paragraph that summarizes the impact on users of the cluster.
 fn summary(page: &mut Document, report: &DrillReport) {
-    let Some(longest_us) = report.longest_outage_us() else { return };
-    let ClientTotals { ok, failed, unknown, lost_writes, .. } = report.clients;
-    let total = ok + failed + unknown;
-    if total > 0 {
+    for caveat in text::caveats(report) {
+        page.paragraph(spans![Span::Strong(spans![plain(&caveat)])]);
+    }
+    for probe in &report.probes {
+        page.paragraph(spans![Span::Strong(spans!["Probe"]), " ", plain(&text::probe(probe)), "."]);
+    }
+    let clients = &report.clients;
+    if clients.requests() > 0 && !report.steps.is_empty() {
         page.paragraph(spans![
-            Span::Strong(spans!["In short:"]),
-            literal(format!(" the longest time without a write was {}.", duration(longest_us))),
-            literal(format!(" {ok} of {total} requests succeeded. Acknowledged writes lost: {lost_writes}."))
+            Span::Strong(spans![if report.probes.is_empty() { "In short:" } else { "The drill's own clients:" }]),
+            literal(format!(
+                " the longest time without a write was {}.",
+                report.longest_outage_us().describe(duration)
+            )),
+            literal(format!(
+                " {} of {} requests succeeded. Acknowledged writes lost: ",
+                clients.ok,
+                clients.requests()
+            )),
+            plain(&text::lost_writes(clients)),
+            "."
         ]);
     }
 }
@@ -57,8 +68,7 @@ fn setup(page: &mut Document, report: &DrillReport) {
     let mut items = vec![spans!["Hypothesis: ", plain(&report.hypothesis)]];
     items.extend(report.purpose.iter().map(|purpose| spans!["Why: ", plain(purpose)]));
     items.extend(report.owner.iter().map(|owner| spans!["Owner: ", plain(owner)]));
-    let run = format!("; {}, seed {}", duration(report.duration_us), report.seed);
-    items.push(spans!["Cluster: ", plain(&text::cluster(report)), literal(run)]);
+    items.extend(text::circumstances(report).into_iter().map(|(label, value)| spans![label, ": ", plain(&value)]));
     if let Some(Baseline { writes_per_second, p50_us, p99_us }) = report.baseline {
         let [p50, p99] = [p50_us, p99_us].map(|us| us.map_or_else(|| "–".to_owned(), duration));
         items.push(spans![literal(format!("Baseline: {writes_per_second} writes per second, p50 {p50}, p99 {p99}"))]);
@@ -69,12 +79,19 @@ fn setup(page: &mut Document, report: &DrillReport) {
 
 fn clients(page: &mut Document, report: &DrillReport) {
     let totals = &report.clients;
-    let anomalies = literal(format!("stale reads {}, lost writes {}; ", totals.stale_reads, totals.lost_writes));
+    if totals.requests() == 0 {
+        return page.paragraph(spans!["Lost writes and stale reads were not checked."]);
+    }
+    let anomalies = literal(format!(
+        "stale reads {}, lost writes {}; ",
+        totals.stale_reads.describe(grouped),
+        totals.lost_writes.describe(grouped)
+    ));
     let mut line = spans!["Clients: ", literal(text::outcomes(totals)), "; "];
     line.extend(match report.linearizable {
         Some(true) => spans![anomalies, "linearizable."],
         Some(false) => spans![anomalies, Span::Strong(spans!["not linearizable"]), "."],
-        None => spans!["linearizability was not checked."],
+        None => spans![anomalies, "linearizability was not checked."],
     });
     page.paragraph(line);
 }
@@ -91,7 +108,7 @@ fn drill(page: &mut Document, report: &DrillReport) {
     }
     conditions(page, "before", &report.steady_before);
     for (number, step_report) in (1..).zip(&report.steps) {
-        step(page, number, step_report);
+        step(page, number, step_report, report);
     }
     conditions(page, "steady state after the drill", &report.steady_after);
     if let Some(score) = text::forecasts(report.forecasts) {
@@ -119,6 +136,8 @@ fn drill(page: &mut Document, report: &DrillReport) {
             ListItem::new(spans![plain(&advice.advice), " (", plain(&advice.evidence), "; rule ", advice.rule, ")"])
         }));
     }
+    page.paragraph(spans!["The drill file:"]);
+    page.listing(&report.source);
 }
 
 /// Renders the report for a suite.

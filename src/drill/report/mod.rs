@@ -9,6 +9,8 @@ pub(crate) mod document;
 pub mod html;
 pub mod junit;
 pub mod markdown;
+pub(crate) mod measured;
+pub(crate) mod probe;
 pub mod text;
 pub mod verdict;
 
@@ -20,7 +22,9 @@ use super::verify::ledger::{ClientTotals, LoadCurve};
 use super::verify::proof::FaultProof;
 use super::verify::watch::{ConditionResult, ConditionStatus};
 use crate::insight::report::VERSION;
-use crate::model::OutagePhases;
+use crate::model::{NodeView, OutagePhases};
+use measured::{BlindSpot, Measured};
+use probe::ProbeReport;
 use verdict::DrillVerdict;
 
 /// The results of one or more drills.
@@ -45,6 +49,8 @@ pub(crate) struct SuiteReport {
     pub drills: Vec<DrillReport>,
     /// The names of the drills that were skipped because the suite ended early.
     pub not_run: Vec<String>,
+    /// The names of the drills for which the context has no hook.
+    pub left_out: Vec<String>,
 }
 
 /// The results of one drill.
@@ -54,6 +60,8 @@ pub(crate) struct DrillReport {
     pub verdict: DrillVerdict,
     /// The reason for the verdict, in one sentence.
     pub reason: String,
+    /// Says that a fault may still be active, and how to end it.
+    pub warning: Option<String>,
     pub hypothesis: String,
     /// The purpose of the drill, for non-technical readers.
     #[serde(rename = "why")]
@@ -64,6 +72,13 @@ pub(crate) struct DrillReport {
     pub severity: u64,
     /// The cluster's name.
     pub cluster: String,
+    pub context: Option<String>,
+    pub engine: String,
+    pub members: Vec<MemberInfo>,
+    pub operator: Option<String>,
+    /// The reason that the operator gave for the run.
+    #[serde(rename = "armed_for")]
+    pub occasion: Option<String>,
     /// Where the nodes run: `in-process`, `processes` or `attached`.
     pub hosting: &'static str,
     /// The number of nodes in the cluster.
@@ -73,6 +88,8 @@ pub(crate) struct DrillReport {
     pub at: Option<String>,
     #[serde(rename = "took_us")]
     pub duration_us: u64,
+    pub probes: Vec<ProbeReport>,
+    pub blind_spots: Vec<BlindSpot>,
     pub baseline: Option<Baseline>,
     /// The results of the steady-state conditions before the first step.
     pub steady_before: Vec<ConditionResult>,
@@ -97,6 +114,35 @@ pub(crate) struct DrillReport {
     pub notes: Vec<String>,
     /// The file name of the drill's recording, which is in the same directory as the report.
     pub recording: Option<String>,
+    /// The text of the drill file.
+    pub source: String,
+    /// Whether any fault may have reached the cluster.
+    #[serde(skip)]
+    pub has_injected: bool,
+}
+
+/// A member at the start of the drill. A node in the console's process has no address or version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct MemberInfo {
+    pub name: String,
+    pub address: Option<String>,
+    pub version: Option<String>,
+}
+
+impl MemberInfo {
+    pub(crate) fn of(node: &NodeView) -> Self {
+        let connection = node.connection.clone().unwrap_or_default();
+        let [address, version] =
+            [connection.address, connection.version].map(|text| (!text.is_empty()).then_some(text));
+        Self { name: node.id.to_string(), address, version }
+    }
+}
+
+/// The clients' requests per second during a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct RequestRate {
+    pub requested: u64,
+    pub reached: u64,
 }
 
 /// The clients' throughput and latency before the first fault.
@@ -126,18 +172,27 @@ pub(crate) struct StepReport {
     pub duration_us: u64,
     /// The result of verifying the faults, or `None` if the step was aborted.
     pub proof: Option<FaultProof>,
+    /// Whether there is evidence that the faults have ended.
+    pub healed: bool,
     /// The results of the conditions that had to hold during the faults.
     pub expect: Vec<ConditionResult>,
     /// The results of the conditions that had to hold after the faults.
     pub after: Vec<ConditionResult>,
-    /// The longest time without an acknowledged write, or `None` if the drill has no clients.
-    pub longest_outage_us: Option<u64>,
+    /// What each probe saw from the fault until the end of the step.
+    pub probes: Vec<ProbeReport>,
+    /// The longest time without an acknowledged write.
+    pub longest_outage_us: Measured,
+    /// Whether writes worked at the end of the step, if that is known.
+    pub writes_resumed: Option<bool>,
+    pub rate: Option<RequestRate>,
+    /// How many reads the targets answered after the faults, if the step looks for stale ones.
+    pub target_reads: Option<u64>,
     /// The step's longest outage, as the dashboard, `why outage` and the exports show it.
     pub write_outage: Option<OutagePhases>,
     /// The phases up to the clients' first write, if a new leader was elected.
     pub outage: Option<Outage>,
     /// The number of new terms during the step.
-    pub elections: u64,
+    pub elections: Measured,
     /// The forecast for each fault, unless the drill disables forecasts.
     pub forecasts: Vec<StepForecast>,
     #[serde(rename = "figures")]
@@ -151,15 +206,26 @@ pub(crate) struct StepReport {
 const CLIENT_RETRY_US: u64 = 200_000;
 
 impl StepReport {
-    /// Returns the clients' longest time without a write, unless the outage accounts for it.
-    fn client_gap_us(&self) -> Option<u64> {
-        let is_longer = |us: &u64| self.write_outage.is_none_or(|outage| *us > outage.duration_us + CLIENT_RETRY_US);
-        self.longest_outage_us.filter(is_longer)
+    /// Returns the longest time without a write: the outage, unless the clients waited much longer.
+    fn outage_us(&self) -> Measured {
+        match (self.write_outage, self.longest_outage_us) {
+            (Some(outage), Measured::Exactly(us)) if us <= outage.duration_us + CLIENT_RETRY_US => {
+                Measured::Exactly(outage.duration_us)
+            }
+            (_, waited) => waited,
+        }
     }
 
-    /// Returns the longest time without a write.
-    fn outage_us(&self) -> Option<u64> {
-        self.client_gap_us().or_else(|| self.write_outage.map(|outage| outage.duration_us))
+    /// Makes the ranges and forecasts unknown, because a blind spot has distorted them.
+    pub(crate) fn forget_measurements(&mut self) {
+        for range in &mut self.metrics {
+            let metric = std::mem::take(&mut range.metric);
+            *range = MetricRange { metric, lowest: None, highest: None, last: None, text: "unknown".to_owned() };
+        }
+        for forecast in &mut self.forecasts {
+            forecast.result = ForecastResult::Undecided;
+            "the console did not see all of it".clone_into(&mut forecast.actual);
+        }
     }
 }
 
@@ -293,6 +359,8 @@ pub struct Outage {
 pub(crate) struct TimelineEvent {
     /// Microseconds since the drill began.
     pub at_us: u64,
+    /// The time in UTC, unless the drill runs in virtual time.
+    pub at: Option<String>,
     pub text: String,
 }
 
@@ -307,7 +375,15 @@ impl DrillReport {
             purpose: drill.purpose.clone(),
             owner: drill.owner.clone(),
             severity: drill.severity,
+            warning: None,
             cluster: String::new(),
+            context: None,
+            engine: String::new(),
+            members: Vec::new(),
+            operator: None,
+            occasion: None,
+            probes: Vec::new(),
+            blind_spots: Vec::new(),
             hosting: "",
             nodes: 0,
             seed,
@@ -317,7 +393,7 @@ impl DrillReport {
             steady_before: Vec::new(),
             steps: Vec::new(),
             steady_after: Vec::new(),
-            clients: ClientTotals::default(),
+            clients: ClientTotals::NONE,
             linearizable: None,
             forecasts: ForecastScore::default(),
             safety: None,
@@ -329,11 +405,17 @@ impl DrillReport {
             advice: Vec::new(),
             notes: Vec::new(),
             recording: None,
+            source: drill.source.clone(),
+            has_injected: false,
         }
     }
 
-    fn longest_outage_us(&self) -> Option<u64> {
-        self.steps.iter().filter_map(StepReport::outage_us).max()
+    fn longest_outage_us(&self) -> Measured {
+        Measured::combine(self.steps.iter().map(StepReport::outage_us), u64::max)
+    }
+
+    const fn has_clients(&self) -> bool {
+        self.baseline.is_some() || self.clients.requests() > 0
     }
 
     /// Returns the steady-state results worth showing, each paired with its title.
@@ -378,6 +460,7 @@ impl SuiteReport {
             name,
             drills,
             not_run: Vec::new(),
+            left_out: Vec::new(),
         }
     }
 

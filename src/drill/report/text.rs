@@ -3,16 +3,22 @@
 use std::collections::BTreeMap;
 
 use super::document::{Document, ListItem, Span, code, literal, plain, prose, spans};
+use super::measured::{BlindSpot, Measured};
+use super::probe::ProbeReport;
 use super::verdict::DrillVerdict;
-use super::{AlertReport, DrillReport, ForecastScore, GuessReport, SafetyCoverage, StepReport, SuiteReport};
+use super::{
+    AlertReport, DrillReport, ForecastScore, GuessReport, MemberInfo, RequestRate, SafetyCoverage, StepReport,
+    SuiteReport,
+};
 use crate::drill::verify::ledger::ClientTotals;
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
 use crate::util::units::{counted, duration, grouped};
 
 pub(super) const NOT_VERIFIED: &str = "Fault not verified";
 
-pub(super) fn cluster(report: &DrillReport) -> String {
-    format!("{}, {} nodes, {}", report.cluster, report.nodes, report.hosting)
+fn cluster(report: &DrillReport) -> String {
+    let context = report.context.as_ref().map(|name| format!(" (context {name})")).unwrap_or_default();
+    format!("{}{context}, {} {} nodes, {}", report.cluster, report.nodes, report.engine, report.hosting)
 }
 
 pub(super) fn outcomes(totals: &ClientTotals) -> String {
@@ -24,28 +30,134 @@ pub(super) fn faults(step: &StepReport) -> Vec<Span> {
     spans![code(&step.faults.join("; ")), ", for ", literal(duration(step.duration_us))]
 }
 
-/// Returns list items that describe the cluster during the step's longest write stall, and the
-/// range of each metric.
-pub(super) fn observations(step: &StepReport) -> impl Iterator<Item = ListItem> {
+/// Returns list items that describe the cluster during the step's longest write stall, the effect
+/// on its users, and the range of each metric.
+pub(super) fn observations(step: &StepReport, report: &DrillReport) -> impl Iterator<Item = ListItem> {
+    let impact = impact(step, report).into_iter().map(|(label, text)| {
+        let (initial, rest) = label.split_at(1);
+        spans![literal(initial.to_uppercase()), rest, ": ", plain(&text)]
+    });
     let worst = step.worst.iter().map(|worst| spans!["At the worst moment: ", prose(worst)]);
     let ranges = step.metrics.iter().map(|range| spans![code(&range.metric), ": ", plain(&range.text)]);
-    worst.chain(ranges).map(ListItem::new)
+    impact.chain(worst).chain(ranges).map(ListItem::new)
 }
 
 /// Returns one table row for each event in the timeline.
 pub(super) fn timeline(report: &DrillReport) -> impl Iterator<Item = Vec<Span>> {
-    report.timeline.iter().map(|event| spans![literal(duration(event.at_us)), plain(&event.text)])
+    report.timeline.iter().map(|event| {
+        let time = match event.at.as_ref().and_then(|at| at.split_once('T')) {
+            Some((_, clock)) => format!("{clock} ({})", duration(event.at_us)),
+            None => duration(event.at_us),
+        };
+        spans![plain(&time), plain(&event.text)]
+    })
 }
 
-/// Describes a step's outage in one line, or returns `None` if nothing was measured.
-pub(super) fn outage(step: &StepReport) -> Option<String> {
-    Some(match (step.write_outage, step.client_gap_us().map(duration)) {
-        (Some(outage), None) => format!("writes stopped {outage}"),
-        (Some(outage), Some(gap)) => {
-            format!("writes stopped {outage}; the drill's clients needed {gap} to write again")
+/// Returns who ran the drill, when, why, and on what.
+pub(super) fn circumstances(report: &DrillReport) -> Vec<(&'static str, String)> {
+    let mut facts = Vec::new();
+    if report.nodes > 0 {
+        facts.push(("Cluster", cluster(report)));
+    }
+    let mut members = Vec::new();
+    for MemberInfo { name, address, version } in &report.members {
+        if let Some(address) = address {
+            members.push(format!("{name} at {address} ({})", version.as_deref().unwrap_or("unknown version")));
         }
-        (None, gap) => format!("longest time without a write: {}", gap?),
-    })
+    }
+    if !members.is_empty() {
+        facts.push(("Members", members.join(", ")));
+    }
+    facts.extend(report.operator.clone().map(|operator| ("Operator", operator)));
+    facts.extend(report.occasion.clone().map(|occasion| ("Reason", occasion)));
+    let began = report.at.as_ref().map(|at| format!("began {at}, ")).unwrap_or_default();
+    facts.push(("Run", format!("{began}took {}, seed {}", duration(report.duration_us), report.seed)));
+    facts
+}
+
+/// Returns what a reader must know before trusting the rest of the report.
+pub(super) fn caveats(report: &DrillReport) -> Vec<String> {
+    let mut lines: Vec<_> = report.warning.iter().map(|warning| format!("WARNING: {warning}")).collect();
+    for spot in report.blind_spots.iter().filter(|spot| spot.is_long()) {
+        lines.push(format!(
+            "Not observed from {} to {}: {}",
+            duration(spot.from_us),
+            duration(spot.to_us),
+            spot.reason
+        ));
+    }
+    let pauses = report.blind_spots.iter().filter(|spot| !spot.is_long());
+    if let Some(longest_us) = pauses.map(BlindSpot::duration_us).max() {
+        lines.push(format!(
+            "The console itself paused for up to {}, so short waits may be unknown",
+            duration(longest_us)
+        ));
+    }
+    lines
+}
+
+pub(super) fn success_rate(probe: &ProbeReport) -> String {
+    let runs = probe.ok + probe.failed;
+    let unknown = if probe.unknown > 0 { format!(", and {} are unknown", probe.unknown) } else { String::new() };
+    match (probe.ok * 100).checked_div(runs) {
+        Some(percent) => format!("{} of {runs} runs succeeded ({percent}%){unknown}", probe.ok),
+        None => "no run has a result".to_owned(),
+    }
+}
+
+pub(super) fn longest_failure(probe: &ProbeReport) -> String {
+    match probe.longest_failure_us {
+        Measured::Exactly(0) => "none".to_owned(),
+        other => other.describe(duration),
+    }
+}
+
+/// Describes a probe's success rate and longest failure in one line.
+pub(super) fn probe(probe: &ProbeReport) -> String {
+    let slowest = probe.slowest_us.map(|us| format!("; slowest success: {}", duration(us))).unwrap_or_default();
+    format!("{}: {}; longest failure: {}{slowest}", probe.name, success_rate(probe), longest_failure(probe))
+}
+
+/// Returns the number of lost writes, with the first of their keys.
+pub(super) fn lost_writes(totals: &ClientTotals) -> String {
+    let count = totals.lost_writes.describe(grouped);
+    match totals.lost_keys.as_slice() {
+        [] => count,
+        [first, second, third, _, ..] => format!("{count} ({first}, {second}, {third} and more)"),
+        keys => format!("{count} ({})", keys.join(", ")),
+    }
+}
+
+/// Returns what the probes and clients saw during a step, each fact with a label.
+fn impact(step: &StepReport, report: &DrillReport) -> Vec<(&'static str, String)> {
+    let mut facts = Vec::new();
+    // The report opens with these figures for the whole drill.
+    if report.steps.len() > 1 {
+        facts.extend(step.probes.iter().map(|it| ("probe", probe(it))));
+    }
+    match (step.write_outage, step.outage_us()) {
+        (_, Measured::AtLeast(us)) => {
+            facts.push(("outage", format!("at least {}: writes had not resumed", duration(us))))
+        }
+        (Some(outage), Measured::Exactly(us)) if us > outage.duration_us => {
+            facts.push((
+                "outage",
+                format!("writes stopped {outage}; the drill's clients needed {} to write again", duration(us)),
+            ));
+        }
+        (Some(outage), _) => facts.push(("outage", format!("writes stopped {outage}"))),
+        (None, waited) if report.has_clients() => {
+            facts.push(("outage", format!("longest time without a write: {}", waited.describe(duration))));
+        }
+        (None, _) => {}
+    }
+    if let Some(RequestRate { requested, reached }) = step.rate
+        && reached * 4 < requested * 3
+    {
+        facts.push(("load", format!("the clients sent {reached} of the requested {requested} requests per second, because each waits for its answer")));
+    }
+    facts.extend(step.target_reads.map(|count| ("reads", format!("the target answered {count} after the fault"))));
+    facts
 }
 
 /// Returns the name of a condition and its observed value.
@@ -74,6 +186,9 @@ pub(crate) fn forecasts(score: ForecastScore) -> Option<String> {
 /// Describes the coverage of the Raft safety checks.
 pub(crate) fn safety_coverage(rules: &SafetyCoverage) -> String {
     let SafetyCoverage { checks, covered, members } = rules;
+    if *checks == 0 {
+        return "not checked".to_owned();
+    }
     format!("{} checks covering {covered} of {members} nodes", grouped(*checks))
 }
 
@@ -94,7 +209,7 @@ fn conditions(results: &[ConditionResult]) -> impl Iterator<Item = ListItem> {
     })
 }
 
-fn step(page: &mut Document, step: &StepReport) {
+fn step(page: &mut Document, step: &StepReport, report: &DrillReport) {
     let mut items = Vec::new();
     for forecast in &step.forecasts {
         items.push(ListItem::labeled("forecast", &format!("{}: {}", forecast.result.name(), forecast.expected)));
@@ -108,7 +223,7 @@ fn step(page: &mut Document, step: &StepReport) {
     for range in &step.metrics {
         items.push(ListItem::labeled("metric", &format!("{}: {}", range.metric, range.text)));
     }
-    items.extend(outage(step).map(|text| ListItem::labeled("outage", &text)));
+    items.extend(impact(step, report).iter().map(|(label, text)| ListItem::labeled(label, text)));
     let title = format!("{} ({}, {})", step.note, step.faults.join("; "), duration(step.duration_us));
     page.section(spans![plain(&title)], Document::from_list(items));
 }
@@ -116,10 +231,12 @@ fn step(page: &mut Document, step: &StepReport) {
 /// Summarizes a drill's verdict, outage and lost writes for the dashboard.
 pub(crate) fn brief(report: &DrillReport) -> Vec<String> {
     let mut lines = vec![format!("{} {}: {}", report.verdict, report.name, report.reason)];
-    let longest_us = report.longest_outage_us().filter(|us| *us > 0);
-    lines.extend(longest_us.map(|us| format!("The longest time without a write was {}.", duration(us))));
+    lines.extend(caveats(report));
+    if !report.steps.is_empty() {
+        lines.push(format!("The longest time without a write was {}.", report.longest_outage_us().describe(duration)));
+    }
     let clients = &report.clients;
-    if clients.ok + clients.failed + clients.unknown > 0 {
+    if clients.requests() > 0 {
         lines.push(format!(
             "Requests: {} succeeded, {} failed, {} unknown.",
             clients.ok, clients.failed, clients.unknown
@@ -136,6 +253,8 @@ pub(crate) fn brief(report: &DrillReport) -> Vec<String> {
 /// Renders the report for one drill, without a trailing newline.
 pub(crate) fn drill(report: &DrillReport) -> String {
     let mut body = Document::default();
+    body.list(caveats(report).iter().map(|line| ListItem::new(spans![plain(line)])));
+    body.list(report.probes.iter().map(|it| ListItem::new(spans!["probe ", plain(&probe(it))])));
     if report.nodes > 0 {
         body.paragraph(spans!["cluster: ", plain(&cluster(report))]);
     }
@@ -146,7 +265,7 @@ pub(crate) fn drill(report: &DrillReport) -> String {
         );
     }
     for step_report in &report.steps {
-        step(&mut body, step_report);
+        step(&mut body, step_report, report);
     }
     for (when, results) in report.notable_steady_states("before", "after") {
         body.section(spans!["steady state ", when, " the drill"], Document::from_list(conditions(results)));
@@ -155,13 +274,13 @@ pub(crate) fn drill(report: &DrillReport) -> String {
     lines.extend(forecasts(report.forecasts).map(|score| format!("forecasts: {score}")));
     lines.extend(report.alert.iter().map(|result| format!("alert: {}", alert(result))));
     let clients = &report.clients;
-    if clients.ok + clients.failed + clients.unknown > 0 {
+    if clients.requests() > 0 {
         let linearizability = match report.linearizable {
             Some(true) => ", linearizable",
             Some(false) => ", NOT linearizable",
             None => "",
         };
-        lines.push(format!("clients: {}{linearizability}", outcomes(clients)));
+        lines.push(format!("clients: {}{linearizability}; lost writes: {}", outcomes(clients), lost_writes(clients)));
     }
     lines.extend(report.safety.iter().map(|checked| format!("safety: {}", safety_coverage(checked))));
     lines.extend(report.notes.iter().map(|note| format!("note: {note}")));
@@ -199,7 +318,11 @@ pub(crate) fn missing(suite: &SuiteReport) -> Vec<String> {
     let list = |label: &str, names: &[String]| (!names.is_empty()).then(|| format!("{label}: {}", names.join(", ")));
     let mut not_run = suite.not_run.clone();
     not_run.dedup();
-    list("without a result", &without).into_iter().chain(list("not run", &not_run)).collect()
+    list("without a result", &without)
+        .into_iter()
+        .chain(list("not run", &not_run))
+        .chain(list("left out for lack of a hook", &suite.left_out))
+        .collect()
 }
 
 /// Renders the summary line of a suite.

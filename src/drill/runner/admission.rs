@@ -3,10 +3,11 @@
 //! All checks run before the drill changes anything. Each fault is checked again just before it is
 //! injected, because the cluster may have changed.
 
-use super::Runner;
+use super::failures::cluster_fault;
 use super::lock::{DrillLock, already_running_message};
 use super::prompt::NO_TERMINAL;
-use crate::drill::hooks::{self, Hooks};
+use super::{DrillSettings, Runner};
+use crate::drill::hooks::{self, HookKind, Hooks};
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::drill::spec::fault::StepFault;
 use crate::drill::spec::{Drill, names};
@@ -18,6 +19,10 @@ use crate::model::{
 use crate::raft::NodeId;
 use crate::session::NODES_MAX;
 use crate::session::handle::is_reached;
+
+/// How long a member may look faulty, as it does during an election, before that keeps a drill from
+/// going on.
+const FAULTY_GRACE_US: u64 = 10_000_000;
 
 pub(super) fn refused<T>(reason: impl Into<String>) -> Result<T, Finding> {
     Err(Finding::new(DrillVerdict::Refused, reason))
@@ -55,26 +60,34 @@ fn check_known_nodes(drill: &Drill, view: &ClusterView) -> Result<(), Finding> {
     Ok(())
 }
 
-/// Yields, for each fault of the drill, whether a hook injects it.
-fn hooked<'a>(drill: &'a Drill, hooks: &'a Hooks) -> impl Iterator<Item = bool> + 'a {
+/// Yields, for each fault of the drill, the kind of hook that can inject it.
+pub(super) fn hook_kinds(drill: &Drill) -> impl Iterator<Item = Option<HookKind>> {
     let nodes: Vec<_> = (1..=NODES_MAX).map(NodeId).collect();
-    let parse =
-        move |text| Grammar::default().parse(&names::resolve_roles(text, &nodes, names::new_node(&nodes)).ok()?).ok();
-    drill
-        .steps
-        .iter()
-        .flat_map(|step| &step.faults)
-        .map(move |text| parse(text).is_some_and(|fault| hooks.covers(&fault)))
+    drill.steps.iter().flat_map(|step| &step.faults).map(move |text| {
+        let resolved = names::resolve_roles(text, &nodes, names::new_node(&nodes)).ok()?;
+        HookKind::of(&Grammar::default().parse(&resolved).ok()?)
+    })
+}
+
+/// Returns whether hooks inject all faults of the drill.
+pub(crate) fn is_covered(drill: &Drill, hooks: &Hooks) -> bool {
+    hook_kinds(drill).all(|kind| kind.is_some_and(|kind| hooks.commands.contains_key(&kind)))
 }
 
 pub(crate) fn uses_hooks(drill: &Drill, hooks: &Hooks) -> bool {
-    hooked(drill, hooks).any(|is_hooked| is_hooked)
+    hook_kinds(drill).flatten().any(|kind| hooks.commands.contains_key(&kind))
 }
 
 /// Returns the access level that a drill needs. Operator access is enough if hooks inject all
-/// faults.
-pub(crate) fn needed_access(drill: &Drill, hooks: &Hooks) -> Access {
-    if hooked(drill, hooks).all(|is_hooked| is_hooked) { Access::Operator } else { Access::Chaos }
+/// faults. On an engine without a store, the session only watches.
+pub(crate) fn needed_access(drill: &Drill, settings: &DrillSettings) -> Access {
+    if settings.lacks_store {
+        Access::Viewer
+    } else if is_covered(drill, &settings.hooks) {
+        Access::Operator
+    } else {
+        Access::Chaos
+    }
 }
 
 /// Returns the reason that the session cannot perform or undo `operation`, if any.
@@ -91,13 +104,30 @@ fn unsupported(operation: &Operation, view: &ClusterView, capabilities: &Capabil
     needed.find_map(|(needed, action)| match policy::support_for(needed, capabilities) {
         Supported::Yes => None,
         Supported::No(reason) if capabilities.owns_cluster => Some(format!("cannot be {action} here: {reason}")),
-        Supported::No(_) => Some(format!("cannot be {action} here without a hook in the context. Hooks can crash, pause or isolate one member, or cut a link both ways (docs/guide/hooks.md)")),
+        Supported::No(_) if HookKind::of(operation).is_some() => {
+            Some(format!("cannot be {action} here without a hook in the context (docs/guide/hooks.md)"))
+        }
+        Supported::No(_) => Some(format!("cannot be {action} on this cluster, even with hooks: try the suite `hooks`")),
     })
 }
 
 impl Runner<'_> {
     /// Checks that the drill can run on this cluster.
     pub(super) async fn admit(&mut self) -> Result<(), Finding> {
+        self.check_requirements()?;
+        if let Some(step) = self.drill.steps.iter().find(|step| step.manual && self.settings.input_lines.is_none()) {
+            return refused(format!("{}: {NO_TERMINAL}", step.note));
+        }
+        self.check_health().await?;
+        let view = self.session.latest();
+        for command in self.check_steps(&view, self.settings.confirmed)? {
+            self.log(&format!("plan: {command}"));
+        }
+        self.confirm_production(&view.name).await
+    }
+
+    /// Checks that the drill fits this cluster, whatever state the cluster is in.
+    pub(super) fn check_requirements(&self) -> Result<(), Finding> {
         let view = self.session.latest();
         let Drill { min_nodes, cluster, .. } = self.drill;
         if !is_reached(&view) {
@@ -106,17 +136,26 @@ impl Runner<'_> {
         if (view.nodes.len() as u64) < *min_nodes {
             return refused(format!("the drill needs {min_nodes} nodes, but the cluster has {}", view.nodes.len()));
         }
-        if let Some(cluster) = cluster.as_ref().filter(|cluster| **cluster != view.name) {
-            return refused(format!("the drill is restricted to the cluster `{cluster}`, but this is `{}`", view.name));
-        }
-        let needs_clients = self.drill.probes.is_empty()
-            || self.drill.conditions().any(|condition| condition.metric.is_client_metric());
-        if self.drill.clients == 0 && needs_clients {
+        if let Some(cluster) =
+            cluster.as_ref().filter(|name| **name != view.name && Some(*name) != self.settings.context.as_ref())
+        {
+            let context = self.settings.context.as_ref().map(|name| format!(" (context `{name}`)")).unwrap_or_default();
             return refused(format!(
-                "drill clients need the key-value store, but this cluster runs `{}`: use a [probe] and remove \
-                 conditions on writes, reads and latency",
-                self.session.commands.name()
+                "the drill is restricted to the cluster `{cluster}`, but this is `{}`{context}",
+                view.name
             ));
+        }
+        if self.drill.clients == 0 {
+            let store = if self.settings.lacks_store { &view.engine.name } else { self.session.commands.name() };
+            let problem = format!("the drill's own clients cannot write to {store}");
+            if self.drill.probes.is_empty() {
+                return refused(format!(
+                    "{problem}: use a [probe], in the drill file or the context (docs/guide/hooks.md)"
+                ));
+            }
+            if let Some(condition) = self.drill.conditions().find(|condition| condition.metric.is_client_metric()) {
+                return refused(format!("{problem}: replace `{condition}` with a condition on a probe"));
+            }
         }
         let impossible = self.drill.conditions().find_map(|condition| condition.check(&view).err());
         impossible.map_or(Ok(()), |reason| refused(reason.to_string()))?;
@@ -125,9 +164,6 @@ impl Runner<'_> {
             && let Some(reason) = view.session.arm_error(self.setup.access())
         {
             return refused(reason);
-        }
-        if let Some(step) = self.drill.steps.iter().find(|step| step.manual && self.settings.input_lines.is_none()) {
-            return refused(format!("{}: {NO_TERMINAL}", step.note));
         }
         if view.pace != Pace::REAL
             && let Supported::No(reason) = self.session.capabilities.pace
@@ -143,19 +179,38 @@ impl Runner<'_> {
         if !self.drill.probes.is_empty() && view.session.hosting == Hosting::InProcess {
             return refused("probes cannot reach a cluster in this process: add --processes, or use a running cluster");
         }
-        if let Err(finding) = check_no_faults(&view) {
-            // If the active fault belongs to another drill, tell the user to wait for that drill.
-            return match DrillLock::holder(self.session.clone()).await {
-                Some(name) => refused(already_running_message(&name)),
-                None => Err(finding),
-            };
-        }
-        check_known_nodes(self.drill, &view)?;
-        self.check_steps(&view)?;
-        self.confirm_production(&view.name).await
+        check_known_nodes(self.drill, &view)
     }
 
-    async fn confirm_production(&mut self, name: &str) -> Result<(), Finding> {
+    /// Refuses a cluster that has a fault or a faulty member.
+    pub(super) async fn check_health(&mut self) -> Result<(), Finding> {
+        let mut health = check_no_faults(&self.session.latest());
+        if health.is_ok()
+            && let Some(fault) = self.lasting_cluster_fault().await?
+        {
+            health = refused(format!("{fault}: fix that first"));
+        }
+        // If the fault belongs to another drill, tell the user to wait for that drill.
+        if health.is_err()
+            && self.drill.clients > 0
+            && let Some(name) = DrillLock::holder(self.session.clone()).await
+        {
+            return refused(already_running_message(&name));
+        }
+        health
+    }
+
+    /// Waits briefly for an attached cluster to be whole, and otherwise says what is wrong with it.
+    pub(super) async fn lasting_cluster_fault(&mut self) -> Result<Option<String>, Finding> {
+        if self.before.session.hosting != Hosting::Attached
+            || self.poll_until(FAULTY_GRACE_US, |view| cluster_fault(view).is_none()).await?
+        {
+            return Ok(None);
+        }
+        Ok(cluster_fault(&self.session.latest()))
+    }
+
+    pub(super) async fn confirm_production(&mut self, name: &str) -> Result<(), Finding> {
         let typed = match &self.settings.confirmed_name {
             _ if !self.settings.is_production => return Ok(()),
             None if self.settings.input_lines.is_some() => {
@@ -169,8 +224,8 @@ impl Runner<'_> {
         refused(format!("the cluster `{name}` is in production: add --confirm {name} to run the drill on it"))
     }
 
-    /// Checks every operation in the steps, and logs the hook commands that will run.
-    fn check_steps(&mut self, view: &ClusterView) -> Result<(), Finding> {
+    /// Checks every operation in the steps, and describes the hook commands that will run.
+    pub(super) fn check_steps(&self, view: &ClusterView, is_confirmed: bool) -> Result<Vec<String>, Finding> {
         let roles: Vec<NodeId> = match names::roles(view).as_slice() {
             // Role names such as `leader` cannot be resolved while there is no leader. For this
             // check, assign them in node order.
@@ -178,6 +233,7 @@ impl Runner<'_> {
             roles => roles.to_vec(),
         };
         let mut all = Vec::new();
+        let mut commands = Vec::new();
         for step in &self.drill.steps {
             for text in step.prepare.iter().chain(&step.faults).chain(&step.concurrent) {
                 let fault = self.resolve_fault(text, &roles, names::new_member(view))?;
@@ -187,8 +243,8 @@ impl Runner<'_> {
                     if step.faults.len() > 1 {
                         return refused(format!("{}: with a hook, a step can have only one fault", step.note));
                     }
-                    self.log(&format!(
-                        "plan: {} runs `{}`, then `{}`",
+                    commands.push(format!(
+                        "{} runs `{}`, then `{}`",
                         call.fault,
                         hooks::print(&call.run),
                         hooks::print(&call.undo)
@@ -197,7 +253,8 @@ impl Runner<'_> {
                 all.push(fault);
             }
         }
-        all.iter().try_for_each(|fault| self.check_allowed(view, fault))
+        all.iter().try_for_each(|fault| self.check_allowed(view, fault, is_confirmed))?;
+        Ok(commands)
     }
 
     /// Resolves the roles in `text` and parses it as a fault.
@@ -207,12 +264,23 @@ impl Runner<'_> {
     }
 
     /// Checks that `fault` can be injected and undone, and that it is not forbidden.
-    pub(super) fn check_allowed(&self, view: &ClusterView, fault: &StepFault) -> Result<(), Finding> {
+    pub(super) fn check_allowed(
+        &self,
+        view: &ClusterView,
+        fault: &StepFault,
+        is_confirmed: bool,
+    ) -> Result<(), Finding> {
         let text = fault.print(Grammar::new(self.session.commands));
         if let Some(word) = self.drill.forbidden_by(view, fault) {
             return refused(format!("`{text}`: the drill forbids it with `{word}` in `never`"));
         }
-        let StepFault::Operation(operation) = fault else { return Ok(()) };
+        let StepFault::Operation(operation) = fault else {
+            return if self.drill.clients > 0 {
+                Ok(())
+            } else {
+                refused(format!("`{text}` needs the drill's own clients"))
+            };
+        };
         if self.settings.hooks.covers(operation) {
             if insight::spare_voters(view) == 0 {
                 return refused(format!("`{text}` needs a spare voter, but the cluster has none"));
@@ -222,14 +290,13 @@ impl Runner<'_> {
         }
         if let Operation::Members(change) = operation
             && view.session.hosting == Hosting::Attached
-            && !self.settings.confirmed
+            && !is_confirmed
         {
-            let how_long =
-                if super::recovery::reverse(change).is_some() { "until the drill ends" } else { "permanently" };
+            let how_long = if super::undo::reverse(change).is_some() { "until the drill ends" } else { "permanently" };
             return refused(format!("`{text}` changes the membership {how_long}. Add --yes to proceed"));
         }
         let Some(impact) = impact::estimate(view, operation) else { return Ok(()) };
-        if view.session.hosting == Hosting::Attached && !impact.is_mild() && !self.settings.confirmed {
+        if view.session.hosting == Hosting::Attached && !impact.is_mild() && !is_confirmed {
             let object = impact.target;
             let count = impact.count;
             return refused(format!(

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Runner;
 use super::command::{self, CommandEnvironment, CommandResult, in_shell};
+use super::poll::ends_drill;
 use crate::drill::report::AlertReport;
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::drill::spec::ExpectedAlert;
@@ -126,8 +127,15 @@ impl Runner<'_> {
     /// run.
     pub(super) async fn report_alert(&mut self) -> Option<Finding> {
         let (alert, mut watch) = self.drill.alert.as_ref().zip(self.alert.take())?;
-        let change = if watch.task.is_finished() { (&mut watch.task).await.ok().flatten() } else { None };
         let run = one_line(&alert.run);
+        let first_fault_us = self.report.steps.first().map_or(0, |step| step.at_us);
+        if !watch.task.is_finished() || self.sight.blind_spots_since(first_fault_us).iter().any(ends_drill) {
+            self.report
+                .notes
+                .push(format!("the drill ended early, so it is unknown whether `{run}` detects the fault"));
+            return None;
+        }
+        let change = (&mut watch.task).await.ok().flatten();
         let (after_us, output) = match change {
             Some(AlertChange { after_us, result: CommandResult::Failed(output) }) => (Some(after_us), Some(output)),
             Some(AlertChange { result: CommandResult::CannotRun(reason), .. }) => {

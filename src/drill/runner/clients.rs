@@ -9,12 +9,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::check::Violation;
 use crate::check::history::{Call, CallResult, HistoryEvent};
 use crate::drill::verify::key_history::check_all;
-use crate::drill::verify::ledger::{ClientRequest, Ledger};
+use crate::drill::verify::ledger::Ledger;
+use crate::drill::verify::markers::Markers;
 use crate::drill::workload::{Generator, Pacing, Workload};
 use crate::machine::ReplyValue;
 use crate::model::{Operation, ReadLevel};
@@ -23,6 +24,7 @@ use crate::session::Session;
 use crate::session::outcome::{OperationOutcome, operation};
 use crate::util::mutants::mutant;
 use crate::util::sync::lock;
+use crate::util::units::counted;
 
 /// A request that takes longer than this has an unknown outcome.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -30,19 +32,31 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between direct writes to a node that a fault targets.
 const DIRECT_WRITE_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The time limit of a read from a fault's target. It is short, so that a frozen target always has
+/// a recent read waiting for it.
+const DIRECT_READ_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The shortest pause between two markers, and the pause before a final read is repeated.
+const MARKER_INTERVAL: Duration = Duration::from_millis(100);
+
 /// The time limit for each of the two cleanup phases: reading the keys' final values, and deleting
 /// the keys.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The maximum number of leftover keys to list from an interrupted drill.
+/// The maximum number of leftover keys to list at once.
 const MAX_LEFTOVER_KEYS: u64 = 1_000;
+/// That many lists cover all keys of the longest drill.
+const MAX_LEFTOVER_LISTS: usize = 20;
 
 /// The clients of one drill.
 pub(super) struct Clients {
     session: Session,
     workload: Arc<CheckedWorkload>,
     regular: Generator,
+    markers: Generator,
     direct: Generator,
+    readers: Generator,
+    target_reads: Option<Arc<TargetReads>>,
     overload: Generator,
 }
 
@@ -52,7 +66,17 @@ impl Clients {
         let workload =
             Arc::new(CheckedWorkload { started, ledger: Mutex::new(ledger), is_stopped: AtomicBool::new(false) });
         let generator = || Generator::new(session.clone(), REQUEST_TIMEOUT);
-        Self { regular: generator(), direct: generator(), overload: generator(), workload, session }
+        let readers = Generator::new(session.clone(), DIRECT_READ_TIMEOUT);
+        Self {
+            regular: generator(),
+            markers: generator(),
+            readers,
+            target_reads: None,
+            direct: generator(),
+            overload: generator(),
+            workload,
+            session,
+        }
     }
 
     pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger> {
@@ -60,7 +84,24 @@ impl Clients {
     }
 
     pub(super) fn start(&mut self, clients: u64, rate: u32) {
-        self.regular.start(&self.workload, clients as usize, Pacing::PerSecond(rate), None);
+        self.ledger().set_rate(rate);
+        self.regular.start(&self.workload, clients as usize, Pacing::AtMostPerSecond(rate), None);
+        let pause = MARKER_INTERVAL.max(Duration::from_secs(2) / rate);
+        self.markers.start(&Arc::new(MarkerWrites(Arc::clone(&self.workload))), 1, Pacing::Pause(pause), None);
+    }
+
+    /// Starts a reader pinned to each of `nodes`, which looks for stale reads. The readers run until
+    /// this method is called again.
+    pub(super) fn read_from_targets(&mut self, nodes: &[NodeId]) {
+        let checked = Arc::clone(&self.workload);
+        let reads = Arc::new(TargetReads { checked, nodes: nodes.to_vec(), answered: AtomicU64::new(0) });
+        self.readers.start(&reads, nodes.len(), Pacing::Pause(DIRECT_WRITE_INTERVAL), None);
+        self.target_reads = (!nodes.is_empty()).then_some(reads);
+    }
+
+    /// Returns how many reads the targets have answered, or `None` if no reader runs.
+    pub(super) fn target_reads(&self) -> Option<u64> {
+        Some(self.target_reads.as_ref()?.answered.load(Ordering::Relaxed))
     }
 
     /// Starts a writer pinned to each of `nodes`, and counts their acknowledged writes. The writers
@@ -79,30 +120,43 @@ impl Clients {
         self.overload.start(&Arc::new(writes), clients, Pacing::Unlimited, None);
     }
 
-    /// Stops the clients, reads every key once more, and checks the history for linearizability.
-    /// Returns the number of keys for which the check reached its search limit.
-    pub(super) async fn close(&mut self) -> Result<usize, Violation> {
-        self.write_to_targets(&[]);
-        self.overload(0);
+    pub(super) async fn stop(&mut self) {
         self.workload.is_stopped.store(true, Ordering::Relaxed);
-        self.regular.shutdown(REQUEST_TIMEOUT).await;
-        let reads = self.ledger().final_reads(self.workload.now_us());
+        tokio::join!(biased; self.regular.shutdown(REQUEST_TIMEOUT), self.markers.shutdown(REQUEST_TIMEOUT));
+    }
+
+    /// Reads every key once more, to find lost writes.
+    pub(super) async fn read_back(&self) {
+        let regular = self.ledger().final_reads(self.workload.now_us());
+        let mut reads: Vec<_> =
+            regular.into_iter().map(|read| self.read_final_value(read.key, Some(read.op))).collect();
+        reads.extend(self.ledger().markers.acknowledged().iter().map(|key| self.read_final_value(key.clone(), None)));
         let limit = concurrency(reads.len());
-        let reading = stream::iter(reads).for_each_concurrent(limit, |read| self.read_final_value(read));
-        let _ = timeout(CLEANUP_TIMEOUT, reading).await;
+        let _ = timeout(CLEANUP_TIMEOUT, stream::iter(reads).buffer_unordered(limit).count()).await;
+    }
+
+    /// Checks the history for linearizability. Returns the number of keys for which the check
+    /// reached its search limit.
+    pub(super) async fn check_history(&self) -> Result<usize, Violation> {
         let histories = self.ledger().take_histories();
         // The linearizability check can be slow. Run it on a blocking thread, because the nodes may
         // share this runtime.
         tokio::task::spawn_blocking(move || check_all(histories)).await.expect("the history check should not panic")
     }
 
-    async fn read_final_value(&self, read: ClientRequest) {
-        let response = self.session.request(operation(read.key.clone(), read.call, None), Some(REQUEST_TIMEOUT)).await;
-        let outcome = OperationOutcome::from_result(response, self.session.commands);
-        self.workload.end(read.op, &outcome);
-        if let HistoryEvent::Ok { result, .. } = outcome.to_history_event() {
-            let value = if let CallResult::Value(value) = result { value } else { None };
-            self.ledger().check_final_value(&read.key, value.as_ref());
+    /// Repeats a read until it succeeds. `op` is its id in the history, unless it reads a marker.
+    async fn read_final_value(&self, key: Bytes, op: Option<u64>) {
+        loop {
+            let response = self.session.request(operation(key.clone(), Call::Get, None), Some(REQUEST_TIMEOUT)).await;
+            let outcome = OperationOutcome::from_result(response, self.session.commands);
+            if let HistoryEvent::Ok { result, .. } = outcome.to_history_event() {
+                if let Some(op) = op {
+                    self.workload.end(op, &outcome);
+                }
+                let value = if let CallResult::Value(value) = result { value } else { None };
+                return self.ledger().check_final_value(&key, value.as_ref());
+            }
+            sleep(MARKER_INTERVAL).await;
         }
     }
 
@@ -130,9 +184,8 @@ impl Workload for CheckedWorkload {
     /// The id of the operation in the ledger.
     type Pending = u64;
 
-    fn begin(&self, client: usize, due: Instant) -> Option<(Operation, u64)> {
-        let due_us = due.saturating_duration_since(self.started).as_micros() as u64;
-        let request = lock(&self.ledger).begin(client, due_us, self.now_us())?;
+    fn begin(&self, client: usize, _due: Instant) -> Option<(Operation, u64)> {
+        let request = lock(&self.ledger).begin(client, self.now_us())?;
         Some((operation(request.key, request.call, None), request.op))
     }
 
@@ -142,6 +195,53 @@ impl Workload for CheckedWorkload {
 
     fn is_stopped(&self) -> bool {
         self.is_stopped.load(Ordering::Relaxed)
+    }
+}
+
+/// Writes one new marker after another.
+struct MarkerWrites(Arc<CheckedWorkload>);
+
+impl Workload for MarkerWrites {
+    type Pending = Bytes;
+
+    fn begin(&self, _client: usize, _due: Instant) -> Option<(Operation, Bytes)> {
+        let key = lock(&self.0.ledger).markers.begin();
+        Some((operation(key.clone(), Call::Set(Markers::VALUE), None), key))
+    }
+
+    fn end(&self, key: Bytes, outcome: &OperationOutcome) {
+        if matches!(outcome, OperationOutcome::Ok { .. }) {
+            lock(&self.0.ledger).markers.acknowledge(key);
+        }
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.0.is_stopped()
+    }
+}
+
+/// Asks the targets of a fault for the newest marker. The regular clients follow the leader, so
+/// they never read from a deposed one.
+struct TargetReads {
+    checked: Arc<CheckedWorkload>,
+    nodes: Vec<NodeId>,
+    answered: AtomicU64,
+}
+
+impl Workload for TargetReads {
+    type Pending = ();
+
+    fn begin(&self, client: usize, _due: Instant) -> Option<(Operation, ())> {
+        let key = lock(&self.checked.ledger).markers.acknowledged().last()?.clone();
+        Some((operation(key, Call::Get, Some(*self.nodes.get(client)?)), ()))
+    }
+
+    fn end(&self, (): (), outcome: &OperationOutcome) {
+        let OperationOutcome::Ok { value, .. } = outcome else { return };
+        self.answered.fetch_add(1, Ordering::Relaxed);
+        if *value == ReplyValue::Missing {
+            lock(&self.checked.ledger).record_stale_read();
+        }
     }
 }
 
@@ -181,11 +281,11 @@ impl Workload for ExtraWrites {
 /// Returns how many keys to read or delete concurrently, so that even thousands of keys finish
 /// within [`CLEANUP_TIMEOUT`].
 fn concurrency(keys: usize) -> usize {
-    1 + keys / 128
+    8 + keys / 64
 }
 
 /// Deletes `keys`. Returns the number of keys that could not be deleted.
-pub(super) async fn remove(session: &Session, keys: Vec<Bytes>) -> usize {
+async fn remove(session: &Session, keys: Vec<Bytes>) -> usize {
     let mut remaining = keys.len();
     let requests =
         stream::iter(keys).map(|key| session.request(operation(key, Call::Del, None), Some(REQUEST_TIMEOUT)));
@@ -202,8 +302,25 @@ pub(super) async fn remove(session: &Session, keys: Vec<Bytes>) -> usize {
     remaining
 }
 
-/// Lists the keys that an earlier run left under `prefix`.
-pub(super) async fn leftovers(session: &Session, prefix: &str) -> Vec<Bytes> {
+/// Deletes the keys that an earlier run left under `prefix`, and describes the result if it found
+/// any.
+pub(super) async fn remove_leftovers(session: &Session, prefix: &str) -> Option<String> {
+    let mut found = 0;
+    for _ in 0..MAX_LEFTOVER_LISTS {
+        let keys = leftovers(session, prefix).await;
+        if keys.is_empty() {
+            break;
+        }
+        found += keys.len();
+        let remaining = remove(session, keys).await;
+        if remaining > 0 {
+            return Some(format!("{} behind: {remaining} could not be removed", counted(found, "key", "keys")));
+        }
+    }
+    (found > 0).then(|| format!("{} behind: now removed", counted(found, "key", "keys")))
+}
+
+async fn leftovers(session: &Session, prefix: &str) -> Vec<Bytes> {
     let Ok(query) = session.commands.parse_query(&format!("LIST {prefix}- {MAX_LEFTOVER_KEYS}")) else {
         return Vec::new();
     };

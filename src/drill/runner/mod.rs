@@ -11,6 +11,8 @@ mod admission;
 mod alert;
 mod clients;
 pub mod command;
+pub(crate) mod dry_run;
+mod failures;
 mod lock;
 mod poll;
 mod probes;
@@ -18,9 +20,12 @@ pub mod progress;
 mod prompt;
 mod recovery;
 mod setup;
+mod sight;
 mod stats;
 mod step;
+mod step_report;
 mod timeline;
+mod undo;
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -31,33 +36,37 @@ use tokio::time::{Instant, timeout};
 
 use super::hooks::Hooks;
 use super::report::advice::{advise, without_earlier_losses};
+use super::report::measured::{BlindSpot, Measured};
 use super::report::verdict::{DrillVerdict, Finding};
-use super::report::{Baseline, DrillReport, ForecastScore};
+use super::report::{Baseline, DrillReport, ForecastScore, MemberInfo};
 use super::spec::Drill;
+use super::spec::probe::ApplicationProbe;
 use super::verify::evaluate::StepContext;
 use super::verify::ledger::{Ledger, PREFIX, run_prefix};
 use super::verify::watch::{ConditionResult, ConditionStatus, ConditionWatch};
 use crate::model::{Answer, ClusterEvent, ClusterView, Condition, Hosting, Operation};
 use crate::recording::SessionRecorder;
 use crate::session::{NoReply, Reply, Session};
-use crate::util::text::utc;
-use crate::util::units::counted;
+use crate::util::text::sanitize_str;
+use crate::util::units::{counted, grouped};
 use crate::{insight, machine};
 use abort::AbortMonitor;
 use admission::refused;
 use alert::AlertWatch;
 use clients::Clients;
 use command::CommandEnvironment;
+use failures::FailureMonitor;
 use lock::DrillLock;
 use poll::SafetyMonitor;
-use probes::RunningProbes;
+use probes::RunningProbe;
 use progress::{DrillProgress, ProgressTracker};
-use recovery::UndoLog;
 use setup::SessionSetup;
+use sight::{PauseDetector, Sight};
 use stats::StepStats;
 use timeline::Timeline;
+use undo::UndoLog;
 
-pub(crate) use admission::{needed_access, uses_hooks};
+pub(crate) use admission::{is_covered, needed_access, uses_hooks};
 
 /// The time within which the cluster must reach steady state, before and after the steps.
 const STEADY_STATE_TIMEOUT_US: u64 = 30_000_000;
@@ -77,6 +86,18 @@ pub(crate) struct DrillSettings {
     pub run_id: u64,
     /// The reason recorded in the audit logs of an attached cluster.
     pub reason: String,
+    /// The user's own reason for the run, which the report shows.
+    pub occasion: Option<String>,
+    /// The name that the user has given to this console. The default is the login name.
+    pub operator: Option<String>,
+    /// The context through which the cluster is reached.
+    pub context: Option<String>,
+    /// The flags that point another command at an attached cluster, quoted for the shell.
+    pub connection_flags: String,
+    /// Whether the engine has no key-value store for the drill's clients.
+    pub lacks_store: bool,
+    /// The context's probes, for a drill that defines none.
+    pub probes: Vec<ApplicationProbe>,
     /// Whether the user allows disruptive faults and membership changes on an attached cluster.
     pub confirmed: bool,
     /// The timeout for each request to the cluster.
@@ -113,7 +134,19 @@ struct Runner<'a> {
     setup: SessionSetup,
     lock: Option<DrillLock>,
     clients: Clients,
-    probes: Option<RunningProbes>,
+    probes: Vec<RunningProbe>,
+    /// A probe's success counts only if it began after the last fault started or ended.
+    probes_valid_from_us: u64,
+    /// When the cluster reached its steady state.
+    steady_us: u64,
+    /// The `expect` or `after` conditions of the current step.
+    watches: Vec<ConditionWatch>,
+    /// Whether the members' reports may be from before the step's faults.
+    is_view_outdated: bool,
+    /// When the reasons to abort were last checked.
+    checked_us: u64,
+    sight: Sight,
+    failures: FailureMonitor,
     alert: Option<AlertWatch>,
     /// The conditions in the user's guess, which are watched during the first step.
     guesses: Vec<ConditionWatch>,
@@ -137,49 +170,95 @@ pub(crate) async fn run(
 ) -> DrillReport {
     let events = session.subscribe();
     let started = Instant::now();
-    let mut drill = drill.clone();
-    let notes = drill.adapt_to(&*session.settled(settings.request_timeout).await);
-    if !machine::is_default(session.commands) {
-        drill.drop_clients();
-    }
-    let drill = &drill;
-    let seed = drill.seed.unwrap_or(settings.seed);
-    let ledger = Ledger::new(drill.clients as usize, &drill.name, settings.run_id, seed);
-    let mut runner = Runner {
-        drill,
-        settings,
-        events,
-        started,
-        before: session.latest(),
-        setup: SessionSetup::new(needed_access(drill, &settings.hooks)),
-        lock: None,
-        clients: Clients::new(session.clone(), started, ledger),
-        probes: None,
-        alert: None,
-        guesses: Vec::new(),
-        abort: AbortMonitor::new(drill, interrupt),
-        safety: SafetyMonitor::new(&session.latest()),
-        undo: UndoLog::default(),
-        context: StepContext::default(),
-        stats: StepStats::default(),
-        timeline: Timeline::new(log, settings.recorder.as_deref()),
-        progress: ProgressTracker::default(),
-        report: DrillReport::empty(drill, seed),
-        session,
-    };
+    let (drill, notes) = adapt(drill, &session, settings).await;
+    let pauses = Arc::new(PauseDetector::new(started));
+    let mut runner = Runner::new(session, events, &drill, settings, log, interrupt, Arc::clone(&pauses));
     runner.report.notes.extend(notes);
-    let result = runner.execute().await;
-    Box::pin(runner.finish(result)).await
+    let running = Box::pin(async {
+        let result = runner.execute().await;
+        runner.finish(result).await
+    });
+    tokio::select! {
+        biased;
+        never = pauses.run() => match never {},
+        report = running => report,
+    }
 }
 
-impl Runner<'_> {
+/// Fits a drill to the cluster, and also returns notes for the report.
+async fn adapt(drill: &Drill, session: &Session, settings: &DrillSettings) -> (Drill, Vec<String>) {
+    let mut drill = drill.clone();
+    drill.add_probes(&settings.probes);
+    if settings.lacks_store || !machine::is_default(session.commands) {
+        drill.drop_clients();
+    }
+    if settings.lacks_store {
+        drill.require_steady_probes();
+    }
+    let notes = drill.adapt_to(&*session.settled(settings.request_timeout).await);
+    (drill, notes)
+}
+
+impl<'a> Runner<'a> {
+    fn new(
+        session: Session,
+        events: mpsc::Receiver<Arc<ClusterEvent>>,
+        drill: &'a Drill,
+        settings: &'a DrillSettings,
+        log: &'a mut (dyn FnMut(&str) + Send),
+        interrupt: Interrupt,
+        pauses: Arc<PauseDetector>,
+    ) -> Self {
+        let started = pauses.started;
+        let view = session.latest();
+        let seed = drill.seed.unwrap_or(settings.seed);
+        let ledger = Ledger::new(drill.clients as usize, &drill.name, settings.run_id, seed);
+        let started_unix_us = view.unix_us.checked_sub(started.elapsed().as_micros() as u64).filter(|us| *us > 0);
+        let timeline = Timeline::new(log, settings.recorder.as_deref(), started_unix_us);
+        let report = DrillReport {
+            cluster: view.name.clone(),
+            context: settings.context.clone(),
+            engine: view.engine.name.clone(),
+            hosting: view.session.hosting.name(),
+            nodes: view.nodes.len(),
+            members: view.nodes.iter().map(MemberInfo::of).collect(),
+            operator: Some(settings.operator.clone().unwrap_or_else(login_name)),
+            occasion: settings.occasion.clone(),
+            at: timeline.clock_time(0),
+            ..DrillReport::empty(drill, seed)
+        };
+        Self {
+            drill,
+            settings,
+            events,
+            started,
+            setup: SessionSetup::new(needed_access(drill, settings)),
+            lock: None,
+            clients: Clients::new(session.clone(), started, ledger),
+            probes: Vec::new(),
+            probes_valid_from_us: 0,
+            steady_us: 0,
+            watches: Vec::new(),
+            is_view_outdated: false,
+            checked_us: 0,
+            sight: Sight::new(pauses, drill.clients > 0),
+            failures: FailureMonitor::default(),
+            alert: None,
+            guesses: Vec::new(),
+            abort: AbortMonitor::new(drill, interrupt),
+            safety: SafetyMonitor::new(&view),
+            undo: UndoLog::default(),
+            context: StepContext::default(),
+            stats: StepStats::default(),
+            timeline,
+            progress: ProgressTracker::default(),
+            report,
+            before: view,
+            session,
+        }
+    }
+
     async fn execute(&mut self) -> Result<(), Finding> {
-        let view = self.session.latest();
-        self.report.cluster.clone_from(&view.name);
-        self.report.hosting = view.session.hosting.name();
-        self.report.nodes = view.nodes.len();
-        let unix_us = view.unix_us;
-        self.report.at = (unix_us > 0).then(|| utc(Duration::from_micros(unix_us)));
         self.progress.set_activity("checking prerequisites");
         self.admit().await?;
         self.setup.apply(&self.session, self.settings).await?;
@@ -187,7 +266,9 @@ impl Runner<'_> {
             self.acquire_lock().await?;
             self.clients.start(self.drill.clients, self.drill.rate);
         }
-        self.start_probes();
+        for probe in &self.drill.probes {
+            self.probes.push(RunningProbe::start(probe.clone(), self.settings.environment.clone(), self.started));
+        }
         self.progress.set_activity("waiting for steady state");
         let early = |finding: Finding| Finding::new(finding.verdict, format!("{}, before any fault", finding.reason));
         let (is_steady, results) = self.wait_for_steady_state(STEADY_STATE_TIMEOUT_US).await.map_err(early)?;
@@ -199,6 +280,8 @@ impl Runner<'_> {
             );
             return Err(Finding::new(DrillVerdict::Inconclusive, reason));
         }
+        self.steady_us = self.now_us();
+        self.failures.watch(&self.session.latest());
         self.progress.set_activity("measuring the baseline");
         self.measure_baseline().await?;
         // Refresh `before`, so that the report's advice reflects the nodes and disks under the
@@ -213,8 +296,6 @@ impl Runner<'_> {
             let step = match self.run_step(step, steps_started_us).await {
                 Ok(step) => step,
                 Err(finding) => {
-                    let partial = self.aborted_step_report(step, &finding);
-                    self.report.steps.extend(partial);
                     return Err(Finding::new(finding.verdict, format!("{}: {}", step.note, finding.reason)));
                 }
             };
@@ -247,13 +328,8 @@ impl Runner<'_> {
             }
         }
         let Some((name, run)) = self.lock.as_mut().and_then(|lock| lock.interrupted.take()) else { return Ok(()) };
-        let keys = clients::leftovers(&self.session, &run_prefix(&name, run)).await;
-        if !keys.is_empty() {
-            let count = counted(keys.len(), "key", "keys");
-            let remaining = clients::remove(&self.session, keys).await;
-            let now =
-                if remaining == 0 { "now removed".to_owned() } else { format!("{remaining} could not be removed") };
-            self.report.notes.push(format!("the drill `{name}` was interrupted and left {count} behind: {now}"));
+        if let Some(left) = clients::remove_leftovers(&self.session, &run_prefix(&name, run)).await {
+            self.report.notes.push(format!("the drill `{name}` was interrupted and left {left}"));
         }
         Ok(())
     }
@@ -297,6 +373,10 @@ impl Runner<'_> {
             let until_us = began_us + self.drill.baseline_us;
             self.watch(until_us, &mut [], false).await?;
             let now_us = self.now_us();
+            if let Some(spot) = self.sight.blind_spots_since(began_us).into_iter().find(BlindSpot::is_long) {
+                details = spot.reason;
+                continue;
+            }
             let (first, second, metrics) = {
                 let ledger = self.clients.ledger();
                 let half = |from_us, to_us| ledger.writes_between(from_us, to_us).0;
@@ -322,7 +402,7 @@ impl Runner<'_> {
     async fn finish(mut self, result: Result<(), Finding>) -> DrillReport {
         let was_admitted = self.clients.ledger().totals().ok > 0 || !self.report.steady_before.is_empty();
         self.progress.set_question(None);
-        self.undo_faults().await;
+        self.send_undo_operations().await;
         self.restore_members().await;
         self.report_alert().await;
         self.progress.set_activity("checking recovery and the client history");
@@ -330,22 +410,17 @@ impl Runner<'_> {
             Ok(()) => Finding::new(DrillVerdict::Held, self.drill.hypothesis.clone()),
             Err(finding) => finding,
         };
-        if let Some(reason) = self.undo.take_hook_failure() {
-            self.report.notes.push(reason);
-            finding = finding.or_worse(Finding::new(DrillVerdict::Inconclusive, "the `undo` command of a hook failed"));
-        }
         let is_complete = matches!(finding.verdict, DrillVerdict::Held | DrillVerdict::Broke);
         if !is_complete {
             self.abort.disable();
         }
         if was_admitted {
             if !self.report.steps.is_empty() {
-                if let Err(worse) = self.verify_aborted_step_healed().await {
-                    finding = finding.or_worse(worse);
-                }
                 let check_recovery = self.check_recovery(&finding).await;
                 finding = finding.or_worse(check_recovery);
             }
+            self.report.probes = self.current_report().probes;
+            self.probes.clear();
             finding = finding.or_worse(self.check_clients().await);
         }
         if let Some(lock) = self.lock.take() {
@@ -358,54 +433,83 @@ impl Runner<'_> {
             finding = finding.or_worse(violation);
         }
         self.setup.restore_pace(&self.session, self.settings).await;
-        self.note_probe_failures();
-        let view = self.session.latest();
-        let load = self.clients.ledger().curve(self.now_us());
-        let report = &mut self.report;
-        report.load = load;
-        self.timeline.copy_to(report);
-        report.verdict = finding.verdict;
-        report.reason = finding.reason;
+        let mut report = DrillReport { verdict: finding.verdict, reason: finding.reason, ..self.current_report() };
         report.forecasts = ForecastScore::from_steps(&report.steps);
-        report.safety = was_admitted.then(|| self.safety.coverage(&view));
-        if report.baseline.is_some() && !self.abort.has_unrelated_failure() {
-            report.advice = advise(&self.before, report);
+        report.safety = was_admitted.then(|| self.safety.coverage(&self.session.latest()));
+        let was_disturbed = self.failures.has_found_failure() || report.blind_spots.iter().any(BlindSpot::is_long);
+        if (report.baseline.is_some() || report.has_injected) && !was_disturbed {
+            report.advice = advise(&self.before, &report);
         }
-        report.duration_us = self.started.elapsed().as_micros() as u64;
         self.setup.disarm(&self.session, self.settings).await;
-        self.report
+        report
     }
 
+    /// Returns the report with everything that has been measured so far.
+    fn current_report(&self) -> DrillReport {
+        let now_us = self.now_us();
+        let mut report = self.report.clone();
+        report.duration_us = now_us;
+        report.blind_spots = self.sight.blind_spots_since(0);
+        report.load = self.clients.ledger().curve(now_us, &report.blind_spots);
+        let blind_spots = self.sight.blind_spots_since(self.steady_us);
+        report.probes.extend(self.probes.iter().map(|probe| probe.report(self.steady_us, now_us, &blind_spots)));
+        self.timeline.copy_to(&mut report);
+        report
+    }
+
+    /// Stops the clients, looks for lost writes and stale reads, and deletes the drill's keys.
     async fn check_clients(&mut self) -> Finding {
         if self.drill.clients == 0 {
             return Finding::new(DrillVerdict::Held, "");
         }
-        let linearizability = self.clients.close().await;
-        let remaining = self.clients.delete_keys().await;
+        self.clients.stop().await;
+        let remaining = if self.sight.lost_contact().is_some() {
+            self.clients.ledger().keys().len()
+        } else {
+            self.clients.read_back().await;
+            self.clients.delete_keys().await
+        };
         if remaining > 0 {
             // Drop the lock without releasing it. The next drill then sees that this one did not
             // finish cleanly, and deletes the remaining keys.
             self.lock = None;
             let keys = counted(remaining, "key", "keys");
-            self.report.notes.push(format!("{keys} under `{PREFIX}` could not be removed"));
+            self.report.notes.push(format!("{keys} under `{PREFIX}` could not be removed; the next drill does that"));
         }
-        let totals = self.clients.ledger().totals();
-        self.report.clients = totals;
-        self.report.linearizable = Some(linearizability.is_ok());
-        let violated = |reason: String| Finding::new(DrillVerdict::Violated, reason);
-        match linearizability {
-            Err(violation) => return violated(violation.to_string()),
-            Ok(0) => {}
-            Ok(keys) => {
-                let keys = counted(keys, "key", "keys");
-                self.report.notes.push(format!("the linearizability check timed out for {keys}"));
+        let history = self.clients.check_history().await;
+        self.report.clients = self.clients.ledger().totals();
+        let totals = &mut self.report.clients;
+        let violation = if let Some(first) = totals.lost_keys.first() {
+            Some(format!(
+                "acknowledged writes are missing: {}, such as `{first}`",
+                totals.lost_writes.describe(grouped)
+            ))
+        } else if let Err(violation) = &history {
+            totals.lost_writes = Measured::Unknown;
+            Some(violation.to_string())
+        } else if let Some(count @ 1..) = totals.stale_reads.lower_bound() {
+            Some(format!("{} missed a previously acknowledged write", counted(count as usize, "read", "reads")))
+        } else {
+            None
+        };
+        if let Some(reason) = violation {
+            self.report.linearizable = Some(false);
+            return Finding::new(DrillVerdict::Violated, reason);
+        }
+        if totals.unread_keys > 0 {
+            let keys = counted(totals.unread_keys as usize, "key", "keys");
+            let reason = format!("{keys} could not be read back, so it is unknown whether writes were lost");
+            self.report.notes.push(reason.clone());
+            return Finding::new(DrillVerdict::Inconclusive, reason);
+        }
+        match history {
+            Ok(keys @ 1..) => {
+                self.report
+                    .notes
+                    .push(format!("the linearizability check timed out for {}", counted(keys, "key", "keys")));
             }
-        }
-        if totals.lost_writes > 0 {
-            return violated(format!("{} acknowledged writes were lost", totals.lost_writes));
-        }
-        if totals.stale_reads > 0 {
-            return violated(format!("{} reads missed a previously acknowledged write", totals.stale_reads));
+            _ if totals.ok > 0 => self.report.linearizable = Some(true),
+            _ => {}
         }
         if totals.ok < MIN_OPERATIONS {
             return Finding::new(DrillVerdict::Inconclusive, format!("only {} operations succeeded", totals.ok));
@@ -429,6 +533,11 @@ impl Runner<'_> {
             }
         }
     }
+}
+
+fn login_name() -> String {
+    let name = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(|variable| std::env::var(variable).ok());
+    name.map_or_else(|| format!("user {}", rustix::process::getuid().as_raw()), |name| sanitize_str(&name))
 }
 
 /// Formats the response to a request for display.

@@ -8,12 +8,15 @@ use tokio::time::sleep;
 
 use super::Runner;
 use super::lock::DrillLock;
+use super::probes::RunningProbe;
+use super::sight::silent_us;
 use crate::check::live::SafetyVerdict;
+use crate::drill::report::measured::BlindSpot;
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::drill::report::{DrillReport, SafetyCoverage};
 use crate::drill::verify::evaluate::Sample;
-use crate::drill::verify::watch::ConditionWatch;
-use crate::model::{ClusterEventKind, ClusterView};
+use crate::drill::verify::watch::{ConditionWatch, MAX_GAP_US};
+use crate::model::{ClusterEventKind, ClusterView, NodeView};
 use crate::raft::EventKind;
 
 /// The interval between two samples of the cluster. Nodes report every 50 ms.
@@ -80,17 +83,21 @@ impl Runner<'_> {
         let at_us = self.now_us();
         self.timeline.push(at_us, text);
         if let Some(partial) = &self.settings.partial {
-            let mut report = DrillReport {
+            let report = DrillReport {
                 verdict: DrillVerdict::Aborted,
                 reason: format!("the drill has not finished; its last event was: {text}"),
-                load: self.clients.ledger().curve(at_us),
-                duration_us: at_us,
-                ..self.report.clone()
+                ..self.current_report()
             };
-            self.timeline.copy_to(&mut report);
             partial.send_replace(report);
         }
         self.timeline.print(at_us, text);
+    }
+
+    /// Announces that the drill may leave a fault behind.
+    pub(super) fn warn(&mut self, text: String) {
+        let line = format!("WARNING: {text}");
+        self.report.warning = Some(text);
+        self.log(&line);
     }
 
     /// Returns a view whose reports and counters were all read after this call started.
@@ -101,15 +108,8 @@ impl Runner<'_> {
             return Ok(session.status(request_timeout).await);
         }
         let since_us = session.latest().real_us + COUNTERS_LAG_US;
-        let is_fresh = |view: &ClusterView| {
-            let mut polled = view
-                .nodes
-                .iter()
-                .filter(|node| node.is_running() && !node.is_stale())
-                .filter_map(|node| node.vitals.polling.as_ref());
-            polled.all(|polling| polling.counters_age_us.is_some_and(|age_us| since_us + age_us <= view.real_us))
-        };
-        self.poll_until(request_timeout.as_micros() as u64, is_fresh).await?;
+        let before = Arc::clone(&self.before);
+        self.poll_until(request_timeout.as_micros() as u64, |view| is_fresh(view, &before, since_us)).await?;
         Ok(session.latest())
     }
 
@@ -189,47 +189,101 @@ impl Runner<'_> {
         let view = self.session.latest();
         self.timeline.record_view(self.now_us(), &view);
         self.safety.observe_view(&view);
-        if let Some(change) = self.timeline.describe_leader_change(&view) {
+        for event in self.sight.observe(&view, at_us) {
+            self.log(&event);
+        }
+        let is_in_contact = self.sight.lost_contact().is_none();
+        if is_in_contact && let Some(change) = self.timeline.describe_leader_change(&view) {
             self.log(&change);
         }
-        self.read_probes()?;
+        self.read_probes();
         let at_us = self.now_us();
-        let metrics = self.clients.ledger().metrics(self.stats.started_us(), at_us);
-        let sample = Sample { at_us, view: &view, clients: Some(&metrics), step: &self.context };
-        self.timeline.observe(&sample);
+        let metrics = (self.drill.clients > 0).then(|| self.clients.ledger().metrics(self.stats.started_us(), at_us));
+        let sample = Sample { at_us, view: &view, clients: metrics.as_ref(), step: &self.context };
+        if is_in_contact {
+            self.timeline.observe(&sample);
+        }
         self.stats.observe(&sample);
         self.abort.observe(&sample);
         for watch in watches.iter_mut().chain(&mut self.guesses) {
             watch.observe(&sample);
         }
-        if let Some(progress) = &self.settings.progress {
-            progress.send_replace(self.progress.snapshot(at_us, watches));
+        for watch in &mut self.watches {
+            if !self.is_view_outdated || !watch.needs_reports() {
+                watch.observe(&sample);
+            }
         }
-        if self.undo.has_open_step() {
+        if let Some(progress) = &self.settings.progress {
+            progress
+                .send_replace(self.progress.snapshot(at_us, if watches.is_empty() { &self.watches } else { watches }));
+        }
+        if self.report.has_injected {
             self.stats.observe_stall(&view);
         }
-        self.check_abort(at_us).inspect_err(|_| self.stats.set_aborted_results(watches))
+        self.check_abort(&view, at_us)
+    }
+
+    fn read_probes(&mut self) {
+        let changes: Vec<_> = self.probes.iter_mut().filter_map(RunningProbe::next_change).collect();
+        for change in changes {
+            self.log(&change);
+        }
+        let now_us = self.now_us();
+        let known = self.probes.iter().filter_map(|it| Some((it.name, it.is_ok(self.probes_valid_from_us, now_us)?)));
+        self.context.probes = known.collect();
     }
 
     /// Returns an error if the drill must end now.
-    fn check_abort(&mut self, at_us: u64) -> Result<(), Finding> {
+    fn check_abort(&mut self, view: &ClusterView, at_us: u64) -> Result<(), Finding> {
         let aborted = |reason: String| Err(Finding::new(DrillVerdict::Aborted, reason));
-        if let Some(violation) = self.safety.violation() {
+        let checked_us = std::mem::replace(&mut self.checked_us, at_us);
+        let failure = self.failures.find_new(view, at_us);
+        if let Some(failure) = &failure {
+            self.log(failure);
+        }
+        if self.abort.is_enabled()
+            && let Some(violation) = self.safety.violation()
+        {
             return Err(violation);
         }
-        if self.session.view.has_changed().is_err() {
+        if self.session.is_closed() {
             return aborted("the session was closed".to_owned());
         }
         if !self.abort.is_enabled() {
             return Ok(());
         }
+        if !self.progress.is_asking()
+            && let Some(spot) = self.sight.blind_spots_since(checked_us).into_iter().find(ends_drill)
+            && (self.report.has_injected || self.sight.lost_contact().is_some())
+        {
+            return Err(Finding::new(DrillVerdict::Inconclusive, spot.reason));
+        }
+        // An `abort_if` condition may depend on the probe.
+        if let Some(error) = self.probes.iter().find_map(RunningProbe::error) {
+            return Err(Finding::new(DrillVerdict::Inconclusive, error));
+        }
         if let Some(name) = self.lock.as_ref().and_then(DrillLock::taken_by) {
             return aborted(format!("the drill `{name}` has taken over the cluster"));
         }
-        if let Some(failure) = self.abort.detect_unrelated_failure(&self.session.latest(), at_us) {
-            self.log(&failure);
-            return aborted(failure);
-        }
-        self.abort.reason(at_us).map_or(Ok(()), aborted)
+        failure.or_else(|| self.abort.reason(at_us)).map_or(Ok(()), aborted)
     }
+}
+
+/// Returns whether a blind spot is too long for the drill to vouch for the cluster.
+pub(super) const fn ends_drill(blind_spot: &BlindSpot) -> bool {
+    blind_spot.duration_us() >= MAX_GAP_US
+}
+
+/// Returns whether each member that responds was read at `since_us` or later. That includes its
+/// counters, if it had any `before` the drill.
+fn is_fresh(view: &ClusterView, before: &ClusterView, since_us: u64) -> bool {
+    view.nodes.iter().filter(|node| node.is_running() && !node.is_stale()).all(|node| {
+        let has_counters = before.node(node.id).and_then(counters_age_us).is_some();
+        let age_us = if has_counters { counters_age_us(node) } else { Some(silent_us(node)) };
+        age_us.is_some_and(|age_us| since_us.saturating_add(age_us) <= view.real_us)
+    })
+}
+
+fn counters_age_us(node: &NodeView) -> Option<u64> {
+    node.vitals.polling.as_ref()?.counters_age_us
 }

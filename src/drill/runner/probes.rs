@@ -1,7 +1,6 @@
 //! Runs application probes, which are commands that check the user's application throughout a
 //! drill. Conditions can refer to their results, which also appear in the timeline.
 
-use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::time::Duration;
 
@@ -9,99 +8,106 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::Runner;
-use super::command::{self, CommandResult};
-use crate::drill::report::verdict::{DrillVerdict, Finding};
-use crate::drill::spec::probe::ProbeName;
-use crate::util::units::{counted, duration, exact_duration, or_dash};
+use super::command::{self, CommandEnvironment, CommandResult};
+use crate::drill::report::measured::BlindSpot;
+use crate::drill::report::probe::{ProbeReport, ProbeRun};
+use crate::drill::spec::probe::{ApplicationProbe, ProbeName};
+use crate::util::units::exact_duration;
 
-pub(super) struct RunningProbes {
-    _tasks: JoinSet<()>,
-    /// Receives the probe name, start time and result of each probe run.
-    results: mpsc::UnboundedReceiver<(ProbeName, Instant, CommandResult)>,
-    last: BTreeMap<ProbeName, CommandResult>,
-    /// When each probe began to fail, in microseconds since the drill began.
-    failures_us: BTreeMap<ProbeName, Vec<u64>>,
-    /// A successful probe counts only if it started at or after this time.
-    valid_from: Instant,
+/// A run hangs if it takes this much longer than twice the run before it.
+const HANG_US: u64 = 2_000_000;
+
+/// Runs a probe once.
+pub(super) async fn run_once(probe: &ApplicationProbe, environment: &CommandEnvironment) -> CommandResult {
+    match timeout(Duration::from_micros(probe.timeout_us), command::run(&probe.command, environment)).await {
+        Ok(result) => result,
+        Err(_) => CommandResult::Failed(format!("no result within {}", exact_duration(probe.timeout_us))),
+    }
 }
 
-impl Runner<'_> {
-    pub(super) fn start_probes(&mut self) {
+pub(super) fn describe(name: ProbeName, result: &CommandResult) -> String {
+    match result {
+        CommandResult::Succeeded => format!("probe {name} is ok"),
+        CommandResult::Failed(reason) => format!("probe {name} failed: {reason}"),
+        CommandResult::CannotRun(reason) => format!("probe {name} cannot run: {reason}"),
+    }
+}
+
+/// A probe that runs again and again until it is dropped.
+pub(super) struct RunningProbe {
+    pub(super) name: ProbeName,
+    interval_us: u64,
+    _task: JoinSet<()>,
+    results: mpsc::UnboundedReceiver<(ProbeRun, CommandResult)>,
+    runs: Vec<ProbeRun>,
+    last: Option<CommandResult>,
+}
+
+impl RunningProbe {
+    /// Starts the probe. `started` is the start time of the drill.
+    pub(super) fn start(probe: ApplicationProbe, environment: CommandEnvironment, started: Instant) -> Self {
+        let ApplicationProbe { name, interval_us, .. } = probe;
         let (sender, results) = mpsc::unbounded_channel();
-        let mut tasks = JoinSet::new();
-        for probe in self.drill.probes.clone() {
-            let sender = sender.clone();
-            let environment = self.settings.environment.clone();
-            tasks.spawn(async move {
-                let late = |_| CommandResult::Failed(format!("no result within {}", exact_duration(probe.timeout_us)));
-                loop {
-                    let began = Instant::now();
-                    let run = command::run(&probe.command, &environment);
-                    let result = timeout(Duration::from_micros(probe.timeout_us), run).await.unwrap_or_else(late);
-                    if sender.send((probe.name, began, result)).is_err() {
-                        return;
-                    }
-                    sleep(Duration::from_micros(probe.interval_us)).await;
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            loop {
+                let began_us = started.elapsed().as_micros() as u64;
+                let result = run_once(&probe, &environment).await;
+                let ended_us = started.elapsed().as_micros() as u64;
+                let run = ProbeRun { began_us, ended_us, is_ok: result == CommandResult::Succeeded };
+                if sender.send((run, result)).is_err() {
+                    return;
                 }
-            });
-        }
-        self.probes = Some(RunningProbes {
-            _tasks: tasks,
-            results,
-            last: BTreeMap::new(),
-            failures_us: BTreeMap::new(),
-            valid_from: Instant::now(),
+                sleep(Duration::from_micros(interval_us)).await;
+            }
         });
+        Self { name, interval_us, _task: task, results, runs: Vec::new(), last: None }
     }
 
-    /// Discards earlier successful probe results. Called when a fault starts or ends.
-    pub(super) fn invalidate_probes(&mut self) {
-        self.context.probes.retain(|_, is_ok| !*is_ok);
-        if let Some(probes) = &mut self.probes {
-            probes.valid_from = Instant::now();
+    /// Reads new results up to the first change, so that conditions see each one. Returns that
+    /// change for the timeline.
+    pub(super) fn next_change(&mut self) -> Option<String> {
+        loop {
+            let (run, result) = self.results.try_recv().ok()?;
+            if !matches!(result, CommandResult::CannotRun(_)) {
+                self.runs.push(run);
+            }
+            let has_changed = self.last.as_ref().map(discriminant) != Some(discriminant(&result));
+            let result = self.last.insert(result);
+            if has_changed {
+                return Some(describe(self.name, result));
+            }
+        }
+    }
+
+    /// Says why the probe's command cannot run, if it cannot.
+    pub(super) fn error(&self) -> Option<String> {
+        match &self.last {
+            Some(result @ CommandResult::CannotRun(_)) => Some(describe(self.name, result)),
+            _ => None,
         }
     }
 
-    /// Adds a note to the report for each probe that failed. Conditions alone can miss failures: a
-    /// `within` condition passes at the probe's first success, and ignores later results.
-    pub(super) fn note_probe_failures(&mut self) {
-        for (name, times_us) in self.probes.iter().flat_map(|probes| &probes.failures_us) {
-            let count = counted(times_us.len(), "time", "times");
-            let last = or_dash(times_us.last().copied().map(duration));
-            self.report.notes.push(format!("probe {name} started failing {count}, last at {last}"));
+    /// Returns whether the application works now, or `None` if that is unknown. A success counts
+    /// only if its run began at `valid_from_us` or later.
+    pub(super) fn is_ok(&self, valid_from_us: u64, now_us: u64) -> Option<bool> {
+        let last = self.runs.last()?;
+        let hangs = now_us > last.ended_us + self.interval_us + 2 * (last.ended_us - last.began_us) + HANG_US;
+        if self.error().is_some() || (last.is_ok && (hangs || last.began_us < valid_from_us)) {
+            return None;
         }
+        Some(last.is_ok)
     }
 
-    /// Processes new probe results. A probe that cannot run ends the drill, because an `abort_if`
-    /// condition may depend on it.
-    pub(super) fn read_probes(&mut self) -> Result<(), Finding> {
-        while let Some(probes) = &mut self.probes
-            && let Ok((name, began, result)) = probes.results.try_recv()
-        {
-            let is_new =
-                probes.last.insert(name, result.clone()).as_ref().map(discriminant) != Some(discriminant(&result));
-            let (is_ok, text) = match &result {
-                CommandResult::Succeeded => {
-                    ((began >= probes.valid_from).then_some(true), format!("probe {name} is ok"))
-                }
-                CommandResult::Failed(reason) => (Some(false), format!("probe {name} failed: {reason}")),
-                CommandResult::CannotRun(reason) => (None, format!("probe {name} cannot run: {reason}")),
-            };
-            if is_new && is_ok == Some(false) {
-                probes.failures_us.entry(name).or_default().push(self.started.elapsed().as_micros() as u64);
-            }
-            match is_ok {
-                Some(is_ok) => self.context.probes.insert(name, is_ok),
-                None => self.context.probes.remove(&name),
-            };
-            if is_new {
-                self.log(&text);
-            }
-            if matches!(result, CommandResult::CannotRun(_)) && self.abort.is_enabled() {
-                return Err(Finding::new(DrillVerdict::Inconclusive, text));
-            }
-        }
-        Ok(())
+    /// Returns whether the probe worked at `then_us`, and now fails or hangs.
+    pub(super) fn is_worse_than(&self, then_us: u64, now_us: u64) -> bool {
+        let was_ok = self.runs.iter().rfind(|run| run.ended_us <= then_us).is_some_and(|run| run.is_ok);
+        was_ok && self.error().is_none() && self.is_ok(0, now_us) != Some(true)
+    }
+
+    /// Summarizes the runs that have ended since `from_us`.
+    pub(super) fn report(&self, from_us: u64, now_us: u64, blind_spots: &[BlindSpot]) -> ProbeReport {
+        let runs = &self.runs[self.runs.partition_point(|run| run.ended_us < from_us)..];
+        ProbeReport::new(self.name.to_string(), runs, blind_spots, self.is_ok(0, now_us).is_none())
     }
 }

@@ -38,6 +38,10 @@ impl ProgressTracker {
         self.progress.question = question.map(str::to_owned);
     }
 
+    pub(super) const fn is_asking(&self) -> bool {
+        self.progress.question.is_some()
+    }
+
     pub(super) fn set_faults(&mut self, faults: Vec<String>, end_us: u64) {
         self.progress.faults = faults;
         self.faults_end_us = end_us;

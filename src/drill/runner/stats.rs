@@ -1,15 +1,14 @@
 //! Accumulates the measurements for the current step of a drill.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::drill::report::{Baseline, MetricRange, Outage};
 use crate::drill::spec::condition::{Metric, MetricRef};
 use crate::drill::verify::evaluate::{Sample, Value, highest_term};
 use crate::drill::verify::ledger::Ledger;
 use crate::drill::verify::proof;
-use crate::drill::verify::watch::{ConditionResult, ConditionWatch};
 use crate::insight;
-use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, OutagePhases};
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, ConnectFailure, OutagePhases};
 use crate::raft::{EventKind, NodeId, Term};
 
 #[derive(Debug, Default)]
@@ -30,8 +29,8 @@ pub(super) struct StepStats {
     worst: Option<(u64, String)>,
     /// The lowest, highest and last value of each tracked metric.
     metrics: Vec<(MetricRef, Option<[Value; 3]>)>,
-    /// The results of the conditions that were being watched when the drill was aborted.
-    aborted_results: Vec<ConditionResult>,
+    /// The nodes that have refused a connection since the faults began.
+    closed_ports: BTreeSet<NodeId>,
 }
 
 impl StepStats {
@@ -43,6 +42,7 @@ impl StepStats {
         self.campaign_us = None;
         self.elected_us = None;
         self.worst = None;
+        self.closed_ports.clear();
     }
 
     pub(super) const fn started_us(&self) -> u64 {
@@ -84,6 +84,9 @@ impl StepStats {
         for node in &view.nodes {
             let waits_us = node.native.as_ref().map(|native| native.metrics.unsynced_us.unwrap_or(0));
             self.write_waits_us.entry(node.id).or_default().extend(waits_us);
+            if node.failure() == Some(ConnectFailure::Refused) {
+                self.closed_ports.insert(node.id);
+            }
         }
         if let Some((queue, is_busy)) = proof::leader_queue(view) {
             self.queue_lengths.push(queue);
@@ -114,12 +117,8 @@ impl StepStats {
         self.worst.take().map(|(_, summary)| summary)
     }
 
-    pub(super) fn set_aborted_results(&mut self, watches: &[ConditionWatch]) {
-        self.aborted_results = watches.iter().map(ConditionWatch::result).collect();
-    }
-
-    pub(super) fn take_aborted_results(&mut self) -> Vec<ConditionResult> {
-        std::mem::take(&mut self.aborted_results)
+    pub(super) const fn closed_ports(&self) -> &BTreeSet<NodeId> {
+        &self.closed_ports
     }
 
     /// Returns the longest outage that the session has recorded since the step's faults.
@@ -128,13 +127,13 @@ impl StepStats {
         outages.map(|outage| outage.outage(view.now_us)).max_by_key(|outage| outage.duration_us)
     }
 
-    /// Returns the phases of the outage that started at `at_us`, if a new leader was elected.
-    pub(super) fn outage(&self, ledger: &Ledger, at_us: u64, terms: u64) -> Option<Outage> {
+    /// Returns the phases of the step's outage, if a new leader was elected.
+    pub(super) fn outage(&self, ledger: &Ledger, terms: u64) -> Option<Outage> {
         let ((fault_us, _), elected_us) = self.fault.zip(self.elected_us)?;
         // If the start of the election was not observed, count the election as instantaneous. In a
         // leadership transfer, for example, the successor campaigns immediately.
         let campaign_us = self.campaign_us.unwrap_or(elected_us).min(elected_us);
-        let elected_at_us = at_us + elected_us.saturating_sub(fault_us);
+        let elected_at_us = self.started_us + elected_us.saturating_sub(fault_us);
         let (_, first_us) = ledger.writes_between(elected_at_us, u64::MAX);
         Some(Outage {
             detect_us: campaign_us.saturating_sub(fault_us),
@@ -144,10 +143,10 @@ impl StepStats {
         })
     }
 
-    /// Starts tracking the given metrics, or the write rate and p99 latency if the list is empty.
-    pub(super) fn track_metrics(&mut self, metrics: &[MetricRef]) {
+    /// Starts tracking the given metrics, by default the clients' write rate and p99 latency.
+    pub(super) fn track_metrics(&mut self, metrics: &[MetricRef], has_clients: bool) {
         let defaults = [Metric::Writes, Metric::P99].map(|metric| MetricRef { metric, subject: None });
-        let metrics = if metrics.is_empty() { &defaults } else { metrics };
+        let metrics = if metrics.is_empty() && has_clients { &defaults } else { metrics };
         self.metrics = metrics.iter().map(|metric| (*metric, None)).collect();
     }
 

@@ -8,27 +8,25 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
+use super::sight::silent_us;
 use super::{Runner, describe_response};
-use crate::drill::hooks::lease::HookLease;
+use crate::drill::hooks::{self, lease::HookLease};
 use crate::drill::report::verdict::{DrillVerdict, Finding};
-use crate::drill::report::{ForecastResult, StepForecast, StepReport};
+use crate::drill::report::{MetricRange, StepForecast, StepReport};
 use crate::drill::spec::condition::Metric;
 use crate::drill::spec::fault::StepFault;
 use crate::drill::spec::{Start, Step, names};
 use crate::drill::verify::evaluate::highest_term;
-use crate::drill::verify::proof::{FaultClaim, FaultProof, Measurements, take_readings};
+use crate::drill::verify::proof::{FaultClaim, Measurements, take_readings};
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus, ConditionWatch};
-use crate::insight;
-use crate::model::grammar::{self, Grammar};
-use crate::model::{Answer, ClusterView, ForecastEvaluation, Operation, PastForecast, RefusalCode};
+use crate::model::grammar::Grammar;
+use crate::model::{Answer, ClusterView, MemberOperation, Operation, RefusalCode};
 use crate::raft::NodeId;
 use crate::session::Reply;
+use crate::util::units::exact_duration;
 
 /// The time within which a step's start condition must hold.
 const START_TIMEOUT_US: u64 = 60_000_000;
-
-/// The default time limit for the conditions that must hold after a fault is undone.
-const RECOVERY_TIMEOUT_US: u64 = 30_000_000;
 
 /// How long traffic is measured before a fault is injected.
 const TRAFFIC_SAMPLE_US: u64 = 300_000;
@@ -36,12 +34,35 @@ const TRAFFIC_SAMPLE_US: u64 = 300_000;
 /// The time allowed for in-flight messages to arrive after a fault is injected.
 const IN_FLIGHT_GRACE_US: u64 = 100_000;
 
-/// The injected faults of a step.
-struct ActiveFaults {
-    claims: Vec<FaultClaim>,
-    texts: Vec<String>,
+/// If the target of a hook's crash or pause still responds after this long, the hook has missed.
+const HOOK_EFFECT_US: u64 = 5_000_000;
+
+/// What has happened in a step so far.
+#[derive(Default)]
+pub(super) struct StepRun {
+    pub(super) faults: Vec<String>,
+    pub(super) claims: Vec<FaultClaim>,
+    pub(super) is_hooked: bool,
+    /// The members that the step removes on purpose.
+    pub(super) removed: Vec<NodeId>,
     /// The time at which the faults were injected.
-    at_us: u64,
+    pub(super) at_us: u64,
+    pub(super) lasted_us: u64,
+    pub(super) measured: Measurements,
+    pub(super) expect: Vec<ConditionWatch>,
+    pub(super) after: Vec<ConditionWatch>,
+    /// The results of the `meanwhile` operations.
+    pub(super) operations: Vec<ConditionResult>,
+    pub(super) forecasts: Vec<StepForecast>,
+    pub(super) metrics: Vec<MetricRange>,
+    /// The number of client requests that ended while the faults were active.
+    pub(super) requests: u64,
+    /// The number of reads that the targets answered after the faults.
+    pub(super) target_reads: Option<u64>,
+    /// Why the step ended early, if it did.
+    pub(super) stopped: Option<Finding>,
+    /// What remains of the faults after they were undone.
+    pub(super) remains: Option<String>,
 }
 
 /// The operations that run in the background while a step's faults are active.
@@ -68,73 +89,143 @@ impl BackgroundOperations {
     }
 }
 
+fn removed_by(change: &MemberOperation) -> Option<NodeId> {
+    match change {
+        MemberOperation::Remove(node) | MemberOperation::Replace { old: node, .. } => Some(*node),
+        MemberOperation::Forced(change) => removed_by(change),
+        _ => None,
+    }
+}
+
 fn refused(reason: String) -> Finding {
     Finding::new(DrillVerdict::Refused, reason)
 }
 
 impl Runner<'_> {
+    /// Runs a step. Once a fault has begun, the step gets a report, however it ends.
     pub(super) async fn run_step(&mut self, step: &Step, steps_started_us: u64) -> Result<StepReport, Finding> {
-        let long_before = take_readings(&*self.fresh_view().await?);
+        let mut run = StepRun::default();
+        run.stopped = self.run_faults(step, steps_started_us, &mut run).await.err();
+        if let Some(finding) = &run.stopped {
+            if run.faults.is_empty() {
+                return Err(finding.clone());
+            }
+            self.abort.disable();
+            self.watches.iter_mut().chain(&mut self.guesses).for_each(ConditionWatch::cut_short);
+        }
+        run.claims = FaultClaim::merged(std::mem::take(&mut run.claims));
+        run.expect = std::mem::take(&mut self.watches);
+        run.lasted_us = self.now_us().saturating_sub(run.at_us);
+        run.requests = self.clients.ledger().operations_since(run.at_us);
+        run.metrics = self.stats.take_ranges(self.report.baseline.as_ref());
+        self.clients.write_to_targets(&[]);
+        self.score_guess();
+
+        let reads_before = self.clients.target_reads();
+        self.undo_faults(&mut run).await;
+        self.progress.clear_faults();
+        if run.stopped.is_none() {
+            let now_us = self.now_us();
+            self.watches =
+                step.after.iter().map(|it| ConditionWatch::within(*it, self.recovery_timeout_us(), now_us)).collect();
+        }
+        self.wait_for_recovery(&mut run).await;
+        run.after = std::mem::take(&mut self.watches);
+        run.target_reads = self.clients.target_reads().zip(reads_before).map(|(now, before)| now - before);
+        self.clients.read_from_targets(&[]);
+        Ok(self.step_report(step, run))
+    }
+
+    /// Injects the step's faults when their time has come, and watches the cluster until they expire.
+    async fn run_faults(&mut self, step: &Step, steps_started_us: u64, run: &mut StepRun) -> Result<(), Finding> {
+        run.measured.long_before = take_readings(&*self.fresh_view().await?);
         let long_before_us = self.now_us();
         // Measure normal traffic first. Silence on a link proves that it was cut only if the link
         // was in use before.
         self.watch(self.now_us() + TRAFFIC_SAMPLE_US, &mut [], false).await?;
         self.wait_for_start(step, steps_started_us).await?;
+        if let Some(fault) = self.lasting_cluster_fault().await? {
+            return Err(Finding::new(DrillVerdict::Aborted, format!("{fault}, so the fault was not injected")));
+        }
         let mut view = self.fresh_view().await?;
         let roles = names::roles(&view);
         if !step.prepare.is_empty() {
-            self.prepare(step, &roles).await?;
+            self.prepare(step, &roles, run).await?;
             view = self.fresh_view().await?;
         }
         let (queue_before, _) = self.stats.take_queue_samples();
-        let baseline_duration_us = self.now_us().saturating_sub(long_before_us);
-        let mut measured =
-            Measurements { long_before, before: take_readings(&view), baseline_duration_us, ..Measurements::default() };
-        let earlier = view.forecast_log.forecasts.last().map_or(0, |last| last.number);
-        let members: Vec<_> = view.nodes.iter().map(|node| node.id).collect();
-        let faults = self.inject(step, &roles, &view, &members).await?;
+        run.measured.baseline_duration_us = self.now_us().saturating_sub(long_before_us);
+        run.measured.before = take_readings(&view);
+        self.inject(step, &roles, &view, run).await?;
         self.watch_alert();
-        self.watch_guess(faults.at_us);
-        self.progress.set_faults(faults.texts.clone(), faults.at_us + step.ttl_us);
-        self.stats.track_metrics(&step.metrics);
+        self.watch_guess(run.at_us);
+        self.progress.set_faults(run.faults.clone(), run.at_us + step.ttl_us);
+        self.stats.track_metrics(&step.metrics, self.drill.clients > 0);
+        self.watches = step.expect.iter().map(|condition| ConditionWatch::expectation(*condition, run.at_us)).collect();
+        self.is_view_outdated = true;
         self.watch(self.now_us() + IN_FLIGHT_GRACE_US, &mut [], false).await?;
         let early = self.fresh_view().await?;
-        measured.early = take_readings(&early);
+        self.is_view_outdated = false;
+        run.measured.early = take_readings(&early);
         let early_us = self.now_us();
         self.stats.clear_write_waits();
-        let mut background = self.start_background(step, &roles, &early)?;
-        let until_us = faults.at_us + step.ttl_us;
-        let mut expect: Vec<_> =
-            step.expect.iter().map(|condition| ConditionWatch::new(*condition, faults.at_us)).collect();
-        self.watch(until_us, &mut expect, false).await?;
-        let late = self.fresh_view().await?;
+        let mut background = self.start_background(step, &roles, &early, run)?;
+        self.hold(run, step.ttl_us).await?;
+
+        // The last readings take time, which the conditions must not get in addition.
+        let expect = std::mem::take(&mut self.watches);
+        let late = self.fresh_view().await;
+        self.watches = expect;
+        let late = late?;
+        let (queue_during, was_busy) = self.stats.take_queue_samples();
+        let measured = &mut run.measured;
         measured.late = take_readings(&late);
         measured.cluster_us = late.now_us.saturating_sub(early.now_us);
-        let (queue_during, was_busy) = self.stats.take_queue_samples();
         measured.queues = [queue_before, queue_during];
         measured.was_busy = was_busy;
-        let ended_us = self.now_us();
         measured.slowdown_us = self.slowdown_us();
-        let metrics = self.stats.take_ranges(self.report.baseline.as_ref());
-        let forecasts = if self.drill.forecast { forecasts(&self.session.latest(), earlier) } else { Vec::new() };
-        measured.duration_us = ended_us.saturating_sub(early_us);
+        measured.duration_us = self.now_us().saturating_sub(early_us);
         measured.write_waits_us = self.stats.take_write_waits();
-        self.clients.write_to_targets(&[]);
-        let done = background.end().await;
-        self.score_guess();
-        self.undo_faults().await;
-        self.progress.clear_faults();
-        self.log(&format!("healed: {}", faults.texts.join("; ")));
-        let after = self.check_after(step, &faults).await?;
-        measured.after = take_readings(&*self.fresh_view().await?);
-        let mut proofs: Vec<_> = faults.claims.iter().map(|claim| claim.verify(&measured)).collect();
-        proofs.extend(self.verify_healed(&faults.claims, &measured).await?);
-        let mut expect: Vec<_> = expect.iter().map(ConditionWatch::result).collect();
-        expect.extend(done);
-        let lasted_us = ended_us.saturating_sub(faults.at_us);
-        self.undo.finish_step();
-        let report = self.completed_step_report(step, faults, lasted_us, combine_proofs(&proofs), expect, after);
-        Ok(StepReport { forecasts, metrics, ..report })
+        measured.closed = self.stats.closed_ports().clone();
+        if self.drill.forecast {
+            let earlier = view.forecast_log.forecasts.last().map_or(0, |last| last.number);
+            run.forecasts = super::step_report::forecasts(&self.session.latest(), earlier);
+        }
+        run.operations = background.end().await;
+        Ok(())
+    }
+
+    /// Polls until the faults expire. A hook whose target keeps running may have hit something
+    /// else, so that ends the step early.
+    async fn hold(&mut self, run: &StepRun, ttl_us: u64) -> Result<(), Finding> {
+        let mut was_stopped = false;
+        loop {
+            self.poll(&mut [])?;
+            let lasted_us = self.now_us().saturating_sub(run.at_us);
+            if lasted_us >= ttl_us {
+                return Ok(());
+            }
+            let view = self.session.latest();
+            if run.is_hooked
+                && let Some(target) = run.claims.iter().flat_map(FaultClaim::stopped).find_map(|id| view.node(*id))
+            {
+                was_stopped |= !target.is_running() || target.is_stale();
+                if target.is_running() && lasted_us.saturating_sub(silent_us(target)) > HOOK_EFFECT_US {
+                    let problem = if was_stopped {
+                        "came back while the fault was active: a supervisor may have restarted it, or the hook ended"
+                            .to_owned()
+                    } else {
+                        format!(
+                            "still responds after {}: check `members` and the hook in the context",
+                            exact_duration(HOOK_EFFECT_US)
+                        )
+                    };
+                    let reason = format!("the fault could not be verified: {} {problem}", target.id);
+                    return Err(Finding::new(DrillVerdict::Inconclusive, reason));
+                }
+            }
+            self.sleep().await;
+        }
     }
 
     /// Waits for the step's start time or start condition, and for Enter if the step is manual.
@@ -159,9 +250,9 @@ impl Runner<'_> {
     }
 
     /// Runs the step's `prepare` operations.
-    async fn prepare(&mut self, step: &Step, roles: &[NodeId]) -> Result<(), Finding> {
+    async fn prepare(&mut self, step: &Step, roles: &[NodeId], run: &mut StepRun) -> Result<(), Finding> {
         for text in &step.prepare {
-            let (operation, text) = self.resolve_operation(text, roles, &self.session.latest())?;
+            let (operation, text) = self.resolve_operation(text, roles, &self.session.latest(), run)?;
             let session = self.session.clone();
             let response = self.poll_during(session.request(operation, None)).await?;
             let succeeded = matches!(&response, Ok(answer) if answer.is_ok());
@@ -183,12 +274,17 @@ impl Runner<'_> {
         text: &str,
         roles: &[NodeId],
         view: &ClusterView,
+        run: &mut StepRun,
     ) -> Result<(Operation, String), Finding> {
         match self.resolve_fault(text, roles, names::new_member(view))? {
             StepFault::Operation(operation) => {
                 let text = Grammar::new(self.session.commands).print(&operation);
                 if let Operation::Members(change) = &operation {
                     self.undo.add_member_change(change.clone());
+                    if let Some(node) = removed_by(change) {
+                        self.failures.forget(node);
+                        run.removed.push(node);
+                    }
                 }
                 Ok((operation, text))
             }
@@ -202,8 +298,9 @@ impl Runner<'_> {
         step: &Step,
         roles: &[NodeId],
         view: &ClusterView,
+        run: &mut StepRun,
     ) -> Result<BackgroundOperations, Finding> {
-        let operations = step.concurrent.iter().map(|text| self.resolve_operation(text, roles, view));
+        let operations = step.concurrent.iter().map(|text| self.resolve_operation(text, roles, view, run));
         let operations: Vec<_> = operations.collect::<Result<_, _>>()?;
         for (_, text) in &operations {
             self.timeline.record_operation(self.now_us(), text, &self.session.latest());
@@ -227,8 +324,9 @@ impl Runner<'_> {
         step: &Step,
         roles: &[NodeId],
         view: &Arc<ClusterView>,
-        members: &[NodeId],
-    ) -> Result<ActiveFaults, Finding> {
+        run: &mut StepRun,
+    ) -> Result<(), Finding> {
+        let members = &view.nodes.iter().map(|node| node.id).collect::<Vec<_>>();
         let new = names::new_member(view);
         let faults: Vec<_> =
             step.faults.iter().map(|text| self.resolve_fault(text, roles, new)).collect::<Result<_, _>>()?;
@@ -246,37 +344,45 @@ impl Runner<'_> {
         let at_us = self.now_us();
         self.context.targets.clone_from(&targets);
         self.context.term_before = term_before;
-        // Also watch the nodes that were running during the baseline measurement, so that a failure
-        // since then is detected.
-        let running =
-            view.nodes.iter().chain(&self.before.nodes).filter(|node| node.is_running()).map(|node| node.id).collect();
-        self.abort.watch_bystanders(running, targets.clone());
+        self.failures.begin_step(targets.clone());
         self.stats.start(at_us, view);
+        run.at_us = at_us;
         let grammar = Grammar::new(self.session.commands);
-        let texts: Vec<_> = faults.iter().map(|fault| fault.print(grammar)).collect();
-        let mut claims = Vec::new();
-        for (index, (fault, text)) in faults.iter().zip(&texts).enumerate() {
+        for (index, fault) in faults.iter().enumerate() {
+            let text = fault.print(grammar);
             let now =
                 if index == 0 { Arc::clone(view) } else { self.session.status(self.settings.request_timeout).await };
-            self.check_allowed(&now, fault)?;
+            self.check_allowed(&now, fault, self.settings.confirmed)?;
             let claim = FaultClaim::from_fault(fault, members).map_err(refused)?;
             if let StepFault::Operation(operation) = fault {
-                self.abort.expect_fault(&now, operation, &claim, self.settings.hooks.covers(operation));
+                run.is_hooked = self.settings.hooks.covers(operation);
+                self.failures.expect(&now, operation, &claim, run.is_hooked);
             }
-            self.undo.begin_fault(text, claim.clone(), view, at_us);
-            claims.push(claim);
             self.timeline.record_view(self.now_us(), &now);
-            self.inject_fault(fault, text, step.ttl_us).await?;
-            self.timeline.record_operation(self.now_us(), text, &now);
+            let injected = self.inject_fault(fault, &text, step.ttl_us).await;
+            // A fault that was not confirmed may still have taken effect.
+            if !injected.as_ref().is_err_and(|finding| finding.verdict == DrillVerdict::Refused) {
+                self.report.has_injected = true;
+                run.claims.push(claim);
+                run.faults.push(text.clone());
+            }
+            injected?;
+            self.timeline.record_operation(self.now_us(), &text, &now);
         }
-        self.invalidate_probes();
-        // A hook command may take seconds to inject its fault, so time the fault from now.
-        let at_us = if self.undo.has_lease() { self.now_us() } else { at_us };
-        self.log(&format!("{}: {}", step.note, texts.join("; ")));
+        self.probes_valid_from_us = self.now_us();
+        if run.is_hooked {
+            // A hook command may take seconds to inject its fault, so time the fault from now.
+            run.at_us = self.now_us();
+            self.clients.ledger().restart_rates(run.at_us);
+        }
+        self.log(&format!("{}: {}", step.note, run.faults.join("; ")));
         if step.expect.iter().any(|condition| condition.metric == Metric::TargetWrites) {
             self.clients.write_to_targets(&targets);
         }
-        Ok(ActiveFaults { claims: FaultClaim::merged(claims), texts, at_us })
+        if step.expect.iter().chain(&step.after).any(|condition| condition.metric == Metric::StaleReads) {
+            self.clients.read_from_targets(&targets);
+        }
+        Ok(())
     }
 
     async fn inject_fault(&mut self, fault: &StepFault, text: &str, ttl_us: u64) -> Result<(), Finding> {
@@ -289,8 +395,10 @@ impl Runner<'_> {
         };
         if let Some(call) = self.settings.hooks.call(operation, ttl_us).map_err(refused)? {
             let mut lease = HookLease::record(&call, &self.settings.hooks.journal).map_err(refused)?;
+            self.report.has_injected = true;
+            self.log(&format!("running the hook for {text}"));
             let started = self.poll_during(lease.start()).await;
-            self.undo.set_lease(lease);
+            self.undo.set_lease(lease, self.now_us() + hooks::timer_seconds(ttl_us) * 1_000_000);
             return started?.map_err(|reason| Finding::new(DrillVerdict::Inconclusive, reason));
         }
         // Register the undo first, because the fault may take effect even if the request times out.
@@ -306,97 +414,4 @@ impl Runner<'_> {
             }
         }
     }
-
-    /// Checks the step's `after` conditions, and waits until stopped nodes are running again.
-    async fn check_after(&mut self, step: &Step, faults: &ActiveFaults) -> Result<Vec<ConditionResult>, Finding> {
-        let now_us = self.now_us();
-        let mut after: Vec<_> = step
-            .after
-            .iter()
-            .map(|condition| ConditionWatch::within(*condition, RECOVERY_TIMEOUT_US, now_us))
-            .collect();
-        self.watch(now_us + 2 * RECOVERY_TIMEOUT_US, &mut after, true).await?;
-        self.wait_for_nodes(&faults.claims).await?;
-        Ok(after.iter().map(ConditionWatch::result).collect())
-    }
-
-    fn completed_step_report(
-        &mut self,
-        step: &Step,
-        faults: ActiveFaults,
-        lasted_us: u64,
-        proof: FaultProof,
-        expect: Vec<ConditionResult>,
-        after: Vec<ConditionResult>,
-    ) -> StepReport {
-        let first = |status: ConditionStatus| expect.iter().chain(&after).find(|result| result.status == status);
-        let (verdict, reason) = if !proof.verified {
-            (DrillVerdict::Inconclusive, format!("the fault could not be verified: {}", proof.evidence))
-        } else if let Some(result) = first(ConditionStatus::Failed) {
-            (DrillVerdict::Broke, format!("expected `{}`, but got {}", result.condition, result.observed))
-        } else if let Some(result) = first(ConditionStatus::Unknown) {
-            (DrillVerdict::Inconclusive, format!("`{}` could not be evaluated", result.condition))
-        } else {
-            (DrillVerdict::Held, "as expected".to_owned())
-        };
-        let report = self.base_step_report(step, faults.texts, faults.at_us, lasted_us);
-        StepReport { verdict, reason, proof: Some(proof), expect, after, ..report }
-    }
-
-    /// Builds a step report that has the measurements but no verdict yet.
-    pub(super) fn base_step_report(
-        &mut self,
-        step: &Step,
-        faults: Vec<String>,
-        at_us: u64,
-        duration_us: u64,
-    ) -> StepReport {
-        let view = self.session.latest();
-        let metrics = self.clients.ledger().metrics(self.stats.started_us(), self.now_us());
-        let terms =
-            highest_term(&view).zip(self.context.term_before).map(|(now, before)| now.0.saturating_sub(before.0));
-        StepReport {
-            note: step.note.clone(),
-            targets: self.context.targets.iter().map(ToString::to_string).collect(),
-            verdict: DrillVerdict::Inconclusive,
-            reason: String::new(),
-            faults,
-            at_us,
-            duration_us,
-            proof: None,
-            expect: Vec::new(),
-            after: Vec::new(),
-            longest_outage_us: (self.drill.clients > 0).then_some(metrics.outage_us),
-            write_outage: self.stats.write_outage(&view),
-            outage: self.stats.outage(&self.clients.ledger(), at_us, terms.unwrap_or(0)),
-            elections: terms.unwrap_or(0),
-            forecasts: Vec::new(),
-            metrics: Vec::new(),
-            worst: self.stats.take_worst_summary(),
-        }
-    }
-}
-
-/// Returns the forecasts made after forecast number `since`, with their results so far.
-fn forecasts(view: &ClusterView, since: u64) -> Vec<StepForecast> {
-    let new = view.forecast_log.forecasts.iter().filter(|past| past.number > since);
-    let convert = |past: &PastForecast| StepForecast {
-        fault: grammar::print(&past.forecast.operation),
-        expected: insight::describe_forecast(view, &past.forecast),
-        result: match &past.result {
-            Some(ForecastEvaluation::Correct { .. }) => ForecastResult::Right,
-            Some(ForecastEvaluation::Wrong { .. }) => ForecastResult::Wrong,
-            Some(ForecastEvaluation::Inconclusive(_)) | None => ForecastResult::Undecided,
-        },
-        actual: insight::describe_forecast_result(past),
-    };
-    new.map(convert).collect()
-}
-
-/// Combines several proofs into one, which succeeds only if all of them do.
-fn combine_proofs(proofs: &[FaultProof]) -> FaultProof {
-    let unproved: Vec<_> = proofs.iter().filter(|proof| !proof.verified).collect();
-    let shown = if unproved.is_empty() { proofs.iter().collect() } else { unproved };
-    let evidence: Vec<_> = shown.iter().map(|proof| proof.evidence.clone()).collect();
-    FaultProof { verified: proofs.iter().all(|proof| proof.verified), evidence: evidence.join("; ") }
 }

@@ -1,6 +1,7 @@
 //! Records the course of a drill for its report and for replay.
 
 use std::sync::Mutex;
+use std::time::Duration;
 
 use crate::drill::report::{DrillReport, LeaderChange, TimelineEvent};
 use crate::drill::verify::evaluate::{Sample, highest_term, majority_leader};
@@ -8,6 +9,7 @@ use crate::model::{ClusterEvent, ClusterView};
 use crate::raft::{NodeId, Term};
 use crate::recording::{Record, SessionRecorder};
 use crate::util::sync::lock;
+use crate::util::text::utc;
 use crate::util::units::duration;
 
 /// A report has at most this many events and at most this many leader changes.
@@ -16,6 +18,8 @@ const MAX_ENTRIES: usize = 500;
 pub(super) struct Timeline<'a> {
     output: &'a mut (dyn FnMut(&str) + Send),
     recorder: Option<&'a Mutex<SessionRecorder>>,
+    /// The Unix time at which the drill began, if the cluster runs in real time.
+    started_unix_us: Option<u64>,
     /// The version of the last view in the recording.
     recorded_version: u64,
     events: Vec<TimelineEvent>,
@@ -27,10 +31,15 @@ pub(super) struct Timeline<'a> {
 }
 
 impl<'a> Timeline<'a> {
-    pub(super) fn new(output: &'a mut (dyn FnMut(&str) + Send), recorder: Option<&'a Mutex<SessionRecorder>>) -> Self {
+    pub(super) fn new(
+        output: &'a mut (dyn FnMut(&str) + Send),
+        recorder: Option<&'a Mutex<SessionRecorder>>,
+        started_unix_us: Option<u64>,
+    ) -> Self {
         Self {
             output,
             recorder,
+            started_unix_us,
             recorded_version: 0,
             events: Vec::new(),
             announced_leader: None,
@@ -39,9 +48,14 @@ impl<'a> Timeline<'a> {
         }
     }
 
+    /// Converts a time since the start of the drill to UTC.
+    pub(super) fn clock_time(&self, at_us: u64) -> Option<String> {
+        Some(utc(Duration::from_micros(self.started_unix_us? + at_us)))
+    }
+
     pub(super) fn push(&mut self, at_us: u64, text: &str) {
         if self.events.len() < MAX_ENTRIES {
-            self.events.push(TimelineEvent { at_us, text: text.to_owned() });
+            self.events.push(TimelineEvent { at_us, at: self.clock_time(at_us), text: text.to_owned() });
         }
     }
 
@@ -76,7 +90,7 @@ impl<'a> Timeline<'a> {
         let text = match leader {
             Some((leader, Some(term))) => format!("{leader} leads term {term}"),
             Some((leader, None)) => format!("{leader} leads"),
-            None => "no leader with a majority".to_owned(),
+            None => "the console sees no leader with a majority".to_owned(),
         };
         Some(text)
     }

@@ -36,12 +36,21 @@ pub(crate) struct Suite {
     pub pauses: bool,
 }
 
+/// The suite that leaves out the drills for which a context has no hook.
+pub(crate) const HOOKS_SUITE: &str = "hooks";
+
 /// The built-in suites.
 pub(crate) const SUITES: &[Suite] = &[
     Suite {
         name: "quick",
         description: "five drills that every cluster should pass, in a minute",
         drills: &["kill-leader", "kill-follower", "isolate-leader", "isolate-follower", "one-way-link"],
+        pauses: false,
+    },
+    Suite {
+        name: HOOKS_SUITE,
+        description: "crash, freeze and isolate members of a running cluster, as far as its context has hooks",
+        drills: &["kill-follower", "kill-leader", "freeze-leader", "isolate-follower", "isolate-leader"],
         pauses: false,
     },
     Suite {
@@ -94,4 +103,22 @@ pub(crate) fn text(name: &str) -> Option<&'static str> {
 /// Looks up a built-in suite by name.
 pub(crate) fn suite(name: &str) -> Option<&'static Suite> {
     SUITES.iter().find(|suite| suite.name == name)
+}
+
+/// Returns the name of the built-in drill that has this TOML source.
+pub(crate) fn name_of(source: &str) -> Option<&'static str> {
+    DRILLS.iter().find(|(_, text)| *text == source).map(|(name, _)| *name)
+}
+
+/// Returns what a built-in drill can still show if probes take the place of its clients.
+pub(crate) fn hypothesis_without_clients(name: &str) -> Option<&'static str> {
+    match name {
+        "kill-follower" | "isolate-follower" => {
+            Some("the application works without a follower, which catches up afterwards")
+        }
+        "kill-leader" | "freeze-leader" | "isolate-leader" => {
+            Some("a new leader is elected, the application works again, and the old leader catches up afterwards")
+        }
+        _ => None,
+    }
 }

@@ -191,9 +191,10 @@ struct StepTable {
     manual: bool,
 }
 
-#[derive(Debug, Deserialize)]
+/// A probe as it is written in a drill file or a context.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, serde::Serialize)]
 #[serde(deny_unknown_fields)]
-struct ProbeTable {
+pub struct ProbeTable {
     run: Option<String>,
     url: Option<String>,
     every: Option<Text>,
@@ -430,15 +431,15 @@ pub(crate) fn one_line(text: &str) -> String {
     if line.starts_with("::") { format!("\"{line}\"") } else { line }
 }
 
-fn parse_probe(name: &Text, table: &ProbeTable) -> ParseResult<ApplicationProbe> {
-    let at = name.span().start;
+/// Parses a probe whose name is at byte `at` of its file.
+pub(crate) fn parse_probe(name: &str, at: usize, table: &ProbeTable) -> ParseResult<ApplicationProbe> {
     let command = match (&table.run, &table.url) {
         (Some(run), None) if !run.trim().is_empty() => in_shell(run),
         (None, Some(url)) if url.starts_with("http://") || url.starts_with("https://") => probe::request(url),
         _ => return error_at(at, "a probe needs either run = \"COMMAND\" or url = \"http://HOST/PATH\""),
     };
     Ok(ApplicationProbe {
-        name: name.get_ref().parse().or_else(|message: String| error_at(at, message))?,
+        name: name.parse().or_else(|message: String| error_at(at, message))?,
         command,
         interval_us: parse_duration(table.every.as_ref(), DEFAULT_PROBE_INTERVAL_US, PROBE_US_MIN, TTL_US_MAX)?,
         timeout_us: parse_duration(table.timeout.as_ref(), DEFAULT_PROBE_TIMEOUT_US, PROBE_US_MIN, TTL_US_MAX)?,
@@ -447,7 +448,11 @@ fn parse_probe(name: &Text, table: &ProbeTable) -> ParseResult<ApplicationProbe>
 
 /// Parses the probes, and checks that conditions refer only to defined probes.
 fn parse_probes(file: &DrillFile) -> ParseResult<Vec<ApplicationProbe>> {
-    let probes: Vec<_> = file.probe.iter().map(|(name, table)| parse_probe(name, table)).collect::<ParseResult<_>>()?;
+    let probes: Vec<_> = file
+        .probe
+        .iter()
+        .map(|(name, table)| parse_probe(name.get_ref(), name.span().start, table))
+        .collect::<ParseResult<_>>()?;
     let steps = file.step.iter().map(Spanned::get_ref);
     let in_steps = steps.flat_map(|step| step.when.iter().chain(&step.expect).chain(&step.after));
     let drill = file.drill.get_ref();
@@ -461,7 +466,7 @@ fn parse_probes(file: &DrillFile) -> ParseResult<Vec<ApplicationProbe>> {
     Ok(probes)
 }
 
-pub(crate) fn default_steady_state() -> Vec<DrillCondition> {
+fn default_steady_state() -> Vec<DrillCondition> {
     DEFAULT_STEADY_STATE.iter().filter_map(|text| text.parse().ok()).collect()
 }
 
@@ -519,7 +524,9 @@ pub(crate) fn parse(text: &str) -> Result<Drill, DrillFileError> {
         time_box_us: parse_duration(table.time_box.as_ref(), DEFAULT_TIME_BOX_US, TTL_US_MIN, TIME_BOX_US_MAX)?,
         max_faults,
         never: parse_never(&table.never)?,
+        has_default_steady_state: steady_state == default_steady_state(),
         steady_state,
+        source: text.to_owned(),
         abort_if: parse_global_conditions(&table.abort_if)?,
         clients: parse_number(file.load.clients.as_ref(), DEFAULT_CLIENTS, CLIENTS_MAX)?,
         rate: parse_number(file.load.rate.as_ref(), DEFAULT_RATE, RATE_MAX)?,

@@ -6,6 +6,7 @@ pub mod fault;
 pub mod file;
 pub mod names;
 pub mod probe;
+mod workload;
 
 use crate::model::grammar::Grammar;
 use crate::model::{ClusterView, NodeView, RunState, impact};
@@ -14,7 +15,7 @@ use crate::session::NODES_MAX;
 use crate::util::units::exact_duration;
 use condition::{DrillCondition, MetricRef, Operand, TimeQualifier};
 use fault::StepFault;
-use file::{LOSE_LEADER, LOSE_QUORUM, TIME_BOX_US_MAX, TTL_US_MAX, default_steady_state};
+use file::{LOSE_LEADER, LOSE_QUORUM, TIME_BOX_US_MAX, TTL_US_MAX};
 use probe::ApplicationProbe;
 
 /// A validated drill definition.
@@ -42,6 +43,7 @@ pub struct Drill {
     pub never: Vec<String>,
     /// The conditions that must hold before the first step and after the last step.
     pub steady_state: Vec<DrillCondition>,
+    pub has_default_steady_state: bool,
     /// The drill is aborted as soon as one of these conditions holds.
     pub abort_if: Vec<DrillCondition>,
     pub clients: u64,
@@ -59,6 +61,8 @@ pub struct Drill {
     /// The election timeout that the drill's time limits assume. If an external engine has a longer
     /// election timeout, the limits are scaled up.
     pub timed_for_us: Option<u64>,
+    /// The text of the drill file.
+    pub source: String,
 }
 
 /// An alert that monitoring must raise after the first fault.
@@ -152,16 +156,6 @@ impl Drill {
             halves as f64 / 2.0,
             exact_duration(timeout_us)
         ))
-    }
-
-    /// Disables the drill's clients, and removes the default conditions that need client metrics.
-    /// Conditions that the user wrote are never removed. If one needs client metrics, the drill is
-    /// refused before it starts.
-    pub(crate) fn drop_clients(&mut self) {
-        self.clients = 0;
-        if self.steady_state == default_steady_state() {
-            self.steady_state.retain(|condition| !condition.metric.is_client_metric());
-        }
     }
 
     /// Returns the entry of the `never` list that forbids `fault` on this cluster.

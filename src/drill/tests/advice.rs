@@ -24,7 +24,7 @@ fn outage(report: &mut DrillReport, [detect, elect, first_commit]: [u64; 3], ter
     let elect_us = elect * 1_000;
     let first_commit_us = first_commit * 1_000;
     report.steps[0].write_outage = None;
-    report.steps[0].longest_outage_us = Some(detect_us + elect_us + first_commit_us);
+    report.steps[0].longest_outage_us = Some(detect_us + elect_us + first_commit_us).into();
     report.steps[0].outage = Some(Outage { detect_us, elect_us, first_commit_us, terms });
 }
 

@@ -1,9 +1,11 @@
 //! Sample drill reports for tests.
 
+use crate::drill::report::measured::{BlindSpot, Measured};
+use crate::drill::report::probe::{ProbeReport, ProbeRun};
 use crate::drill::report::verdict::DrillVerdict;
 use crate::drill::report::{
-    Advice, AlertReport, Baseline, DrillReport, ForecastResult, ForecastScore, GuessReport, LeaderChange, MetricRange,
-    Outage, SafetyCoverage, StepForecast, StepReport, TimelineEvent,
+    Advice, AlertReport, Baseline, DrillReport, ForecastResult, ForecastScore, GuessReport, LeaderChange, MemberInfo,
+    MetricRange, Outage, RequestRate, SafetyCoverage, StepForecast, StepReport, TimelineEvent,
 };
 use crate::drill::verify::evaluate::Value;
 use crate::drill::verify::ledger::{ClientTotals, LoadCurve, LoadSlot};
@@ -15,8 +17,8 @@ use crate::model::OutagePhases;
 fn slots() -> Vec<LoadSlot> {
     let slot = |second: u64| match second {
         0 | 11 => LoadSlot::default(),
-        3 => LoadSlot { writes: 10, failed: 4, p99_us: Some(700_000) },
-        _ => LoadSlot { writes: 45 + second, failed: 0, p99_us: Some(8_000 + 100 * second) },
+        3 => LoadSlot { writes: Some(10), failed: Some(4), p99_us: Some(700_000) },
+        _ => LoadSlot { writes: Some(45 + second), failed: Some(0), p99_us: Some(8_000 + 100 * second) },
     };
     (0..12).map(slot).collect()
 }
@@ -29,6 +31,13 @@ fn forecast(result: ForecastResult) -> StepForecast {
     let fault = "crash n1".into();
     let expected = "another node takes over".into();
     StepForecast { fault, expected, result, actual: "n2 took over".into() }
+}
+
+fn probe() -> ProbeReport {
+    let runs: Vec<_> = (1..11)
+        .map(|at| ProbeRun { began_us: at * 1_000_000, ended_us: at * 1_000_000 + 20_000, is_ok: at != 3 })
+        .collect();
+    ProbeReport::new("shop".into(), &runs, &[], false)
 }
 
 pub(super) fn step(verdict: DrillVerdict) -> StepReport {
@@ -44,7 +53,12 @@ pub(super) fn step(verdict: DrillVerdict) -> StepReport {
         proof: Some(FaultProof { verified: true, evidence: "n1 was down".into() }),
         expect: vec![condition_result("leaders == 1 within 2s", status, "0 after 2.1s")],
         after: vec![condition_result("in_sync == all", ConditionStatus::Held, "3 after 800ms")],
-        longest_outage_us: Some(700_000),
+        healed: true,
+        probes: vec![probe()],
+        longest_outage_us: Measured::Exactly(700_000),
+        writes_resumed: Some(true),
+        rate: Some(RequestRate { requested: 100, reached: 70 }),
+        target_reads: None,
         write_outage: Some(OutagePhases {
             duration_us: 465_000,
             detect_us: Some(400_000),
@@ -60,7 +74,7 @@ pub(super) fn step(verdict: DrillVerdict) -> StepReport {
             last: Some(Value::Number(12_000)),
             text: "9.0ms to 700ms, 12ms at the end".into(),
         }],
-        elections: 1,
+        elections: Measured::Exactly(1),
         worst: Some("no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads".into()),
     }
 }
@@ -75,6 +89,24 @@ pub(super) fn report(verdict: DrillVerdict) -> DrillReport {
         owner: Some("storage team".into()),
         severity: 3,
         cluster: "demo".into(),
+        warning: (verdict == DrillVerdict::Inconclusive).then(|| "`crash n1` may still be active".into()),
+        context: Some("staging".into()),
+        engine: "raft-tui".into(),
+        members: vec![MemberInfo {
+            name: "n1".into(),
+            address: Some("10.0.0.1:7101".into()),
+            version: Some("0.0.0".into()),
+        }],
+        operator: Some("root".into()),
+        occasion: Some("game day".into()),
+        probes: vec![probe()],
+        blind_spots: vec![BlindSpot {
+            from_us: 11_000_000,
+            to_us: 12_000_000,
+            reason: "the console itself did not run for 1s".into(),
+        }],
+        source: "[drill]\nname = \"<a drill>\"\n".into(),
+        has_injected: true,
         hosting: "in-process",
         nodes: 3,
         seed: 7,
@@ -88,7 +120,14 @@ pub(super) fn report(verdict: DrillVerdict) -> DrillReport {
             if verdict == DrillVerdict::Broke { ConditionStatus::Failed } else { ConditionStatus::Held },
             "1",
         )],
-        clients: ClientTotals { ok: 500, failed: 1, unknown: 2, stale_reads: 0, lost_writes: 0 },
+        clients: ClientTotals {
+            ok: 500,
+            failed: 1,
+            unknown: 2,
+            stale_reads: Measured::Exactly(0),
+            lost_writes: Measured::Exactly(0),
+            ..ClientTotals::NONE
+        },
         linearizable: Some(verdict != DrillVerdict::Violated),
         forecasts: ForecastScore { right: 1, wrong: 0, undecided: 0 },
         safety: Some(SafetyCoverage { checks: 12_345, covered: 3, members: 3 }),
@@ -112,7 +151,11 @@ pub(super) fn report(verdict: DrillVerdict) -> DrillReport {
             LeaderChange { at_us: 3_700_000, leader: Some("n2".into()), term: Some(2) },
         ],
         load: LoadCurve { slot_us: 1_000_000, slots: slots() },
-        timeline: vec![TimelineEvent { at_us: 3_000_000, text: "crash n1".into() }],
+        timeline: vec![TimelineEvent {
+            at_us: 3_000_000,
+            at: Some("2026-01-01T12:00:03.000Z".into()),
+            text: "crash n1".into(),
+        }],
         advice: vec![Advice { rule: "even-voters", evidence: "4 voters need 3".into(), advice: "add one".into() }],
         recording: None,
         notes: Vec::new(),

@@ -6,8 +6,10 @@ use bytes::Bytes;
 
 use crate::check::clients::check_history;
 use crate::check::history::{Call, CallResult, HistoryEvent, HistoryRecord, Recorder};
+use crate::drill::report::measured::Measured;
 use crate::drill::verify::key_history::check_all;
 use crate::drill::verify::ledger::{ClientRequest, Ledger};
+use crate::drill::verify::markers::Markers;
 use crate::raft::Term;
 use crate::raft::rng::Rng;
 
@@ -53,7 +55,7 @@ fn run(seed: u64) -> (Ledger, Vec<HistoryRecord>) {
             records.extend(recorder.end(now, op, event.clone()));
             ledger.end(op, now, event);
         } else {
-            let sent = slot.insert(ledger.begin(client, now, now).expect("the client should be idle")).clone();
+            let sent = slot.insert(ledger.begin(client, now).expect("the client should be idle")).clone();
             records.extend(recorder.invoke(now, client, sent.key, sent.call, None));
         }
     }
@@ -77,7 +79,7 @@ fn outage_and_failed_write_metrics_exclude_time_before_step_start() {
     let mut ledger = Ledger::new(1, "a drill", 7, 7);
     let mut write = |at_us, is_ok, since_us| {
         for _ in ["write", "read"] {
-            let sent = ledger.begin(0, at_us, at_us).expect("the client should be idle");
+            let sent = ledger.begin(0, at_us).expect("the client should be idle");
             let ok = HistoryEvent::Ok { result: CallResult::Done, term: None, index: None };
             ledger.end(sent.op, at_us, if is_ok { ok } else { HistoryEvent::Fail { reason: "refused".into() } });
         }
@@ -105,19 +107,19 @@ fn answer(ledger: &mut Ledger, sent: &ClientRequest, at_us: u64, value: Option<&
 #[test]
 fn stale_reads_and_lost_writes_are_counted() {
     let mut ledger = Ledger::new(1, "a drill", 7, 7);
-    let first = ledger.begin(0, 0, 0).expect("the write should start");
+    let first = ledger.begin(0, 0).expect("the write should start");
     answer(&mut ledger, &first, 1, None);
-    let read = ledger.begin(0, 2, 2).expect("the read should start");
+    let read = ledger.begin(0, 2).expect("the read should start");
     answer(&mut ledger, &read, 3, None);
-    assert_eq!(ledger.totals().stale_reads, 1, "the write was acknowledged before the read began");
-    let second = ledger.begin(0, 4, 4).expect("the write should start");
+    assert_eq!(ledger.totals().stale_reads, Measured::Exactly(1), "the write was acknowledged before the read began");
+    let second = ledger.begin(0, 4).expect("the write should start");
     ledger.end(second.op, 5, HistoryEvent::Info { reason: "no answer".into() });
     let reads = ledger.final_reads(6);
     // The write of 2 has an unknown outcome, so 2 is a valid final value.
     ledger.check_final_value(&reads[0].key, Some(&"2".into()));
-    assert_eq!(ledger.totals().lost_writes, 0);
+    assert!(ledger.totals().lost_keys.is_empty());
     ledger.check_final_value(&reads[0].key, None);
-    assert_eq!(ledger.totals().lost_writes, 1);
+    assert_eq!(ledger.totals().lost_writes, Measured::AtLeast(1));
 }
 
 #[test]
@@ -126,7 +128,7 @@ fn outage_is_longest_gap_between_acknowledged_writes() {
     for at_us in [0, 100, 900, 1_000] {
         // Writes and reads alternate, so two operations include exactly one write.
         for _ in 0..2 {
-            let sent = ledger.begin(0, at_us, at_us).expect("the client should be idle");
+            let sent = ledger.begin(0, at_us).expect("the client should be idle");
             answer(&mut ledger, &sent, at_us, Some("9"));
         }
     }
@@ -137,4 +139,32 @@ fn outage_is_longest_gap_between_acknowledged_writes() {
         "the first window is incomplete"
     );
     assert_eq!(ledger.metrics(0, 1_000_500).writes, Some(2), "only those of the last second count");
+}
+
+#[test]
+fn no_write_counts_as_lost_or_kept_until_its_key_is_read_back() {
+    let mut ledger = Ledger::new(1, "d", 7, 7);
+    let [kept, other, _unacknowledged] = [(); 3].map(|()| ledger.markers.begin());
+    ledger.markers.acknowledge(kept.clone());
+    ledger.markers.acknowledge(other.clone());
+    ledger.check_final_value(&kept, Some(&Markers::VALUE));
+    assert_eq!((ledger.totals().lost_writes, ledger.totals().unread_keys), (Measured::Unknown, 1));
+    ledger.check_final_value(&other, Some(&Markers::VALUE));
+    assert_eq!(ledger.totals().lost_writes, Measured::Exactly(0));
+    ledger.check_final_value(&other, None);
+    assert_eq!(ledger.totals().lost_keys, ["drill-d-0000000000000007-once-0001"]);
+}
+
+#[test]
+fn one_stall_among_many_fast_operations_shows_in_the_latency() {
+    let mut ledger = Ledger::new(1, "d", 7, 7);
+    ledger.set_rate(1_000);
+    let mut now_us = 0;
+    for number in 0..801 {
+        let sent = ledger.begin(0, now_us).expect("the client should be idle");
+        now_us += if number == 400 { 200_000 } else { 1_000 };
+        answer(&mut ledger, &sent, now_us, None);
+    }
+    let metrics = ledger.metrics(0, now_us);
+    assert_eq!((metrics.p50_us, metrics.p99_us), (Some(1_000), Some(200_000)));
 }

@@ -1,6 +1,7 @@
 //! Tests for drills and scenes.
 
 mod advice;
+mod disturbed;
 mod fixtures;
 mod ledger;
 mod proof;

@@ -107,7 +107,7 @@ async fn manual_drill_step_waits_for_enter_and_reports_requested_metrics() {
     assert!(writes.metric == "writes" && writes.highest > Some(Value::Number(0)), "{writes:?}");
     assert!(role.metric == "role target" && role.lowest.is_some(), "{role:?}");
     assert!(report.leaders.iter().any(|change| change.leader.is_some()), "{:?}", report.leaders);
-    assert!(report.load.slots.iter().any(|slot| slot.writes > 0 && slot.p99_us.is_some()), "{:?}", report.load);
+    assert!(report.load.slots.iter().any(|slot| slot.writes > Some(0) && slot.p99_us.is_some()), "{:?}", report.load);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -54,8 +54,18 @@ fn incomplete_suite_is_aborted_and_lists_skipped_drills() {
 fn html_report_is_self_contained_and_escapes_text() {
     let hostile = "</style><script src=//x.example>alert(1)</script>\"'&\u{202e}";
     let mut drill = report(DrillVerdict::Broke);
-    for text in [&mut drill.name, &mut drill.reason, &mut drill.hypothesis, &mut drill.cluster] {
+    for text in [
+        &mut drill.name,
+        &mut drill.reason,
+        &mut drill.hypothesis,
+        &mut drill.cluster,
+        &mut drill.source,
+        &mut drill.members[0].name,
+    ] {
         hostile.clone_into(text);
+    }
+    for text in [&mut drill.operator, &mut drill.occasion, &mut drill.warning, &mut drill.members[0].version] {
+        *text = Some(hostile.into());
     }
     drill.steps[0].faults = vec![hostile.into()];
     drill.steps[0].expect[0].observed = hostile.into();

@@ -28,7 +28,7 @@ fn seeds() -> u64 {
     std::env::var("DRILL_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(SEEDS)
 }
 
-fn in_virtual_time<T>(running: impl Future<Output = T>) -> T {
+pub(super) fn in_virtual_time<T>(running: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     runtime.expect("the simulation should start").block_on(running)
 }
@@ -37,14 +37,14 @@ fn read(name: &str, text: &str) -> Drill {
     parse(Path::new(name), text).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
-fn settings(seed: u64) -> DrillSettings {
+pub(super) fn settings(seed: u64) -> DrillSettings {
     let reason = "a test".into();
     let request_timeout = Duration::from_secs(5);
     DrillSettings { seed, run_id: seed, reason, request_timeout, ..DrillSettings::default() }
 }
 
 /// Builds a one-step drill that only expects a leader at the end.
-fn one_step(extra: &str, fault: &str) -> Drill {
+pub(super) fn one_step(extra: &str, fault: &str) -> Drill {
     let text = format!(
         "[drill]\nname = \"test\"\nhypothesis = \"one leads\"\n{extra}\n[baseline]\nfor = \"500ms\"\n\
          [[step]]\nfault = \"{fault}\"\nttl = \"3s\"\nexpect = [\"leaders == 1\"]\n"
@@ -56,7 +56,7 @@ async fn run_over(session: Session, drill: &Drill, seed: u64) -> DrillReport {
     run(session, drill, &settings(seed), &mut |_| (), Box::pin(std::future::pending())).await
 }
 
-fn spec(seed: u64) -> Spec {
+pub(super) fn spec(seed: u64) -> Spec {
     simulated(drill::spec(5, seed))
 }
 
@@ -149,11 +149,10 @@ fn aborted_drill_still_verifies_healing() {
     assert_eq!(report.verdict, DrillVerdict::Aborted, "{report:#?}");
     let over = report.timeline.iter().any(|moment| moment.text.starts_with("healed: isolate n"));
     assert!(over && report.notes.is_empty(), "{report:#?}");
-    // If the fault is not healed, the cluster never recovers. The verdict `Broke` then takes
-    // precedence over `Aborted`.
+    // The cluster cannot recover from a fault that remains, which is not held against it.
     let report = aborted(false);
-    assert_eq!(report.verdict, DrillVerdict::Broke, "{report:#?}");
-    assert!(report.notes.iter().any(|note| note.contains("persisted after it was undone: no probe")), "{report:#?}");
+    assert_eq!((report.verdict, report.steps[0].healed), (DrillVerdict::Aborted, false), "{report:#?}");
+    assert!(report.warning.as_ref().is_some_and(|text| text.contains("may still be active: no probe")), "{report:#?}");
 }
 
 #[test]

@@ -39,3 +39,23 @@ fn within_for_and_always_conditions_hold_only_if_true_at_required_times() {
         assert_eq!(status(condition, &up), expected, "{condition} {up:?}");
     }
 }
+
+#[test]
+fn probe_must_keep_working_after_its_deadline() {
+    use ConditionStatus::{Failed, Held, Unknown};
+    let view = crate::model::ClusterView::default();
+    // Each character is one second: the probe works, fails, or has no result.
+    for (results, expected) in
+        [("xx......", Held), (".x......", Held), ("..xxxxxx", Failed), ("x....x..", Failed), ("..??????", Unknown)]
+    {
+        let mut watch = ConditionWatch::expectation("probe shop == ok within 3s".parse().unwrap(), 0);
+        for (second, result) in (0..).zip(results.chars()) {
+            let mut step = StepContext::default();
+            if result != '?' {
+                step.probes.insert("shop".parse().unwrap(), result == '.');
+            }
+            watch.observe(&Sample { at_us: second * 1_000_000, view: &view, clients: None, step: &step });
+        }
+        assert_eq!(watch.result().status, expected, "{results}");
+    }
+}

@@ -13,7 +13,7 @@ use crate::drill::spec::probe::ProbeName;
 use crate::insight::logs::{Cell, cell};
 use crate::insight::{self, NodeProblem, Presence};
 use crate::model::Target;
-use crate::model::{ClusterView, NodeView, Topic};
+use crate::model::{ClusterView, NodeView, RunState, Topic};
 use crate::raft::event::ProgressMode;
 use crate::raft::{Index, NodeId, Role, Term};
 use crate::util::units;
@@ -92,18 +92,20 @@ pub(crate) fn majority_leader(view: &ClusterView) -> Option<&NodeView> {
 
 fn in_sync(view: &ClusterView) -> usize {
     let Some(leader) = majority_leader(view) else { return 0 };
-    let commit = leader.commit.unwrap_or_default().0;
-    let has_log = |node: &&NodeView| {
-        node.id == leader.id
-            || leader.follower(node.id).is_some_and(|follower| {
-                follower.mode.is_none_or(|mode| mode == ProgressMode::Replicate)
-                    && follower
-                        .match_index
-                        .is_some_and(|last_index| commit.saturating_sub(last_index.0) <= MAX_IN_SYNC_LAG)
-                    && insight::presence(view, node) == Presence::Up
-            })
+    view.nodes.iter().filter(|node| node.id == leader.id || is_in_sync(view, leader, node)).count()
+}
+
+fn is_in_sync(view: &ClusterView, leader: &NodeView, node: &NodeView) -> bool {
+    let follower = leader.follower(node.id);
+    let lag = match follower.and_then(|follower| follower.match_index) {
+        Some(last_index) => Some(leader.commit.unwrap_or_default().0.saturating_sub(last_index.0)),
+        // Some engines' leaders do not report their followers' progress.
+        None if view.is_polled() && node.leader == Some(leader.id) => view.lag(node),
+        None => None,
     };
-    view.nodes.iter().filter(has_log).count()
+    follower.and_then(|follower| follower.mode).is_none_or(|mode| mode == ProgressMode::Replicate)
+        && lag.is_some_and(|lag| lag <= MAX_IN_SYNC_LAG)
+        && insight::presence(view, node) == Presence::Up
 }
 
 /// Returns the keyword for the reason that `node` is blocked.
@@ -217,7 +219,7 @@ impl Sample<'_> {
         }
         // If no node is reachable, all metrics are unknown. The exception is when every node is
         // known to have crashed: then `up` is 0.
-        let has_crashed = |node: &NodeView| matches!(node.run_state, crate::model::RunState::Crashed { .. });
+        let has_crashed = |node: &NodeView| matches!(node.run_state, RunState::Crashed { .. });
         let up = insight::count_up(view)
             .or_else(|| (!view.nodes.is_empty() && view.nodes.iter().all(has_crashed)).then_some(0))?;
         let node = || view.node(self.node(subject?)?);
@@ -241,6 +243,16 @@ impl Sample<'_> {
             Metric::P99 => clients?.p99_us?,
             Metric::Outage => clients?.outage_us,
             Metric::FailedWrites => clients?.failed_writes,
+            // No write reaches a target that is cut off from the console.
+            Metric::TargetWrites
+                if step
+                    .targets
+                    .iter()
+                    .filter_map(|id| view.node(*id))
+                    .any(|node| matches!(node.run_state, RunState::Unreachable { .. })) =>
+            {
+                return None;
+            }
             Metric::TargetWrites => clients?.target_writes?,
             Metric::StaleReads => clients?.stale_reads,
             Metric::DiskFree => view.nodes.iter().filter_map(|node| Some(node.environment.disk?.free_bytes)).min()?,

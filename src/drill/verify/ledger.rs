@@ -11,8 +11,11 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use super::key_history::KeyHistory;
+use super::markers::Markers;
 use crate::check::history::{Call, CallResult, HistoryEvent, Recorder};
+use crate::drill::report::measured::{BlindSpot, Measured};
 use crate::raft::rng::Rng;
+use crate::util::text::sanitize;
 
 /// The prefix of every key that drills write.
 pub(crate) const PREFIX: &str = "drill-";
@@ -34,6 +37,9 @@ const SLOT_US_MAX: u64 = 5_000_000;
 
 /// An operation that has been pending for this long is included in the latency percentiles.
 const SLOW_PENDING_US: u64 = WINDOW_US / 4;
+
+/// A report names at most this many keys that have lost writes.
+const MAX_NAMED_KEYS: usize = 100;
 
 /// The client metrics that conditions can refer to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -69,7 +75,7 @@ enum Outcome {
 
 #[derive(Clone, Debug)]
 struct PendingOp {
-    due_us: u64,
+    sent_us: u64,
     key: Bytes,
     /// The number being written, or `None` for a read.
     write: Option<u64>,
@@ -116,7 +122,7 @@ struct ClientKey {
 }
 
 /// The number of client operations by outcome.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct ClientTotals {
     /// Operations that took effect.
     pub ok: u64,
@@ -125,9 +131,30 @@ pub(crate) struct ClientTotals {
     /// Operations whose outcome is unknown.
     pub unknown: u64,
     /// Reads that missed a write that was acknowledged before they began.
-    pub stale_reads: u64,
+    pub stale_reads: Measured,
     /// Acknowledged writes that were missing at the end of the drill.
-    pub lost_writes: u64,
+    pub lost_writes: Measured,
+    /// The first of the keys that have lost a write.
+    pub lost_keys: Vec<String>,
+    /// The number of keys that could not be read back at the end.
+    pub unread_keys: u64,
+}
+
+impl ClientTotals {
+    /// The totals of clients that have not run.
+    pub(crate) const NONE: Self = Self {
+        ok: 0,
+        failed: 0,
+        unknown: 0,
+        stale_reads: Measured::Unknown,
+        lost_writes: Measured::Unknown,
+        lost_keys: Vec::new(),
+        unread_keys: 0,
+    };
+
+    pub(crate) const fn requests(&self) -> u64 {
+        self.ok + self.failed + self.unknown
+    }
 }
 
 /// The record of all client operations in one drill.
@@ -147,7 +174,13 @@ pub(crate) struct Ledger {
     /// The number of acknowledged writes that were sent directly to the nodes targeted by a fault.
     /// `None` while counting is off.
     target_writes: Option<u64>,
-    lost_writes: u64,
+    pub(crate) markers: Markers,
+    /// The keys that were read back at the end, and how many acknowledged writes each has lost.
+    lost_by_key: BTreeMap<Bytes, u64>,
+    /// The time that the requested rate leaves each client for one operation.
+    interval_us: u64,
+    /// Rates and latencies are known once their window lies after this time.
+    rates_from_us: u64,
 }
 
 fn parse_value(value: Option<&Bytes>) -> u64 {
@@ -170,6 +203,7 @@ impl Ledger {
         };
         let owners = (0..clients).map(owner).collect();
         Self {
+            markers: Markers::new(prefix.clone()),
             prefix,
             recorder,
             rng: Rng::new(seed),
@@ -181,13 +215,39 @@ impl Ledger {
             last_value: 0,
             stale_reads: 0,
             target_writes: None,
-            lost_writes: 0,
+            lost_by_key: BTreeMap::new(),
+            interval_us: u64::MAX,
+            rates_from_us: 0,
         }
     }
 
-    /// Chooses and records a client's next operation, which was scheduled for `due_us`. Writes and
-    /// reads alternate.
-    pub(crate) fn begin(&mut self, client: usize, due_us: u64, now_us: u64) -> Option<ClientRequest> {
+    /// Sets the number of operations per second that all clients together are to send.
+    pub(crate) fn set_rate(&mut self, rate: u32) {
+        self.interval_us = self.owners.len() as u64 * 1_000_000 / u64::from(rate);
+    }
+
+    /// Keeps the operations before `from_us` out of the rates and latencies.
+    pub(crate) const fn restart_rates(&mut self, from_us: u64) {
+        self.rates_from_us = from_us;
+    }
+
+    /// Returns a percentile of `latencies`. A slow operation also counts for those that its client
+    /// could not send meanwhile. Otherwise a stall would vanish among the fast ones around it.
+    fn percentile(&self, latencies: &mut [u64], percent: u64) -> Option<u64> {
+        latencies.sort_unstable();
+        let weights = latencies.iter().map(|us| (us / self.interval_us).max(1));
+        let mut rank = weights.clone().sum::<u64>().saturating_sub(1) * percent / 100;
+        for (us, weight) in latencies.iter().zip(weights) {
+            if rank < weight {
+                return Some(*us);
+            }
+            rank -= weight;
+        }
+        None
+    }
+
+    /// Chooses and records a client's next operation. Writes and reads alternate.
+    pub(crate) fn begin(&mut self, client: usize, now_us: u64) -> Option<ClientRequest> {
         let is_write = self.owners.get(client)?.uses.is_multiple_of(2);
         let owner = if is_write { client } else { self.rng.below(self.owners.len() as u64) as usize };
         if is_write && self.owners[owner].uses >= MAX_OPERATIONS_PER_KEY / 2 {
@@ -198,17 +258,10 @@ impl Ledger {
         let key = self.owners[owner].key.clone();
         self.last_value += u64::from(is_write);
         let write = is_write.then_some(self.last_value);
-        self.send(client, key, write, due_us, now_us)
+        self.send(client, key, write, now_us)
     }
 
-    fn send(
-        &mut self,
-        client: usize,
-        key: Bytes,
-        write: Option<u64>,
-        due_us: u64,
-        now_us: u64,
-    ) -> Option<ClientRequest> {
+    fn send(&mut self, client: usize, key: Bytes, write: Option<u64>, now_us: u64) -> Option<ClientRequest> {
         let call = write.map_or(Call::Get, |number| Call::Set(number.to_string().into()));
         let record = self.recorder.invoke(now_us * 1_000, client, key.clone(), call.clone(), None)?;
         let op = record.op;
@@ -217,7 +270,7 @@ impl Ledger {
         // The outcome of a write is unknown until its response arrives.
         state.unknown.extend(write);
         let floor = state.acknowledged;
-        self.pending.insert(op, PendingOp { due_us, key: key.clone(), write, floor });
+        self.pending.insert(op, PendingOp { sent_us: now_us, key: key.clone(), write, floor });
         Some(ClientRequest { op, key, call })
     }
 
@@ -243,7 +296,7 @@ impl Ledger {
                 self.stale_reads += 1;
             }
         }
-        let latency_us = u32::try_from(now_us.saturating_sub(pending.due_us)).unwrap_or(u32::MAX);
+        let latency_us = u32::try_from(now_us.saturating_sub(pending.sent_us)).unwrap_or(u32::MAX);
         self.completed.push(CompletedOp { at_us: now_us, latency_us, is_write: pending.write.is_some(), outcome });
         if let Some(record) = self.recorder.end(now_us * 1_000, op, event) {
             state.history.push(record);
@@ -256,20 +309,27 @@ impl Ledger {
         let read = |key| {
             // Each read needs a new client, because a client can have only one pending operation.
             let client = self.recorder.add_client();
-            self.send(client, key, None, now_us, now_us)
+            self.send(client, key, None, now_us)
         };
         keys.into_iter().filter_map(read).collect()
     }
 
     /// Counts the lost writes on `key`, given its final value.
     pub(crate) fn check_final_value(&mut self, key: &Bytes, value: Option<&Bytes>) {
-        let Some(state) = self.keys.get(key) else { return };
         let final_value = parse_value(value);
-        if final_value < state.acknowledged && !state.unknown.contains(&final_value) {
-            let acknowledged = state.history.acknowledged();
-            self.lost_writes +=
-                acknowledged.iter().filter(|value| parse_value(Some(value)) > final_value).count() as u64;
-        }
+        let lost = match self.keys.get(key) {
+            Some(state) if final_value < state.acknowledged && !state.unknown.contains(&final_value) => {
+                state.history.acknowledged().iter().filter(|value| parse_value(Some(value)) > final_value).count()
+            }
+            Some(_) => 0,
+            None => usize::from(value != Some(&Markers::VALUE)),
+        };
+        self.lost_by_key.insert(key.clone(), lost as u64);
+    }
+
+    /// Counts a read that missed an acknowledged marker.
+    pub(crate) const fn record_stale_read(&mut self) {
+        self.stale_reads += 1;
     }
 
     /// Starts or stops counting direct writes to the fault's targets.
@@ -284,7 +344,7 @@ impl Ledger {
 
     /// Returns all keys that this run may have written.
     pub(crate) fn keys(&self) -> Vec<Bytes> {
-        self.keys.keys().cloned().chain([self.target_key()]).collect()
+        self.keys.keys().chain(self.markers.sent()).cloned().chain([self.target_key()]).collect()
     }
 
     /// Returns the key for writes that are excluded from the history.
@@ -299,13 +359,38 @@ impl Ledger {
 
     pub(crate) fn totals(&self) -> ClientTotals {
         let count = |outcome| self.completed.iter().filter(|completed| completed.outcome == outcome).count() as u64;
+        let unread_keys = (self.keys.len() + self.markers.acknowledged().len() - self.lost_by_key.len()) as u64;
+        let lost: u64 = self.lost_by_key.values().sum();
+        let lost_keys = self.lost_by_key.iter().filter(|(_, lost)| **lost > 0).map(|(key, _)| sanitize(key));
+        // Any count above zero omits the lost writes that were overwritten. A stale read may have
+        // shown one of those.
+        let is_complete =
+            lost == 0 && unread_keys == 0 && self.stale_reads == 0 && !self.markers.acknowledged().is_empty();
+        let has_read = self.completed.iter().any(|completed| !completed.is_write && completed.outcome == Outcome::Ok);
         ClientTotals {
             ok: count(Outcome::Ok),
             failed: count(Outcome::Fail),
             unknown: count(Outcome::Unknown) + self.pending.len() as u64,
-            stale_reads: self.stale_reads,
-            lost_writes: self.lost_writes,
+            stale_reads: if has_read {
+                Measured::Exactly(self.stale_reads)
+            } else {
+                Measured::partial(self.stale_reads)
+            },
+            lost_writes: if is_complete { Measured::Exactly(0) } else { Measured::partial(lost) },
+            lost_keys: lost_keys.take(MAX_NAMED_KEYS).collect(),
+            unread_keys,
         }
+    }
+
+    /// Returns whether a write was acknowledged since `from_us`, and the next one is not overdue.
+    pub(crate) fn is_writing(&self, from_us: u64, now_us: u64) -> bool {
+        let pause_us = self.interval_us.saturating_mul(2).max(WINDOW_US);
+        self.writes(from_us.max(now_us.saturating_sub(pause_us))).next().is_some()
+    }
+
+    /// Returns the number of operations that have ended since `from_us`.
+    pub(crate) fn operations_since(&self, from_us: u64) -> u64 {
+        self.since(from_us).len() as u64
     }
 
     /// Returns the number of writes acknowledged in a time range, and the time of the first one.
@@ -347,19 +432,25 @@ impl Ledger {
     }
 
     /// Returns the throughput and latency up to `to_us`, in time slots of equal length.
-    pub(crate) fn curve(&self, to_us: u64) -> LoadCurve {
+    pub(crate) fn curve(&self, to_us: u64, blind_spots: &[BlindSpot]) -> LoadCurve {
         let slot_us = SLOT_LENGTHS_US.into_iter().find(|slot_us| to_us / slot_us < MAX_SLOTS).unwrap_or(SLOT_US_MAX);
         let mut slots = Vec::new();
         for from_us in (0..to_us).step_by(slot_us as usize) {
+            // The operations that a blind spot has delayed end just after it.
+            let is_blind =
+                blind_spots.iter().any(|spot| spot.overlaps(from_us.saturating_sub(slot_us), from_us + slot_us));
+            if is_blind || self.owners.is_empty() {
+                slots.push(LoadSlot::default());
+                continue;
+            }
             let completed = self.since(from_us);
             let completed = &completed[..completed.partition_point(|completed| completed.at_us < from_us + slot_us)];
             let mut latencies: Vec<_> = completed.iter().map(|completed| u64::from(completed.latency_us)).collect();
-            latencies.sort_unstable();
             let ok = |completed: &&CompletedOp| completed.is_write && completed.outcome == Outcome::Ok;
             slots.push(LoadSlot {
-                writes: completed.iter().filter(ok).count() as u64,
-                failed: completed.iter().filter(|completed| completed.outcome != Outcome::Ok).count() as u64,
-                p99_us: latencies.get(latencies.len().saturating_sub(1) * 99 / 100).copied(),
+                writes: Some(completed.iter().filter(ok).count() as u64),
+                failed: Some(completed.iter().filter(|completed| completed.outcome != Outcome::Ok).count() as u64),
+                p99_us: self.percentile(&mut latencies, 99),
             });
         }
         LoadCurve { slot_us, slots }
@@ -369,7 +460,7 @@ impl Ledger {
     /// unknown for the first second, because their window would include time before the step.
     pub(crate) fn metrics(&self, since_us: u64, now_us: u64) -> ClientMetrics {
         let metrics = self.metrics_in_window(now_us.saturating_sub(WINDOW_US), since_us, now_us);
-        if now_us.saturating_sub(since_us) >= WINDOW_US {
+        if now_us.saturating_sub(since_us.max(self.rates_from_us)) >= WINDOW_US {
             return metrics;
         }
         ClientMetrics { writes: None, writes_ok: None, reads_ok: None, p50_us: None, p99_us: None, ..metrics }
@@ -385,12 +476,10 @@ impl Ledger {
         let waiting = self
             .pending
             .values()
-            .map(|pending| now_us.saturating_sub(pending.due_us))
+            .map(|pending| now_us.saturating_sub(pending.sent_us))
             .filter(|us| *us >= SLOW_PENDING_US);
         let mut latencies: Vec<_> =
             recent.iter().map(|completed| u64::from(completed.latency_us)).chain(waiting).collect();
-        latencies.sort_unstable();
-        let percentile = |percent: usize| latencies.get(latencies.len().saturating_sub(1) * percent / 100).copied();
         let step = self.step_writes(since_us);
         ClientMetrics {
             writes: Some(
@@ -398,8 +487,8 @@ impl Ledger {
             ),
             writes_ok: share(true),
             reads_ok: share(false),
-            p50_us: percentile(50),
-            p99_us: percentile(99),
+            p50_us: self.percentile(&mut latencies, 50),
+            p99_us: self.percentile(&mut latencies, 99),
             outage_us: step.longest_gap_us.max(now_us.saturating_sub(step.last_ok_us)),
             failed_writes: step.failed,
             target_writes: self.target_writes,
@@ -436,13 +525,13 @@ pub(crate) struct LoadCurve {
     pub slots: Vec<LoadSlot>,
 }
 
-/// The clients' throughput and latency in one time slot.
+/// The clients' throughput and latency in one time slot, if they were measured.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct LoadSlot {
     /// Acknowledged writes.
-    pub writes: u64,
+    pub writes: Option<u64>,
     /// The number of operations that failed or have an unknown outcome.
-    pub failed: u64,
+    pub failed: Option<u64>,
     /// 99th percentile of the latency of all operations.
     pub p99_us: Option<u64>,
 }

@@ -3,5 +3,6 @@
 pub mod evaluate;
 pub mod key_history;
 pub mod ledger;
+pub(crate) mod markers;
 pub mod proof;
 pub mod watch;

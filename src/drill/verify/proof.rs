@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::drill::spec::fault::StepFault;
+use crate::insight::{self, Presence};
 use crate::model::native_report::HALT_DISK_FULL;
 use crate::model::{
     ClockRate, ClusterView, LinkMeasurements, LinkRule, Links, NodeView, Operation, ProbeCounts, RunState, Target,
@@ -52,7 +53,7 @@ const MIN_SAMPLING_US: u64 = 3_000_000;
 
 /// The tolerance for comparing two readings of a process's start time. A larger difference means
 /// that the process has restarted.
-const START_JITTER_US: u64 = 1_500_000;
+const START_JITTER_MS: u64 = 1_500;
 
 /// A link probe is overdue after this long. Nodes send one probe per second.
 const PROBE_DUE_US: u64 = 1_500_000;
@@ -104,6 +105,8 @@ pub(crate) struct Measurements {
     pub cluster_us: u64,
     /// The readings after the cluster recovered.
     pub after: BTreeMap<NodeId, Reading>,
+    /// The nodes that refused connections during the fault.
+    pub closed: BTreeSet<NodeId>,
     /// Samples of the leader's queue length, before and during the fault.
     pub queues: [Vec<u64>; 2],
     /// How much higher the clients' median latency was at the end than in the baseline.
@@ -112,6 +115,32 @@ pub(crate) struct Measurements {
     pub was_busy: bool,
     /// For each node, samples of the age of its oldest unsynced write during the fault.
     pub write_waits_us: BTreeMap<NodeId, Vec<u64>>,
+}
+
+/// Identifies one run of a node's process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Process {
+    Epoch(Epoch),
+    Started { unix_ms: u64 },
+}
+
+impl Process {
+    /// Returns `None` if the node's engine reports no start time.
+    pub(crate) fn of(node: &NodeView) -> Option<Self> {
+        match &node.vitals.polling {
+            Some(polling) => Some(Self::Started { unix_ms: polling.started_unix_ms? }),
+            None => Some(Self::Epoch(node.status()?.epoch)),
+        }
+    }
+
+    pub(crate) fn differs_from(self, earlier: Self) -> bool {
+        match (self, earlier) {
+            (Self::Started { unix_ms }, Self::Started { unix_ms: earlier_ms }) => {
+                unix_ms.abs_diff(earlier_ms) > START_JITTER_MS
+            }
+            _ => self != earlier,
+        }
+    }
 }
 
 /// The parts of a node's report that are needed to verify faults.
@@ -123,8 +152,11 @@ pub(crate) struct Reading {
     /// Whether the node runs an external engine. Such a node reports traffic in bytes instead of
     /// messages, and sends no link probes.
     is_polled: bool,
-    /// The process start time of an external engine's member, on the session's clock.
-    started_us: Option<i64>,
+    process: Option<Process>,
+    /// Whether the node responds, but is out of contact with the leader.
+    is_leaderless: bool,
+    /// The leader that the node names.
+    leader: Option<NodeId>,
     /// The reason that the node halted.
     halted: Option<String>,
     /// The problems that the node's storage found at startup.
@@ -145,17 +177,18 @@ pub(crate) struct Reading {
 impl Reading {
     /// Returns whether the node has restarted since `earlier`, or `None` if that is unknown.
     fn has_restarted(&self, earlier: &Self) -> Option<bool> {
-        if self.is_polled {
-            Some(self.started_us?.abs_diff(earlier.started_us?) > START_JITTER_US)
-        } else {
-            Some(self.epoch? != earlier.epoch?)
-        }
+        Some(self.process?.differs_from(earlier.process?))
     }
 }
 
 impl Measurements {
     fn is_polled(&self) -> bool {
         self.late.values().any(|reading| reading.is_polled)
+    }
+
+    /// Returns whether the members report their start times and count their traffic.
+    fn has_counters(&self) -> bool {
+        !self.is_polled() || self.before.values().any(|reading| reading.process.is_some())
     }
 }
 
@@ -178,16 +211,18 @@ pub(crate) fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
     let reading = |node: &NodeView| {
         let traffic = node.native.as_ref().and_then(|native| native.traffic.as_ref());
         let polling = node.vitals.polling.as_ref();
-        let uptime = polling.and_then(|polling| polling.uptime_us.zip(polling.counters_age_us));
+        let timeout_us = node.vitals.election_timeout_us.unwrap_or(u64::MAX);
+        let misses_leader = node.vitals.since_leader_us.is_some_and(|us| us / 2 > timeout_us)
+            || matches!(insight::presence(view, node), Presence::Silent { .. });
         let messages = traffic.iter().flat_map(|traffic| &traffic.peers).map(|peer| (peer.id, peer.received));
         let bytes =
             node.vitals.traffic.iter().filter(|_| polling.is_some()).map(|link| (link.peer, link.received_bytes));
         let reading = Reading {
             is_leader: view.leader().is_some_and(|leader| leader.id == node.id),
             is_polled: polling.is_some(),
-            started_us: uptime.filter(|_| node.is_running()).map(|(up_us, age_us)| {
-                view.real_us.cast_signed().saturating_sub_unsigned(up_us.saturating_add(age_us))
-            }),
+            process: Process::of(node),
+            is_leaderless: node.is_running() && !node.is_stale() && !node.is_leader() && misses_leader,
+            leader: node.leader,
             epoch: node.status().map(|status| status.epoch),
             is_down: matches!(
                 node.run_state,
@@ -330,6 +365,7 @@ impl FaultClaim {
     /// Checks whether the measurements show the expected effect.
     pub(crate) fn verify(&self, measured: &Measurements) -> FaultProof {
         let (verified, evidence) = match self {
+            Self::Cut(links) if !measured.has_counters() => verify_leader_loss(links, measured),
             Self::Cut(links) => verify_cut(links, measured),
             Self::Down(nodes) => verify_down(nodes, measured),
             Self::Halted(nodes, reason) => match nodes.iter().find(|node| !halted_with(**node, reason, measured)) {
@@ -415,6 +451,22 @@ fn verify_cut(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, Str
     (true, format!("no message arrived for {} on {links} that had carried {before}", duration(measured.duration_us)))
 }
 
+/// Verifies a cut without traffic counters. A node at one end must still answer the console, and
+/// have lost contact with the leader at the other.
+fn verify_leader_loss(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, String) {
+    for (from, to) in links {
+        if let Some((leader, node)) = measured.late.get(from).zip(measured.late.get(to))
+            && leader.is_leader
+            && node.is_leaderless
+        {
+            return (true, format!("{to} answered the console but had lost its leader, while {from} led the others"));
+        }
+    }
+    let message = "no member was seen to lose its leader. The target must stay reachable from the console, \
+                   and `ttl` must cover an election";
+    (false, message.to_owned())
+}
+
 /// Verifies that each node was down, and was later restarted or removed.
 fn verify_down(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
     let mut evidence = Vec::new();
@@ -438,6 +490,15 @@ fn verify_down(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
                 );
                 evidence.push(format!("{node} was down and has restarted ({how})"));
             }
+            Some((after, before)) if before.is_polled && before.process.is_none() && !after.is_down => {
+                if !measured.closed.contains(node) {
+                    return (
+                        false,
+                        format!("{node} was silent, but refused no connection, so it may have kept running"),
+                    );
+                }
+                evidence.push(format!("{node} refused connections, and then returned"));
+            }
             _ => return (false, format!("{node} was reported down, but has not restarted")),
         }
     }
@@ -459,6 +520,9 @@ fn verify_paused(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
             }
             Some(age_us) => {
                 return (false, format!("{node} sent a report {} before the fault expired", duration(age_us)));
+            }
+            None if measured.is_polled() && !measured.late.contains_key(node) => {
+                evidence.push(format!("{node} was silent until the others dropped it from the cluster"));
             }
             // A node in this process has no reports to age, but its peers count its messages.
             None => {
@@ -763,6 +827,13 @@ fn still_cut(link: (NodeId, NodeId), measured: &Measurements) -> Option<String> 
     if measured.is_polled() {
         // On an external engine, only links to and from the leader carry traffic. Silence on other
         // links does not indicate a cut.
+        if !measured.late.values().any(|reading| reading.is_leader) {
+            return Some("there is no leader whose messages could show that the links work".to_owned());
+        }
+        if !measured.has_counters() {
+            let is_lost = ends[0].is_leader && (ends[1].is_leaderless || ends[1].leader != Some(from));
+            return is_lost.then(|| format!("{to} does not follow {from}"));
+        }
         let is_silent = ends.iter().any(|end| end.is_leader) && arrived(link, &measured.early, &measured.late)? == 0;
         return is_silent
             .then(|| format!("no message from {from} reached {to} for {} afterward", duration(measured.duration_us)));

@@ -1,12 +1,17 @@
 //! Tracks a condition over a series of samples, and applies its time qualifier.
 //!
-//! The result depends only on the samples. A condition that could never be evaluated is unknown.
+//! The result depends only on the samples. A condition is unknown if it could not be evaluated at
+//! the times that decide it.
 
 use serde::Serialize;
 
 use super::evaluate::Sample;
+use crate::drill::report::measured::BlindSpot;
 use crate::drill::spec::condition::{Comparison, DrillCondition, Metric, Operand, Subject, TimeQualifier};
 use crate::util::units::duration;
+
+/// A value says nothing about the time more than this long after it was sampled.
+pub(crate) const MAX_GAP_US: u64 = 2_000_000;
 
 /// Whether a condition was met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -14,7 +19,7 @@ use crate::util::units::duration;
 pub enum ConditionStatus {
     Held,
     Failed,
-    /// The condition could not be evaluated in any sample.
+    /// The condition could not be evaluated when it mattered.
     Unknown,
 }
 
@@ -68,11 +73,42 @@ pub(crate) struct ConditionWatch {
     decided: Option<(ConditionStatus, u64)>,
     /// The metric's last known value as text, and whether that value satisfied the condition.
     last: Option<(String, bool)>,
+    /// The time of the value in `last`.
+    evaluated_us: u64,
+    sampled_us: u64,
+    /// Whether the metric has been unknown for more than [`MAX_GAP_US`] since its first value.
+    has_gap: bool,
+    /// Whether a `within` condition must also stay true from its deadline on.
+    must_last: bool,
 }
 
 impl ConditionWatch {
     pub(crate) const fn new(condition: DrillCondition, started_us: u64) -> Self {
-        Self { condition, started_us, true_since_us: None, decided: None, last: None }
+        Self {
+            condition,
+            started_us,
+            true_since_us: None,
+            decided: None,
+            last: None,
+            evaluated_us: started_us,
+            sampled_us: started_us,
+            has_gap: false,
+            must_last: false,
+        }
+    }
+
+    /// Watches a condition of `expect`. A probe that is to work again by a deadline may not relapse.
+    pub(crate) fn expectation(condition: DrillCondition, started_us: u64) -> Self {
+        let expects_success = (condition.comparison == Comparison::Equal) == (condition.operand == Operand::Word("ok"));
+        let must_last = condition.metric == Metric::Probe
+            && expects_success
+            && matches!(condition.timing, TimeQualifier::Within(_));
+        Self { must_last, ..Self::new(condition, started_us) }
+    }
+
+    /// Returns whether the condition is about what the members report.
+    pub(crate) fn needs_reports(&self) -> bool {
+        !self.condition.metric.is_client_metric() && self.condition.metric != Metric::Probe
     }
 
     /// Watches a condition, with `within default_us` as the time qualifier if it has none.
@@ -94,7 +130,12 @@ impl ConditionWatch {
         }
         let elapsed_us = sample.at_us.saturating_sub(self.started_us);
         let evaluated = sample.evaluate(&self.condition);
+        let had_value = self.last.is_some();
+        self.sampled_us = sample.at_us;
+        // A slow probe ends as a success or a failure, which covers the time that it took.
+        self.has_gap |= had_value && !self.is_current() && self.condition.metric != Metric::Probe;
         if let Some((holds, value)) = evaluated {
+            self.evaluated_us = sample.at_us;
             self.last = Some((value.display(self.condition.metric.unit()), holds));
         }
         let holds = evaluated.is_some_and(|(holds, _)| holds);
@@ -104,23 +145,54 @@ impl ConditionWatch {
         }
         let lasted_us = sample.at_us.saturating_sub(since_us);
         self.decided = match self.condition.timing {
+            // The first value came too late to tell whether the condition held in time.
+            TimeQualifier::Within(within_us)
+                if elapsed_us > within_us && !had_value && (holds || evaluated.is_none()) =>
+            {
+                Some((ConditionStatus::Unknown, elapsed_us))
+            }
+            TimeQualifier::Within(within_us) if self.must_last => {
+                let has_failed = elapsed_us >= within_us && evaluated.is_some() && !holds;
+                has_failed.then_some((ConditionStatus::Failed, elapsed_us))
+            }
             TimeQualifier::Within(within_us) if holds && elapsed_us <= within_us => {
                 Some((ConditionStatus::Held, elapsed_us))
             }
-            TimeQualifier::Within(within_us) if elapsed_us > within_us => Some((self.timeout_status(), elapsed_us)),
+            TimeQualifier::Within(within_us) if elapsed_us > within_us => Some((ConditionStatus::Failed, elapsed_us)),
             TimeQualifier::For(for_us) if holds && lasted_us >= for_us => Some((ConditionStatus::Held, elapsed_us)),
             TimeQualifier::Always if evaluated.is_some() && !holds => Some((ConditionStatus::Failed, elapsed_us)),
             TimeQualifier::AtEnd | TimeQualifier::Within(_) | TimeQualifier::For(_) | TimeQualifier::Always => None,
         };
     }
 
-    const fn timeout_status(&self) -> ConditionStatus {
-        if self.last.is_some() { ConditionStatus::Failed } else { ConditionStatus::Unknown }
+    /// Returns whether the last known value still describes the present.
+    const fn is_current(&self) -> bool {
+        self.sampled_us <= self.evaluated_us + MAX_GAP_US
+    }
+
+    /// Makes the condition unknown unless it is decided, because watching ends early.
+    pub(crate) fn cut_short(&mut self) {
+        self.decided.get_or_insert_with(|| (ConditionStatus::Unknown, self.sampled_us.saturating_sub(self.started_us)));
+    }
+
+    /// Makes the condition unknown if the console's own trouble may have made it fail.
+    pub(crate) fn discount(&mut self, blind_spot: &BlindSpot) {
+        let is_affected = blind_spot.is_long() || !self.needs_reports();
+        if is_affected && blind_spot.from_us <= self.sampled_us && self.result().status == ConditionStatus::Failed {
+            self.decided = None;
+            self.cut_short();
+        }
     }
 
     /// Returns whether the status is final.
     pub(crate) const fn is_decided(&self) -> bool {
         self.decided.is_some()
+    }
+
+    /// Returns whether to keep watching. `until_us` is the limit for a `for` condition to begin.
+    pub(crate) const fn is_open(&self, until_us: u64, now_us: u64) -> bool {
+        let has_deadline = matches!(self.condition.timing, TimeQualifier::Within(_));
+        !self.is_decided() && (has_deadline || now_us < until_us || self.true_since_us.is_some())
     }
 
     /// Returns whether the final status is `Held`.
@@ -132,7 +204,7 @@ impl ConditionWatch {
     /// also counts as met while it is true.
     pub(crate) fn is_met(&self) -> bool {
         let is_true = self.last.as_ref().is_some_and(|(_, holds)| *holds);
-        self.has_held() || (self.condition.timing == TimeQualifier::AtEnd && is_true)
+        self.has_held() || (self.condition.timing == TimeQualifier::AtEnd && is_true && self.is_current())
     }
 
     /// Returns the current state for display.
@@ -148,10 +220,18 @@ impl ConditionWatch {
     pub(crate) fn result(&self) -> ConditionResult {
         let at_end = match (self.condition.timing, &self.last) {
             (_, None) => ConditionStatus::Unknown,
+            (_, Some((_, true))) if !self.is_current() => ConditionStatus::Unknown,
+            (TimeQualifier::Always, Some((_, true))) if self.has_gap => ConditionStatus::Unknown,
             (TimeQualifier::AtEnd | TimeQualifier::Always, Some((_, true))) => ConditionStatus::Held,
+            (_, Some((_, true))) if self.must_last => ConditionStatus::Held,
             (_, Some(_)) => ConditionStatus::Failed,
         };
-        let (status, after_us) = self.decided.map_or((at_end, None), |(status, at_us)| (status, Some(at_us)));
+        let (status, after_us) = match self.decided {
+            Some((ConditionStatus::Unknown, _)) => (ConditionStatus::Unknown, None),
+            Some((status, after_us)) => (status, Some(after_us)),
+            None if self.must_last => (at_end, self.true_since_us.map(|us| us.saturating_sub(self.started_us))),
+            None => (at_end, None),
+        };
         let value = self.last.as_ref().map_or("unknown", |(value, _)| value);
         let observed = match (status, after_us) {
             (ConditionStatus::Unknown, _) => "unknown".to_owned(),
@@ -168,13 +248,13 @@ impl ConditionWatch {
             status,
             observed,
             after_us,
-            plain_words: self.plain_words(),
+            plain_words: self.plain_words(status),
         }
     }
 
     /// Rewords the conditions that wait for the end of an outage. The time at which a sample met
     /// them is left out, because it would read as another length of that outage.
-    fn plain_words(&self) -> Option<[String; 2]> {
+    fn plain_words(&self, status: ConditionStatus) -> Option<[String; 2]> {
         let DrillCondition { metric, comparison, operand, timing, .. } = self.condition;
         let TimeQualifier::Within(limit_us) = timing else { return None };
         let (goal, verb) = match (metric, comparison, operand) {
@@ -184,9 +264,9 @@ impl ConditionWatch {
         };
         let observed = match &self.last {
             Some((value, true)) if self.has_held() => format!("{value} {verb}"),
-            Some((_, true)) => "too late".to_owned(),
-            Some((_, false)) => "none".to_owned(),
-            None => "unknown".to_owned(),
+            Some((_, true)) if status == ConditionStatus::Failed => "too late".to_owned(),
+            Some((_, false)) if status == ConditionStatus::Failed => "none".to_owned(),
+            _ => "unknown".to_owned(),
         };
         (limit_us < u64::MAX).then(|| [format!("{goal} within {}", duration(limit_us)), observed])
     }

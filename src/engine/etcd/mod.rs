@@ -38,7 +38,6 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
     is_read_only: false,
     planner: Some(planner::operation),
     backup_format: Some(usage::FORMAT),
-    supports_hook_drills: true,
     addressing: Addressing {
         default_url: "127.0.0.1:2379",
         discovery_variable: "ETCDCTL_DISCOVERY_SRV",

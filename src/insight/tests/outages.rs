@@ -16,6 +16,7 @@ fn polled(now_us: u64, leader: u64, term: u64) -> ClusterView {
         node.connection.as_mut().unwrap().age_us = Some(0);
         node.vitals.since_leader_us = Some(0);
         node.vitals.polling = Some(Polling {
+            started_unix_ms: None,
             interval_us: 500_000,
             is_warm: true,
             counters_age_us: None,

@@ -4,7 +4,7 @@
 use crate::insight::forecast::forecast;
 use crate::model::narrate::safe;
 use crate::model::{
-    ClusterView, EntriesAtRisk, ExpectedWrites, Forecast, ForecastClaim, ForecastEvaluation, ForecastScore,
+    ClusterView, EntriesAtRisk, ExpectedWrites, Forecast, ForecastClaim, ForecastEvaluation, ForecastScore, Hosting,
     InconclusiveReason, NodeView, ObservedOutcome, Operation, PastForecast, RunState, grammar,
 };
 use crate::raft::format_node_ids;
@@ -70,7 +70,12 @@ pub(crate) fn describe_forecast(view: &ClusterView, forecast: &Forecast) -> Stri
         behind.map(|behind| format!("{behind} will miss new writes")),
         silent.map(|silent| format!("possibly down: {silent}")),
         forecast.at_risk.as_ref().map(risk),
-        forecast.remedy.as_ref().map(|remedy| format!("to recover, run `{}`", grammar::print(remedy))),
+        forecast.remedy.as_ref().map(|remedy| match remedy {
+            Operation::Restart(node) if view.session.hosting == Hosting::Attached => {
+                format!("this console cannot restart {node}: a service manager may do so within seconds, or else start it on its host")
+            }
+            _ => format!("to recover, run `{}`", grammar::print(remedy)),
+        }),
     ];
     let parts = safe(&parts.into_iter().flatten().collect::<Vec<_>>().join("; "));
     if forecast.is_estimate { format!("estimate: {parts}") } else { parts }

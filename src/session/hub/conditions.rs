@@ -144,7 +144,9 @@ fn evaluate(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) ->
                 }
             }
             let state = digest(leader).map_or_else(String::new, |digest| format!(" with state {digest}"));
-            Ok(format!("{} nodes are at {}{state}", reports.len(), or_dash(last)))
+            let of_all =
+                if reports.len() < view.nodes.len() { format!(" of {}", view.nodes.len()) } else { String::new() };
+            Ok(format!("{}{of_all} nodes are at {}{state}", reports.len(), or_dash(last)))
         }
         Condition::Applied { node, index } => {
             let reports = fresh_reports(wait, view, fresh)?;

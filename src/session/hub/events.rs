@@ -165,6 +165,15 @@ impl Hub {
             let changed =
                 before.is_none_or(|state| std::mem::discriminant(state) != std::mem::discriminant(&node.run_state));
             if changed && !self.ended {
+                // A remote node reports its start before the console has connected again.
+                if matches!(before, Some(RunState::Crashed { .. }))
+                    && view.session.hosting == crate::model::Hosting::Attached
+                {
+                    self.emit_at(
+                        view.now_us,
+                        ClusterEventKind::Note { node: node.id, note: "has been started again".to_owned() },
+                    );
+                }
                 self.events.run_states.insert(node.id, node.run_state.clone());
                 self.emit_at(
                     view.now_us,

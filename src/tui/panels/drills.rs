@@ -398,7 +398,14 @@ fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) 
         &format!("runs it on this cluster, {pauses} (p changes that)"),
         text,
     );
-    push_labeled(&mut lines, theme, columns, "command", &format!("raft-tui drill run {name}"), muted);
+    push_labeled(
+        &mut lines,
+        theme,
+        columns,
+        "command",
+        &state.session.attachment().drill_command(&state.view, name),
+        muted,
+    );
     lines
 }
 

@@ -76,6 +76,35 @@ fn production_drill_needs_confirmation_and_preserves_keys_and_voters() {
 }
 
 #[test]
+fn dry_run_injects_nothing_and_failed_undo_can_be_repaired() {
+    let staging = Staging::start();
+    let contexts = fs::read_to_string(staging.0.path("contexts.toml")).expect("the file should be readable");
+    let set_undo = |program: &str| {
+        let hook = format!("run = ['sh', '-c', 'touch ran; echo ready; cat']\nundo = ['{program}', 'undone-{{name}}']");
+        let members = "n1 = {}\nn2 = {}\nn3 = {}";
+        let text =
+            format!("{contexts}\n[contexts.staging.members]\n{members}\n[contexts.staging.hooks.isolate]\n{hook}");
+        fs::write(staging.0.path("contexts.toml"), text).expect("the file should be writable");
+    };
+    let exist = |names: [&str; 3]| names.map(|name| staging.0.path(name).exists());
+    set_undo("touch");
+    let drill = staging.drill(&format!("cluster = 'staging'\n{STEP}[probe.shop]\nrun = 'true'\ntimeout = '1m'"));
+    let armed = format!("{drill} --access chaos --arm test --report out");
+    staging.expect(&format!("{drill} --dry-run"), 0, &["isolate follower for 1s", "probe shop is ok"]);
+    assert_eq!(exist(["ran", "out", "undone-n3"]), [false; 3]);
+    staging.expect(&format!("{armed} --dry-run"), 0, &["`undo` on n1"]);
+    assert_eq!(exist(["ran", "out", "undone-n3"]), [false, false, true]);
+
+    set_undo("false");
+    staging.expect(&armed, 7, &["WARNING: ", "drill undo --context staging"]);
+    let report = fs::read(staging.0.path("out/drill.json")).expect("the report should exist");
+    staging.expect(&armed, 77, &["earlier report in out is kept"]);
+    assert_eq!(fs::read(staging.0.path("out/drill.json")).ok(), Some(report));
+    set_undo("touch");
+    staging.expect("drill undo --context staging", 0, &["is undone"]);
+}
+
+#[test]
 #[ignore = "slow"]
 fn real_failure_aborts_drill_and_is_reported() {
     let mut staging = Staging::start();
@@ -119,7 +148,7 @@ fn failing_probe_aborts_drill_and_probe_processes_exit() {
     staging.expect(
         &format!("{drill} --report out"),
         6,
-        &["abort_if `probe shop == failed`", "probe shop started failing 1 time"],
+        &["abort_if `probe shop == failed`", "probe down: 0 of", "longest failure: at least"],
     );
     let page = fs::read_to_string(staging.0.path("out/drill.html")).expect("the file should be readable");
     assert!(["probe shop is ok", "probe shop failed", "503"].iter().all(|text| page.contains(text)), "{page}");

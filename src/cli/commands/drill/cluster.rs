@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use super::{RunArguments, SNAPSHOT_ENTRIES, hooks};
 use crate::cli::commands::{self, SessionOptions};
 use crate::cli::errors::NotAllowed;
-use crate::cli::target::contexts::ClusterContext;
+use crate::cli::target::contexts::{AccessArg, ClusterContext};
 use crate::cli::target::engine_args::parse_endpoints;
 use crate::cli::target::route;
 use crate::drill::command::CommandEnvironment;
@@ -107,42 +107,46 @@ pub(super) async fn open(
     Ok((session, guard, DrillSettings { environment: variables(&cluster, None, false), ..DrillSettings::default() }))
 }
 
-fn unsupported_engine() -> NotAllowed {
-    let supported: Vec<_> =
-        EngineDescriptor::matching(|engine| engine.supports_hook_drills).map(|engine| engine.name).collect();
-    let mut parts = vec![format!("drills on a running cluster need raft-tui nodes or {}", supported.join(" or "))];
-    for engine in EngineDescriptor::matching(|engine| engine.launcher.is_some() && !engine.supports_hook_drills) {
-        parts.push(format!("--engine {} starts a new {} cluster", engine.scheme, engine.name));
-    }
-    NotAllowed(parts.join("; "))
-}
-
 async fn attach(drill: &Drill, arguments: &RunArguments) -> anyhow::Result<(Session, Guard, DrillSettings)> {
     let target = arguments.endpoints.resolve()?;
-    if target.engine().is_some_and(|engine| !engine.supports_hook_drills) {
-        return Err(unsupported_engine().into());
-    }
     let hooks = hooks::allowed(&target, drill, arguments)?;
-    if let Some(EngineDescriptor { name, scheme, .. }) = target.engine() {
+    let mut endpoints = arguments.endpoints.clone();
+    if let Some(engine @ EngineDescriptor { name, scheme, .. }) = target.engine() {
         if hooks.commands.is_empty() {
-            let message = format!(
-                "a drill on a running {name} cluster needs a context with hooks (docs/guide/hooks.md); \
-                 --engine {scheme} starts a new cluster"
-            );
+            let hint = if engine.launcher.is_some() {
+                format!("; --engine {scheme} starts a new cluster")
+            } else {
+                String::new()
+            };
+            let message =
+                format!("a drill on a running {name} cluster needs a context with hooks (docs/guide/hooks.md){hint}");
             return Err(NotAllowed(message).into());
         }
-        if target.cluster.key_prefix.as_ref().is_none_or(String::is_empty) {
+        if engine.has_store() && target.cluster.key_prefix.as_ref().is_none_or(String::is_empty) {
             let message = format!("the drill's clients write to {name}: set --key-prefix, for example /raft-tui/");
             return Err(NotAllowed(message).into());
         }
+        if arguments.dry_run {
+            // The session must know what the real run could do. It is never armed, so it only reads.
+            endpoints.connect.access = Some(AccessArg::Chaos);
+        }
     }
+    let settings = DrillSettings {
+        environment: variables(&target.cluster, target.context.clone(), true),
+        is_production: target.cluster.production,
+        hooks,
+        lacks_store: target.engine().is_some_and(|engine| !engine.has_store()),
+        probes: target.cluster.probes()?,
+        operator: target.cluster.name.as_deref().map(sanitize_str),
+        connection_flags: target.connection_flags(),
+        context: target.context,
+        ..DrillSettings::default()
+    };
     let ttl_us = drill.steps.iter().map(|step| step.ttl_us).max().unwrap_or(0);
     let faults_last = FaultDuration::Fixed(Duration::from_micros(ttl_us) + TTL_MARGIN);
     let needs = SessionOptions { follow_events: true, faults_last, ..SessionOptions::default() };
-    let (session, guard) = commands::connect(&arguments.endpoints, needed_access(drill, &hooks), needs).await?;
-    let is_production = target.cluster.production;
-    let environment = variables(&target.cluster, target.context, true);
-    Ok((session, guard, DrillSettings { environment, is_production, hooks, ..DrillSettings::default() }))
+    let (session, guard) = commands::connect(&endpoints, needed_access(drill, &settings), needs).await?;
+    Ok((session, guard, settings))
 }
 
 /// Returns the environment variables that point `raft-tui` and the engine's client at this cluster.
@@ -157,7 +161,7 @@ fn variables(cluster: &ClusterContext, context: Option<String>, is_attached: boo
     ];
     all.extend(route::variables(cluster));
     if let Ok(Some((scheme, addresses))) = parse_endpoints(&route::endpoints(cluster))
-        && scheme.engine.supports_hook_drills
+        && scheme.engine.has_store()
     {
         let urls: Vec<_> = addresses
             .iter()

@@ -6,15 +6,30 @@ use std::path::PathBuf;
 use super::RunArguments;
 use crate::cli::errors::NotAllowed;
 use crate::cli::target::ClusterTarget;
-use crate::cli::target::contexts::{AccessArg, ContextsFile, check_name};
+use crate::cli::target::contexts::{AccessArg, ClusterContext, ContextsFile, check_name};
 use crate::drill::hooks::lease::HookLease;
-use crate::drill::hooks::{self, Hooks};
+use crate::drill::hooks::{self, HookCall, Hooks};
 use crate::drill::{Drill, uses_hooks};
-use crate::util::text::sanitize_str;
+use crate::util::text::{sanitize_str, shell_word};
 
 fn journal(context: &str) -> anyhow::Result<PathBuf> {
     check_name(context)?;
     Ok(ContextsFile::path()?.with_file_name("faults").join(format!("{context}.toml")))
+}
+
+/// Returns how a printed command starts the program, so that it finds the same contexts.
+pub(super) fn program() -> String {
+    let file = ContextsFile::path().ok().and_then(|path| std::path::absolute(path).ok());
+    match file {
+        Some(file) if std::env::var_os("RAFT_TUI_CONFIG").is_some() => {
+            format!("RAFT_TUI_CONFIG={} raft-tui", shell_word(&file.display().to_string()))
+        }
+        _ => "raft-tui".to_owned(),
+    }
+}
+
+pub(super) fn of_context(cluster: &ClusterContext) -> Hooks {
+    Hooks { commands: cluster.hooks.clone(), members: cluster.members.clone(), ..Hooks::default() }
 }
 
 /// Returns the context's hooks. Fails if the drill needs them and the user has not allowed them.
@@ -23,14 +38,16 @@ pub(super) fn allowed(target: &ClusterTarget, drill: &Drill, arguments: &RunArgu
         return Ok(Hooks::default());
     };
     let hooks = Hooks {
-        commands: target.cluster.hooks.clone(),
-        members: target.cluster.members.clone(),
         journal: journal(context)?,
+        undo_command: format!("{} drill undo --context {context}", program()),
+        is_armed: target.cluster.access == Some(AccessArg::Chaos) && arguments.arm != super::DEFAULT_REASON,
+        ..of_context(&target.cluster)
     };
     let message = match HookLease::from_journal(&hooks.journal).map_err(NotAllowed)? {
         Some(HookLease { call, .. }) => format!(
-            "an earlier drill did not confirm that `{}` was undone. `raft-tui drill undo --context {context}` runs `{}`",
+            "an earlier drill did not confirm that `{}` was undone. `{}` runs `{}`",
             sanitize_str(&call.fault),
+            hooks.undo_command,
             hooks::print(&call.undo)
         ),
         None if !uses_hooks(drill, &hooks) => return Ok(hooks),
@@ -39,24 +56,42 @@ pub(super) fn allowed(target: &ClusterTarget, drill: &Drill, arguments: &RunArgu
         None if !arguments.endpoints.endpoints.is_empty() => {
             "hooks apply only to their context's endpoints: omit --endpoints".to_owned()
         }
-        None if target.cluster.access == Some(AccessArg::Chaos) && arguments.arm != super::DEFAULT_REASON => {
-            return Ok(hooks);
-        }
+        None if hooks.is_armed || arguments.dry_run => return Ok(hooks),
         None => format!("running the hooks of context {context} requires --access chaos and --arm REASON"),
     };
     Err(NotAllowed(message).into())
 }
 
+/// Returns the commands that the context has now for a recorded fault, if its `undo` has changed.
+fn corrected(context: &str, recorded: &HookCall) -> Option<HookCall> {
+    let path = ContextsFile::path().ok()?;
+    let cluster = ContextsFile::load(&path).ok()?.get(context, &path).ok()?.resolved(&path);
+    let call = of_context(&cluster).call_on(recorded.fault.clone(), recorded.target.as_ref()?).ok()?;
+    call.filter(|call| call.undo != recorded.undo)
+}
+
 pub(super) fn undo(context: &str, out: &mut dyn Write) -> anyhow::Result<()> {
-    let Some(lease) = HookLease::from_journal(&journal(context)?).map_err(NotAllowed)? else {
+    let Some(mut lease) = HookLease::from_journal(&journal(context)?).map_err(NotAllowed)? else {
         let path = ContextsFile::path()?;
         ContextsFile::load(&path)?.get(context, &path)?;
         return Ok(writeln!(out, "no fault to undo in context {context}")?);
     };
     let fault = sanitize_str(&lease.call.fault);
     writeln!(out, "running {}", hooks::print(&lease.call.undo))?;
-    let undone = tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(lease.undo());
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let mut undone = runtime.block_on(lease.undo());
+    if let Err(message) = &undone
+        && let Some(call) = corrected(context, &lease.call)
+    {
+        writeln!(out, "{message}\nthe context has changed since: running {}", hooks::print(&call.undo))?;
+        lease.call = call;
+        undone = runtime.block_on(lease.undo());
+    }
     let file = journal(context)?;
-    undone.map_err(|message| anyhow::anyhow!("{message}. If you undo `{fault}` by hand, remove {}", file.display()))?;
-    Ok(writeln!(out, "`{fault}` is undone")?)
+    undone.map_err(|message| anyhow::anyhow!("{message}. If the hook is mistyped, correct it in the context and try again. If you undo `{fault}` by hand, remove {}", file.display()))?;
+    Ok(writeln!(
+        out,
+        "`{fault}` is undone, according to its hook; `{} status --context {context}` shows the members",
+        program()
+    )?)
 }

@@ -4,43 +4,35 @@
 //! enough. Each drill gets a separate session, and its faults are healed when that session ends.
 
 mod cluster;
+mod dry_run;
 pub mod elections;
 mod hooks;
 mod reports;
+mod suite;
 
-use std::hash::{BuildHasher as _, RandomState};
-use std::io::{self, IsTerminal as _, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use tokio::sync::{broadcast, watch};
 
-use super::{Endpoints, Output, OutputArguments, ShutdownSignal};
+use super::{Endpoints, OutputArguments};
 use crate::cli::Exit;
 use crate::cli::errors::ConfigError;
 use crate::cli::parse::read_settings_file;
-use crate::cli::stdio;
 use crate::cli::target::contexts::ClusterContext;
-use crate::cli::target::engine_args;
 use crate::cli::target::engine_args::LocalEngineArguments;
-use crate::drill::report::text;
-use crate::drill::{Drill, DrillFileError, DrillReport, DrillSettings, DrillVerdict, SuiteReport, catalog, file};
+use crate::cli::target::{engine_args, route};
+use crate::drill::{Drill, DrillFileError, DrillReport, DrillVerdict, catalog, file};
 use crate::model::grammar::GrammarError;
-use crate::node::driver::HaltReason;
-use crate::recording::{DEFAULT_LIMIT_BYTES, SessionRecorder};
 use crate::util::input;
 use crate::util::settings::describe_toml_error;
-use crate::util::sync::lock;
 use crate::util::text::{nearest, sanitize_str, shell_path, shell_word};
 use crate::util::units::exact_duration;
 #[cfg(test)]
 pub(crate) use cluster::{simulated, spec};
 use elections::ElectionsArguments;
 pub(crate) use reports::save_report;
-use reports::write_files;
 
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
@@ -50,6 +42,7 @@ pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui drill run quick --processes --repeat 20    compare the verdicts
   raft-tui drill run quick --engine etcd -n 3     on three new etcd members
   raft-tui drill run my.toml --endpoints 10.0.0.1:7101 --yes
+  raft-tui drill run hooks --context staging --dry-run
 
 Exit codes: 0 held; 1 broke; 6 aborted; 7 inconclusive; 70 violated; 77 refused.";
 
@@ -64,18 +57,9 @@ const DEFAULT_REASON: &str = "raft-tui drill";
 /// before each drill.
 const PREDICTION_PROMPT: &str = "What will happen? Which node will lead, and how many writes will fail?";
 
-/// The maximum number of buffered lines of terminal input.
-const LINES_MAX: usize = 16;
-
 /// The number of entries between snapshots in drills and scenes. It is small because a drill may
 /// need a snapshot to corrupt, and a scene may need one to show.
 pub(in crate::cli) const SNAPSHOT_ENTRIES: u64 = 100;
-
-/// How long a drill may take after a signal to heal its faults and compute its verdict.
-const SIGNAL_GRACE: Duration = Duration::from_mins(1);
-
-/// How long to wait for the cluster to shut down.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(6);
 
 #[derive(Clone, Debug, Args)]
 pub struct DrillArguments {
@@ -116,9 +100,13 @@ pub enum DrillCommand {
 #[derive(Clone, Debug, Args)]
 #[command(mut_arg("engine", |engine| engine.conflicts_with_all(["simulated", "endpoints", "context", "preset"])))]
 pub struct RunArguments {
-    /// A drill, a suite, or a TOML file
-    #[arg(value_name = "NAME|SUITE|FILE")]
-    pub what: String,
+    /// Drills, suites or TOML files; several run in order and share one report
+    #[arg(value_name = "NAME|SUITE|FILE", required = true)]
+    pub what: Vec<String>,
+
+    /// Print the plan and run each probe once, without any fault. If armed, also try each hook's `undo` on the healthy members
+    #[arg(long)]
+    pub dry_run: bool,
 
     /// Run each node of the new cluster in its own process
     #[arg(long, conflicts_with_all = ["endpoints", "context"])]
@@ -155,7 +143,7 @@ pub struct RunArguments {
     #[arg(long, value_name = "TEXT")]
     pub guess: Option<String>,
 
-    /// Reason to record in the nodes' audit logs; required to run hooks
+    /// Reason to record in the nodes' audit logs and the report; required to run hooks
     #[arg(long, value_name = "REASON", default_value = DEFAULT_REASON)]
     pub arm: String,
 
@@ -179,18 +167,12 @@ impl RunArguments {
             || self.endpoints.connect.engine.preset.is_some()
     }
 
-    fn suite(&self, reports: Vec<DrillReport>, not_run: Vec<String>) -> SuiteReport {
-        SuiteReport {
-            command: self.repeat_command(&reports),
-            ..SuiteReport::new(self.what.clone(), reports).with_skipped(not_run)
-        }
-    }
-
     /// Returns the command line that repeats this run. For a single drill, it includes the seed.
     fn repeat_command(&self, drills: &[DrillReport]) -> String {
         let connect = &self.endpoints.connect;
         let mut given = ClusterContext::default();
         connect.engine.apply(connect.tls_ca.as_ref(), &mut given);
+        connect.engine.route.apply(&mut given);
         let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
         let only = if let [only] = drills { Some(only.seed) } else { None };
         let switches = [("--processes", self.processes), ("--simulated", self.simulated), ("--yes", self.yes)];
@@ -209,9 +191,16 @@ impl RunArguments {
             ("--repeat", (self.repeat > 1).then(|| self.repeat.to_string())),
             ("--seed", self.seed.or(only).map(|seed| seed.to_string())),
         ];
-        let mut words = vec![format!("raft-tui drill run {}", shell_path(&self.what))];
+        let program = if connect.context.is_some() { hooks::program() } else { "raft-tui".to_owned() };
+        let mut words = vec![format!("{program} drill run")];
+        words.extend(self.what.iter().map(|what| shell_path(what)));
         words.extend(switches.into_iter().filter(|(_, is_given)| *is_given).map(|(flag, _)| flag.to_owned()));
-        for (flag, value) in valued.into_iter().filter(|(_, value)| value.is_some()).chain(engine_args::flags(&given)) {
+        for (flag, value) in valued
+            .into_iter()
+            .filter(|(_, value)| value.is_some())
+            .chain(engine_args::flags(&given))
+            .chain(route::flags(&given))
+        {
             words.push(flag.to_owned());
             words.extend(value.as_deref().map(shell_word));
         }
@@ -358,197 +347,14 @@ pub(crate) fn run(
             }
         }
         DrillCommand::Undo { context } => hooks::undo(context, out)?,
-        DrillCommand::Run(arguments) => return run_all(arguments, out, err),
+        DrillCommand::Run(arguments) => return suite::run_all(arguments, out, err),
         DrillCommand::Elections(arguments) => return elections::run(arguments, out),
     }
     Ok(Exit::Success)
-}
-
-fn run_all(arguments: &RunArguments, out: &mut dyn Write, err: &mut (dyn Write + Send)) -> anyhow::Result<Exit> {
-    let drills = find(&arguments.what)?;
-    if let Some(dir) = &arguments.report {
-        // Prepare the report directory now, so that a problem with it is found before any fault is
-        // injected.
-        reports::create_directory(dir).with_context(|| format!("creating {}", dir.display()))?;
-        reports::check_files(dir)?;
-    }
-    writeln!(err, "{}", cluster::describe(arguments)?)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting threads")?;
-    let end = {
-        let _entered = runtime.enter();
-        crate::cli::shutdown::shutdown_on_signal(SIGNAL_GRACE, Exit::Aborted)?
-    };
-    let running = run_each(&drills, arguments, out, err, &end);
-    let reports = if arguments.simulated { in_virtual_time(running)? } else { runtime.block_on(running) };
-    runtime.shutdown_timeout(crate::cli::shutdown::RUNTIME_SHUTDOWN_TIMEOUT);
-    let (reports, not_run) = reports?;
-    let suite = arguments.suite(reports, not_run);
-    match arguments.output.output {
-        Output::Table if suite.drills.len() + suite.not_run.len() > 1 => {
-            if arguments.repeat > 1 {
-                writeln!(out, "{}", text::repeats(&suite))?;
-            }
-            writeln!(out, "{}", text::score(&suite))?;
-        }
-        Output::Table => {}
-        Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&suite)?)?,
-        Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&suite)?)?,
-    }
-    if let Some(dir) = &arguments.report {
-        write_files(dir, &suite)?;
-        writeln!(err, "report: {}", dir.join("drill.html").display())?;
-    }
-    Ok(suite.verdict.into())
 }
 
 /// Runs a future on one thread with a paused clock, which advances whenever all tasks are idle.
 pub(in crate::cli) fn in_virtual_time<T>(running: impl Future<Output = T>) -> anyhow::Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
     Ok(runtime.context("starting virtual time")?.block_on(running))
-}
-
-/// Runs the drills in order. Returns their reports, and the names of the drills that were skipped.
-async fn run_each(
-    drills: &[Drill],
-    arguments: &RunArguments,
-    out: &mut dyn Write,
-    err: &mut (dyn Write + Send),
-    end: &ShutdownSignal,
-) -> anyhow::Result<(Vec<DrillReport>, Vec<String>)> {
-    let mut reports: Vec<DrillReport> = Vec::new();
-    let runs: Vec<_> = drills.iter().flat_map(|drill| (0..arguments.repeat).map(move |run| (drill, run))).collect();
-    let names_from = |first: usize| runs[first..].iter().map(|(drill, _)| drill.name.clone()).collect::<Vec<_>>();
-    // If a drill ran a step but was inconclusive, that step's fault may still be active.
-    let is_unclear = |last: &DrillReport| last.verdict == DrillVerdict::Inconclusive && !last.steps.is_empty();
-    // Inject no further faults into an existing cluster that a drill may have harmed.
-    let harmed = |last: &DrillReport| {
-        arguments.uses_existing_cluster() && (last.verdict >= DrillVerdict::Aborted || is_unclear(last))
-    };
-    while let Some((drill, run)) = runs.get(reports.len()).copied() {
-        if end.is_requested() || reports.last().is_some_and(harmed) {
-            break;
-        }
-        let about = match &drill.question {
-            None => drill.hypothesis.clone(),
-            // The user will be asked to predict the result. The hypothesis would give it away, so
-            // show the steps instead.
-            Some(_) => drill.steps.iter().map(|step| step.note.as_str()).collect::<Vec<_>>().join(", then "),
-        };
-        writeln!(err, "{}: {about}", drill.name)?;
-        let save = |partial: DrillReport| {
-            let suite = arguments.suite([&reports[..], &[partial]].concat(), names_from(reports.len() + 1));
-            // Errors are ignored for partial reports. Writing the final report will surface them.
-            let _ = arguments.report.as_ref().map(|directory| write_files(directory, &suite));
-        };
-        let report = match run_one(drill, run, arguments, &save, err, end).await {
-            Ok(report) => report,
-            Err(error) => failed_start_report(drill, arguments, &reports, error)?,
-        };
-        if arguments.output.output == Output::Table {
-            writeln!(out, "{}", text::drill(&report))?;
-            out.flush()?;
-        }
-        reports.push(report);
-    }
-    let not_run = names_from(reports.len());
-    Ok((reports, not_run))
-}
-
-/// Builds the report of a drill that could not start because of `error`.
-///
-/// If this is the first drill, the settings are probably wrong, so `error` is returned instead.
-/// That does not apply if the cluster was unreachable or denied access.
-fn failed_start_report(
-    drill: &Drill,
-    arguments: &RunArguments,
-    before: &[DrillReport],
-    error: anyhow::Error,
-) -> anyhow::Result<DrillReport> {
-    let verdict = match Exit::from_error(&error) {
-        Exit::Refused => DrillVerdict::Refused,
-        Exit::Unreachable => DrillVerdict::Inconclusive,
-        _ if before.is_empty() => return Err(error),
-        _ => DrillVerdict::Inconclusive,
-    };
-    let seed = arguments.seed.or(drill.seed).unwrap_or_default();
-    Ok(DrillReport { verdict, reason: crate::cli::errors::with_causes(&error), ..DrillReport::empty(drill, seed) })
-}
-
-async fn run_one(
-    drill: &Drill,
-    run: u32,
-    arguments: &RunArguments,
-    save: &(dyn Fn(DrillReport) + Sync),
-    err: &mut (dyn Write + Send),
-    end: &ShutdownSignal,
-) -> anyhow::Result<DrillReport> {
-    let random = RandomState::new().hash_one("drill");
-    // Each repetition needs a different seed, or all repetitions would be identical.
-    let seed = arguments.seed.or(drill.seed).map_or(random >> 32, |seed| seed.wrapping_add(run.into()));
-    if arguments.simulated {
-        writeln!(err, "to repeat this run: --seed {seed}")?;
-    }
-    let (session, guard, cluster_settings) = cluster::open(drill, arguments, seed).await?;
-    let recorder = arguments.report.as_ref().map(|_| Arc::new(Mutex::new(SessionRecorder::new(DEFAULT_LIMIT_BYTES))));
-    let settings = DrillSettings {
-        seed,
-        // Avoid a random run ID in a simulation, which must depend only on its seed.
-        run_id: if arguments.simulated { seed } else { random },
-        reason: format!("{}: {}", arguments.arm, drill.name),
-        confirmed: arguments.yes,
-        request_timeout: arguments.endpoints.timeout_or_default(),
-        input_lines: (cluster_settings.is_production
-            || drill.question.is_some()
-            || drill.steps.iter().any(|step| step.manual))
-        .then(terminal_lines)
-        .flatten(),
-        guess: arguments.guess.clone(),
-        recorder: recorder.clone(),
-        confirmed_name: arguments.confirm.clone(),
-        partial: arguments.report.as_ref().map(|_| Arc::new(watch::Sender::new(DrillReport::empty(drill, seed)))),
-        ..cluster_settings
-    };
-    let end = end.clone();
-    let interrupt = Box::pin(async move { end.requested().await });
-    let mut on_progress = |line: &str| {
-        if let Some(partial) = &settings.partial {
-            save(partial.borrow().clone());
-        }
-        // A failure to write to standard error cannot be reported.
-        let _ = writeln!(err, "{line}");
-    };
-    let mut report = crate::drill::run(session, drill, &settings, &mut on_progress, interrupt).await;
-    let halt_reason = tokio::time::timeout(SHUTDOWN_TIMEOUT, guard.join()).await;
-    if halt_reason == Ok(Some(HaltReason::Violation)) && report.verdict != DrillVerdict::Violated {
-        report.verdict = DrillVerdict::Violated;
-        report.reason = String::from("a node stopped because of a safety violation");
-    }
-    if let Some((dir, recorder)) = arguments.report.as_ref().zip(recorder) {
-        let file_stem: String =
-            drill.name.chars().map(|one| if one.is_ascii_alphanumeric() { one } else { '-' }).collect();
-        let file = if run == 0 { format!("{file_stem}.rtd") } else { format!("{file_stem}.{}.rtd", run + 1) };
-        let recording = lock(&recorder).recording();
-        report.notes.extend(lock(&recorder).truncation_note());
-        // A recording that cannot be saved must not prevent the verdict from being reported.
-        match reports::save_recording(&recording, &dir.join(&file)) {
-            Ok(()) => report.recording = Some(file),
-            Err(error) => stdio::warn(&crate::cli::errors::with_causes(&error)),
-        }
-    }
-    Ok(report)
-}
-
-/// Returns a channel of the lines that the user types, or `None` if standard input is not a
-/// terminal.
-fn terminal_lines() -> Option<broadcast::Sender<String>> {
-    /// All drills share one thread that reads standard input.
-    static LINES: OnceLock<broadcast::Sender<String>> = OnceLock::new();
-    let read = || {
-        let lines = broadcast::Sender::new(LINES_MAX);
-        let sender = lines.clone();
-        // Lines are discarded while no drill is waiting for input.
-        std::thread::spawn(move || io::stdin().lines().map_while(Result::ok).for_each(|line| drop(sender.send(line))));
-        lines
-    };
-    io::stdin().is_terminal().then(|| LINES.get_or_init(read).clone())
 }

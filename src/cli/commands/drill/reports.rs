@@ -17,6 +17,14 @@ use crate::drill::report::{html, junit, markdown};
 use crate::recording::Recording;
 use crate::util::durable;
 
+/// The files of a report, each with text by which it is recognized.
+const FILES: [(&str, Signature); 4] = [
+    ("drill.html", &["<!doctype html>\n<html lang=\"en\">\n<head>\n"]),
+    ("drill.md", &["# Drills: "]),
+    ("drill.json", &["\"verdict\""]),
+    ("junit.xml", &["classname=\"drill"]),
+];
+
 fn follow_umask(path: &Path, mode: RawMode) -> io::Result<()> {
     USER_UMASK.get().map_or(Ok(()), |umask| Ok(chmod(path, Mode::from_raw_mode(mode) - *umask)?))
 }
@@ -39,13 +47,11 @@ pub(crate) fn save_report(suite: &SuiteReport) -> Result<PathBuf, String> {
 
 /// Fails if writing the reports to `directory` would overwrite a file that raft-tui did not create.
 pub(super) fn check_files(directory: &Path) -> anyhow::Result<()> {
-    let signatures: [(&str, Signature); 4] = [
-        ("drill.html", &["<!doctype html>\n<html lang=\"en\">\n<head>\n"]),
-        ("drill.md", &["# Drills: "]),
-        ("drill.json", &["\"verdict\""]),
-        ("junit.xml", &["classname=\"drill"]),
-    ];
-    signatures.into_iter().try_for_each(|(name, signature)| check(&directory.join(name), signature))
+    FILES.into_iter().try_for_each(|(name, signature)| check(&directory.join(name), signature))
+}
+
+pub(super) fn exist(directory: &Path) -> bool {
+    FILES.iter().any(|(name, _)| directory.join(name).exists())
 }
 
 fn check(path: &Path, signature: Signature) -> anyhow::Result<()> {

@@ -313,6 +313,7 @@ impl MemberTracker {
             counters_age_us: counters.map(|counters| now_us.saturating_sub(counters.last_us)),
             sources: self.slots.iter().map(source).collect(),
             uptime_us: counters.and_then(|counters| counters.last.uptime_us),
+            started_unix_ms: counters.and_then(|counters| counters.last.started_unix_ms),
             is_about_setting: warning.is_none() && advice.is_some(),
             warning: warning.or(advice).map(text),
         }

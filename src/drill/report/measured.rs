@@ -1,0 +1,100 @@
+//! A figure that may not have been measured, or not to its end.
+//!
+//! The type has no default and no `Display`, so that a missing figure cannot appear as zero.
+
+use serde::{Serialize, Serializer};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Measured {
+    Exactly(u64),
+    /// The measurement ended early, or covers only a part.
+    AtLeast(u64),
+    Unknown,
+}
+
+impl Measured {
+    /// Returns the figure for an incomplete measurement. One that found nothing proves nothing.
+    pub(crate) const fn partial(value: u64) -> Self {
+        if value == 0 { Self::Unknown } else { Self::AtLeast(value) }
+    }
+
+    pub(crate) const fn lower_bound(self) -> Option<u64> {
+        match self {
+            Self::Exactly(value) | Self::AtLeast(value) => Some(value),
+            Self::Unknown => None,
+        }
+    }
+
+    pub(crate) fn describe(self, format: fn(u64) -> String) -> String {
+        match self {
+            Self::Exactly(value) => format(value),
+            Self::AtLeast(value) => format!("at least {}", format(value)),
+            Self::Unknown => "unknown".to_owned(),
+        }
+    }
+
+    /// Folds figures into their sum or maximum, which is exact only if all of them are.
+    pub(crate) fn combine(figures: impl IntoIterator<Item = Self>, fold: fn(u64, u64) -> u64) -> Self {
+        let combined = figures.into_iter().reduce(|one, other| match (one, other) {
+            (Self::Exactly(one), Self::Exactly(other)) => Self::Exactly(fold(one, other)),
+            _ => Self::partial(fold(one.lower_bound().unwrap_or(0), other.lower_bound().unwrap_or(0))),
+        });
+        combined.unwrap_or(Self::Unknown)
+    }
+}
+
+impl From<Option<u64>> for Measured {
+    fn from(value: Option<u64>) -> Self {
+        value.map_or(Self::Unknown, Self::Exactly)
+    }
+}
+
+impl Serialize for Measured {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.lower_bound().serialize(serializer)
+    }
+}
+
+/// A period in which the console could not observe the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct BlindSpot {
+    pub from_us: u64,
+    pub to_us: u64,
+    pub reason: String,
+}
+
+impl BlindSpot {
+    /// A blind spot of this length can hide or feign anything. A shorter one only distorts times.
+    pub(crate) const LONG_US: u64 = 1_000_000;
+
+    pub(crate) const fn duration_us(&self) -> u64 {
+        self.to_us.saturating_sub(self.from_us)
+    }
+
+    pub(crate) const fn is_long(&self) -> bool {
+        self.duration_us() >= Self::LONG_US
+    }
+
+    pub(crate) const fn overlaps(&self, from_us: u64, to_us: u64) -> bool {
+        self.from_us < to_us && from_us < self.to_us
+    }
+
+    /// Returns whether the blind spot could account for much of a measured wait.
+    pub(crate) const fn distorts(&self, wait_us: u64) -> bool {
+        self.is_long() || self.duration_us() >= wait_us / 2
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Measured::{self, AtLeast, Exactly, Unknown};
+
+    #[test]
+    fn combined_figure_is_exact_only_if_every_part_is() {
+        assert_eq!(Measured::combine([Exactly(1), Exactly(3)], u64::max), Exactly(3));
+        assert_eq!(Measured::combine([Exactly(3), AtLeast(1)], u64::max), AtLeast(3));
+        assert_eq!(Measured::combine([Exactly(3), Unknown], u64::max), AtLeast(3));
+        assert_eq!(Measured::combine([Exactly(0), Unknown], u64::max), Unknown);
+        assert_eq!(Measured::combine([], u64::max), Unknown);
+    }
+}

@@ -1,0 +1,181 @@
+//! Undoes a drill's faults and membership changes, and announces at once if that fails.
+
+use std::pin::pin;
+
+use super::step::StepRun;
+use super::{Runner, describe_response};
+use crate::drill::hooks::lease::HookLease;
+use crate::drill::report::verdict::{DrillVerdict, Finding};
+use crate::model::{Hosting, MemberOperation, Operation, Target, grammar, impact};
+use crate::raft::{Configuration, NodeId};
+use crate::util::units::duration;
+
+/// The changes that the drill has made to the cluster and still has to undo.
+#[derive(Default)]
+pub(super) struct UndoLog {
+    /// The operations that undo the active faults.
+    operations: Vec<Operation>,
+    lease: Option<HookLease>,
+    /// When the hook's own timer ends its fault.
+    timer_ends_us: u64,
+    member_changes: Vec<MemberOperation>,
+    /// When the last faults were undone.
+    pub(super) done_us: u64,
+    pub(super) has_failed: bool,
+}
+
+impl UndoLog {
+    pub(super) fn add_fault(&mut self, fault: &Operation) {
+        self.operations.extend(impact::undo_all(fault));
+    }
+
+    pub(super) fn add_member_change(&mut self, change: MemberOperation) {
+        self.member_changes.push(change);
+    }
+
+    pub(super) fn set_lease(&mut self, lease: HookLease, timer_ends_us: u64) {
+        self.lease = Some(lease);
+        self.timer_ends_us = timer_ends_us;
+    }
+}
+
+impl Runner<'_> {
+    /// Undoes all active faults.
+    pub(super) async fn undo_faults(&mut self, run: &mut StepRun) {
+        self.clients.overload(0);
+        self.failures.note_undo();
+        if let Some(lease) = self.undo.lease.take() {
+            self.undo_hook(lease, run).await;
+        }
+        self.send_undo_operations().await;
+        self.undo.done_us = self.now_us();
+        self.probes_valid_from_us = self.undo.done_us;
+    }
+
+    pub(super) async fn send_undo_operations(&mut self) {
+        let mut undo = std::mem::take(&mut self.undo.operations);
+        undo.dedup();
+        let view = self.session.latest();
+        for operation in undo {
+            // A node that was removed during the fault cannot be restarted.
+            if matches!(operation, Operation::Restart(Target::Node(node)) if view.node(node).is_none()) {
+                continue;
+            }
+            let response = self.session.request(operation.clone(), Some(self.settings.request_timeout)).await;
+            let text = grammar::print(&operation);
+            if matches!(&response, Ok(answer) if answer.is_ok()) {
+                self.timeline.record_operation(self.now_us(), &text, &view);
+            } else {
+                let note = format!(
+                    "`{text}` failed: {}; faults expire when this session closes",
+                    describe_response(&response)
+                );
+                self.log(&note);
+                self.report.notes.push(note);
+            }
+        }
+    }
+
+    async fn undo_hook(&mut self, mut lease: HookLease, run: &mut StepRun) {
+        let fault = lease.call.fault.clone();
+        let timer = if self.sight.lost_contact().is_some() { self.describe_timer() } else { String::new() };
+        self.log(&format!("undoing {fault}{timer}"));
+        if !self.observe_during(lease.release(), run).await {
+            // The hook hangs, so undo the fault now. The hook may still act until it exits, so
+            // `undo` runs again below and only that result counts.
+            if let Err(error) = self.observe_during(lease.run_undo(), run).await {
+                self.log(&format!("{}; trying once more", self.describe_failure(&fault, &error)));
+            }
+            self.observe_during(lease.end_hook(), run).await;
+        }
+        if let Err(error) = self.observe_during(lease.undo(), run).await {
+            self.undo.has_failed = true;
+            self.warn(self.describe_failure(&fault, &error));
+            self.stop(run, Finding::new(DrillVerdict::Inconclusive, "the `undo` command of a hook failed"));
+        }
+    }
+
+    fn describe_failure(&self, fault: &str, error: &str) -> String {
+        let repair = &self.settings.hooks.undo_command;
+        format!("`{fault}` may still be active: {error}. Repair it with `{repair}`{}", self.describe_timer())
+    }
+
+    fn describe_timer(&self) -> String {
+        let ends_us = self.undo.timer_ends_us;
+        let time = self.timeline.clock_time(ends_us).unwrap_or_else(|| duration(ends_us));
+        format!("; the hook's own timer is due to end the fault at {time}")
+    }
+
+    /// Polls the cluster until `future` completes. Unlike [`Self::poll_during`], it never cancels it.
+    async fn observe_during<T>(&mut self, future: impl Future<Output = T>, run: &mut StepRun) -> T {
+        let mut future = pin!(future);
+        loop {
+            tokio::select! {
+                biased;
+                done = &mut future => return done,
+                () = self.keep_observing(run) => {}
+            }
+        }
+    }
+}
+
+/// Returns the inverse of a membership change, or `None` for a removal, replacement or move. A
+/// removal is irreversible because a removed ID can never be added again.
+pub(super) fn reverse(change: &MemberOperation) -> Option<MemberOperation> {
+    match change {
+        MemberOperation::Add { node, .. } => Some(MemberOperation::Remove(*node)),
+        MemberOperation::Promote(node) => Some(MemberOperation::Demote(*node)),
+        MemberOperation::Demote(node) => Some(MemberOperation::Promote(*node)),
+        MemberOperation::Forced(change) => reverse(change),
+        MemberOperation::Remove(_) | MemberOperation::Replace { .. } | MemberOperation::Move { .. } => None,
+    }
+}
+
+/// Returns whether `undo` moves the membership back toward its state before the drill.
+fn restores(undo: &MemberOperation, before: &Configuration, now: &Configuration) -> bool {
+    let differs = |node: NodeId| before.is_voter(node) != now.is_voter(node);
+    match *undo {
+        MemberOperation::Remove(node) => !before.is_member(node) && now.is_member(node),
+        MemberOperation::Promote(node) => differs(node) && before.is_voter(node),
+        MemberOperation::Demote(node) => differs(node) && now.is_voter(node),
+        _ => false,
+    }
+}
+
+impl Runner<'_> {
+    /// Restores the membership that an attached cluster had before the drill.
+    pub(super) async fn restore_members(&mut self) {
+        if self.before.session.hosting != Hosting::Attached {
+            return;
+        }
+        while let Some(change) = self.undo.member_changes.pop() {
+            let Some(undo) = reverse(&change) else {
+                // This change cannot be undone, so leave the changes before it in place too. For
+                // example, a `remove` may have relied on the `add` before it.
+                return self
+                    .report
+                    .notes
+                    .push(format!("`member {change}` cannot be undone, so the membership change remains"));
+            };
+            if !restores(&undo, &self.before.members, &self.session.status(self.settings.request_timeout).await.members)
+            {
+                continue;
+            }
+            if let MemberOperation::Remove(node) = undo {
+                self.failures.forget(node);
+            }
+            let undo = Operation::Members(undo);
+            let text = grammar::print(&undo);
+            let response = self.session.request(undo, None).await;
+            if matches!(&response, Ok(answer) if answer.is_ok()) {
+                self.log(&format!("{text}: {}", describe_response(&response)));
+            } else {
+                self.report.notes.push(format!(
+                    "the membership was not restored: run `raft-tui ctl {text} {} --arm repair` ({})",
+                    self.settings.connection_flags,
+                    describe_response(&response)
+                ));
+            }
+        }
+    }
+}

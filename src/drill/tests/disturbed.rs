@@ -1,0 +1,110 @@
+//! Disturbs drills in virtual time. `tests/drills.sh` does so on real servers.
+
+use std::future::pending;
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::{advance, sleep};
+
+use super::simulated::{in_virtual_time, one_step, settings, spec};
+use crate::drill::report::measured::Measured;
+use crate::drill::report::{html, markdown, text};
+use crate::drill::watch::ConditionStatus;
+use crate::drill::{DrillReport, DrillVerdict, SuiteReport, run};
+use crate::engine::native::{self, Spec};
+use crate::model::grammar;
+use crate::session::Session;
+
+/// Runs a drill of one fault, and starts `disturbance` one second into that fault.
+fn disturbed(fault: &str, expect: &str, disturbance: impl AsyncFnOnce(Session)) -> DrillReport {
+    let mut drill = one_step("", fault);
+    drill.steps[0].expect = vec![expect.parse().expect("the condition should parse")];
+    in_virtual_time(async {
+        let (session, _guard) =
+            native::start_simulated(&Spec { nodes: 3, ..spec(1) }).expect("the simulation should start");
+        let injected = Notify::new();
+        let mut log = |line: &str| {
+            if line.contains("step 1: ") {
+                injected.notify_one();
+            }
+        };
+        let disturb = async {
+            injected.notified().await;
+            sleep(Duration::from_secs(1)).await;
+            disturbance(session.clone()).await;
+        };
+        let settings = settings(1);
+        tokio::join!(run(session.clone(), &drill, &settings, &mut log, Box::pin(pending())), disturb).0
+    })
+}
+
+async fn perform(session: &Session, line: &str) {
+    let answer = session.request(grammar::parse(line).expect("the operation should parse"), None).await;
+    assert!(answer.is_ok_and(|answer| answer.is_ok()), "{line}");
+}
+
+#[test]
+fn console_that_does_not_run_is_not_an_outage() {
+    for ms in [600, 4_000] {
+        let report =
+            disturbed("isolate follower", "outage < 500ms always", async |_| advance(Duration::from_millis(ms)).await);
+        assert!(
+            report.verdict == DrillVerdict::Inconclusive && report.reason.contains("console itself"),
+            "{report:#?}"
+        );
+        let step = &report.steps[0];
+        assert_eq!((step.longest_outage_us, step.expect[0].status), (Measured::Unknown, ConditionStatus::Unknown));
+    }
+}
+
+#[test]
+fn outage_is_measured_past_the_abort() {
+    let report = disturbed("isolate n3", "leaders == 1", async |session| {
+        perform(&session, "crash n1").await;
+        perform(&session, "crash n2").await;
+        sleep(Duration::from_secs(6)).await;
+        perform(&session, "restart all").await;
+    });
+    assert_eq!(report.verdict, DrillVerdict::Aborted, "{report:#?}");
+    assert!(matches!(report.steps[0].longest_outage_us, Measured::Exactly(6_000_000..8_000_000)), "{report:#?}");
+    assert_eq!(report.clients.lost_writes, Measured::Exactly(0));
+}
+
+#[test]
+fn keys_that_cannot_be_read_back_are_not_vouched_for() {
+    let report = disturbed("isolate n3", "leaders == 1", async |session| perform(&session, "crash all").await);
+    assert_eq!((report.clients.lost_writes, report.linearizable), (Measured::Unknown, None));
+    assert!(matches!(report.steps[0].longest_outage_us, Measured::AtLeast(30_000_000..)), "{report:#?}");
+    let suite = SuiteReport::new("test".into(), vec![report]);
+    assert!(text::drill(&suite.drills[0]).contains("lost writes: unknown"));
+    assert!(markdown::page(&suite).contains("writes lost: unknown"));
+    assert!(html::page(&suite).contains("writes lost</dt><dd>unknown"));
+}
+
+#[test]
+fn quick_restart_of_a_target_or_bystander_aborts() {
+    for (fault, node) in [("isolate n3", "n3"), ("pause n3", "n3"), ("isolate n3", "n1")] {
+        let report = disturbed(fault, "up >= 1", async |session| {
+            perform(&session, &format!("crash {node}")).await;
+            perform(&session, &format!("restart {node}")).await;
+        });
+        assert!(report.verdict == DrillVerdict::Aborted && report.reason.contains(node), "{fault}: {report:#?}");
+    }
+}
+
+#[test]
+fn missing_key_is_counted_and_named() {
+    let key = "drill-test-0000000000000001-once-0003";
+    let report = disturbed("isolate follower", "leaders == 1", async |session| {
+        perform(&session, &format!("submit DELETE {key}")).await
+    });
+    assert_eq!((report.verdict, report.clients.lost_writes), (DrillVerdict::Violated, Measured::AtLeast(1)));
+    assert!(report.reason.contains(key), "{}", report.reason);
+}
+
+#[test]
+fn slow_network_builds_no_backlog() {
+    let report = disturbed("delay all 60ms", "p99 < 500ms always", async |_| {});
+    assert_eq!(report.verdict, DrillVerdict::Held, "{report:#?}");
+    assert!(text::drill(&report).contains("of the requested 100 requests"));
+}
