@@ -14,13 +14,14 @@ import json
 import os
 import random
 import socket
+import ssl
 import subprocess
 import sys
 import threading
 import time
 from collections.abc import Callable
 
-TIMEOUT = 5
+TIMEOUT = float(os.environ.get("CLIENT_TIMEOUT", "5"))
 LARGE = base64.b64encode(os.urandom(45_000)).decode()
 
 
@@ -41,10 +42,19 @@ class Client:
 class Http(Client):
     def __init__(self, host: str) -> None:
         super().__init__(host)
-        self.link = http.client.HTTPConnection(self.address, int(os.environ["API_PORT"]), timeout=TIMEOUT)
+        port = int(os.environ["API_PORT"])
+        self.link = http.client.HTTPConnection(self.address, port, timeout=TIMEOUT)
+        if os.environ["DEPLOYMENT"] == "production":
+            tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            tls.load_verify_locations("ca.crt")
+            if os.path.exists("client.crt"):
+                tls.load_cert_chain("client.crt", "client.key")
+            self.link = http.client.HTTPSConnection(self.address, port, timeout=TIMEOUT, context=tls)
 
     def call(self, method: str, path: str, body: object = None) -> None:
         headers = {"X-Vault-Token": os.environ.get("VAULT_TOKEN", ""), "Accept-Encoding": "identity"}
+        if "ROOT_TOKEN" in os.environ:
+            headers[f"X-{os.environ['ENGINE']}-Token"] = os.environ["ROOT_TOKEN"]
         self.link.request(method, path, None if body is None else json.dumps(body), headers)
         reply = self.link.getresponse()
         text = reply.read()
