@@ -150,6 +150,10 @@ fn released_metrics_and_http_routes_still_exist() {
     let mut nodes = Nodes::prepare(1, &["--metrics", &address]);
     nodes.use_program(&release.program);
     nodes.start_all();
+    // The node measures its disk in the background.
+    until("the first disk sample", || {
+        get(&address, "/metrics").filter(|text| text.contains("raft_tui_disk_free_bytes"))
+    });
     let mut lines = BTreeSet::new();
     for route in ["/livez", "/readyz", "/metrics"] {
         let response = until(route, || get(&address, route));
