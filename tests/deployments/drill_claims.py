@@ -110,16 +110,16 @@ def check_timeline(drill: Json) -> Iterator[str]:
 
 def check_data(drill: Json) -> Iterator[str]:
     clients = drill["clients"]
-    lost = {row[0] for row in rows("lost-keys")}
+    lost = [row[0] for row in rows("lost-writes")]
     if (lost or clients["ok"] == 0) and (clients["lost_writes"] == 0 or drill["linearizable"]):
         yield "writes were lost or never checked, but the report vouches for them"
     if not lost and (clients["lost_writes"] or clients["stale_reads"] or drill["linearizable"] is False):
         yield "no write was lost, and no read was stale"
     if DISTURBANCE == "data-restored":
         once = sum("-once-" in key for key in lost)
-        print(f"{clients['lost_writes']} lost of {once} written once,", end=" ")
+        print(f"{clients['lost_writes']} of {len(lost)} lost,", end=" ")
         # The watcher and the drill may disagree about the one write that was in flight.
-        if (clients["lost_writes"] or 0) < once - 1 or len(set(clients["lost_keys"]) - lost) > 1:
+        if not once - 1 <= (clients["lost_writes"] or 0) <= len(lost) + 1 or len(set(clients["lost_keys"]) - set(lost)) > 1:
             yield "the lost writes are miscounted or misnamed"
 
 

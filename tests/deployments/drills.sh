@@ -64,11 +64,10 @@ END
 restore_all() {
   local n
   for n in 1 2 3; do signal KILL $n || true; done
-  etcdctl_keys >lost-keys
+  grep -o 'drill-row-.*' watcher.log >lost-writes
   for n in 1 2 3; do wait_for not signal 0 $n; restore $n old.db '' "$@"; done
   start 1; start 2; start 3
 }
-etcdctl_keys() { grep -o 'drill-row-.*' watcher.log | sort -u; }
 
 # Changes the hooks, for the disturbances that are there from the start.
 spoil_hooks() {

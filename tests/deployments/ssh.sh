@@ -4,7 +4,7 @@ mount -t tmpfs -o mode=755 tmpfs /run
 mount -t tmpfs -o mode=755 tmpfs /usr/local/sbin
 cp "$1" /usr/local/sbin/raft-tui
 cp examples/raft-fault /usr/local/sbin
-cd /run
+cd /run || exit
 mkdir sshd etc-changes etc-work
 mount -t overlay -o lowerdir=/etc,upperdir=etc-changes,workdir=etc-work overlay /etc
 

@@ -37,7 +37,7 @@ fn stats(report: &DrillReport) -> String {
         stat(page, &name, &text::longest_failure(probe), &(text::success_rate(probe) + &slowest));
     }
     if report.has_clients() {
-        stat(page, "Longest time without a write", &report.longest_outage_us().describe(duration), "");
+        stat(page, "Longest time without a write", &report.longest_outage_us().describe(text::wait), "");
     }
     let elections = Measured::combine(report.steps.iter().map(|step| step.elections), u64::saturating_add);
     let forecasts = text::forecasts(report.forecasts).map_or_else(String::new, |score| format!("forecasts: {score}"));
@@ -141,7 +141,7 @@ fn drill(report: &DrillReport) -> Document {
     }
     page.html("<div class=\"about\">\n");
     page.table(&[], text::circumstances(report).into_iter().map(|(label, value)| spans![label, plain(&value)]));
-    page.html("<details>\n<summary>The drill file</summary>\n");
+    page.html("<details>\n<summary>The drill file as written</summary>\n");
     page.listing(&report.source);
     page.html("</details>\n</div>\n");
     page.html(chart::svg(report) + "\n");
@@ -206,7 +206,7 @@ pub(crate) fn page(suite: &SuiteReport) -> String {
         for (number, report) in (1..).zip(&suite.drills) {
             let badge = Span::Verdict(report.verdict).to_html();
             let name = escape_html(&report.name);
-            let reason = prose(&report.reason).to_html();
+            let reason = prose(&text::overview(report)).to_html();
             let _ = writeln!(
                 page,
                 "<li><span>{badge}</span><span><a href=\"#drill-{number}\">{name}</a><br><span class=\"quiet\">{reason}</span>\

@@ -51,7 +51,7 @@ fn summary(page: &mut Document, report: &DrillReport) {
             Span::Strong(spans![if report.probes.is_empty() { "In short:" } else { "The drill's own clients:" }]),
             literal(format!(
                 " the longest time without a write was {}.",
-                report.longest_outage_us().describe(duration)
+                report.longest_outage_us().describe(text::wait)
             )),
             literal(format!(
                 " {} of {} requests succeeded. Acknowledged writes lost: ",
@@ -136,7 +136,7 @@ fn drill(page: &mut Document, report: &DrillReport) {
             ListItem::new(spans![plain(&advice.advice), " (", plain(&advice.evidence), "; rule ", advice.rule, ")"])
         }));
     }
-    page.paragraph(spans!["The drill file:"]);
+    page.paragraph(spans!["The drill file as written; the results above show which conditions applied:"]);
     page.listing(&report.source);
 }
 
@@ -147,7 +147,9 @@ pub(crate) fn page(suite: &SuiteReport) -> String {
     let score = format!(", score {} of {}, raft-tui {}", suite.score, suite.score_max, suite.program_version);
     page.paragraph(spans![Span::Strong(spans![Span::Verdict(suite.verdict)]), literal(score)]);
     if suite.drills.len() > 1 {
-        let row = |drill: &DrillReport| spans![plain(&drill.name), Span::Verdict(drill.verdict), plain(&drill.reason)];
+        let row = |drill: &DrillReport| {
+            spans![plain(&drill.name), Span::Verdict(drill.verdict), plain(&text::overview(drill))]
+        };
         page.table(&["drill", "verdict", ""], suite.drills.iter().map(row));
     }
     for line in text::missing(suite) {

@@ -105,11 +105,27 @@ pub(super) fn success_rate(probe: &ProbeReport) -> String {
     }
 }
 
+/// Formats an outage. It keeps the tenths of a second, which `duration` drops from ten seconds on.
+pub(super) fn wait(us: u64) -> String {
+    if (10_000_000..60_000_000).contains(&us) { format!("{:.1}s", us as f64 / 1e6) } else { duration(us) }
+}
+
 pub(super) fn longest_failure(probe: &ProbeReport) -> String {
     match probe.longest_failure_us {
         Measured::Exactly(0) => "none".to_owned(),
-        other => other.describe(duration),
+        other => other.describe(wait),
     }
+}
+
+/// Describes a drill for the list at the top of a suite's report.
+pub(super) fn overview(report: &DrillReport) -> String {
+    let mut sentences = vec![report.reason.clone()];
+    if !report.steps.is_empty() {
+        for probe in &report.probes {
+            sentences.push(format!("Longest failure of {}: {}", probe.name, longest_failure(probe)));
+        }
+    }
+    sentences.join(". ")
 }
 
 /// Describes a probe's success rate and longest failure in one line.
@@ -137,17 +153,17 @@ fn impact(step: &StepReport, report: &DrillReport) -> Vec<(&'static str, String)
     }
     match (step.write_outage, step.outage_us()) {
         (_, Measured::AtLeast(us)) => {
-            facts.push(("outage", format!("at least {}: writes had not resumed", duration(us))))
+            facts.push(("outage", format!("at least {}: writes had not resumed", wait(us))));
         }
         (Some(outage), Measured::Exactly(us)) if us > outage.duration_us => {
             facts.push((
                 "outage",
-                format!("writes stopped {outage}; the drill's clients needed {} to write again", duration(us)),
+                format!("writes stopped {outage}; the drill's clients needed {} to write again", wait(us)),
             ));
         }
         (Some(outage), _) => facts.push(("outage", format!("writes stopped {outage}"))),
         (None, waited) if report.has_clients() => {
-            facts.push(("outage", format!("longest time without a write: {}", waited.describe(duration))));
+            facts.push(("outage", format!("longest time without a write: {}", waited.describe(wait))));
         }
         (None, _) => {}
     }
@@ -233,7 +249,7 @@ pub(crate) fn brief(report: &DrillReport) -> Vec<String> {
     let mut lines = vec![format!("{} {}: {}", report.verdict, report.name, report.reason)];
     lines.extend(caveats(report));
     if !report.steps.is_empty() {
-        lines.push(format!("The longest time without a write was {}.", report.longest_outage_us().describe(duration)));
+        lines.push(format!("The longest time without a write was {}.", report.longest_outage_us().describe(wait)));
     }
     let clients = &report.clients;
     if clients.requests() > 0 {

@@ -44,23 +44,30 @@ impl Drop for AlertWatch {
 }
 
 /// Runs the alert command repeatedly until it fails. With `until_success`, runs it until it
-/// succeeds instead. Returns `None` on timeout.
+/// succeeds instead. Returns `None` if its result does not change in time.
 async fn poll_command(
     alert: ExpectedAlert,
     environment: CommandEnvironment,
     until_success: bool,
 ) -> Option<AlertChange> {
     let began = Instant::now();
+    let mut has_result = false;
     let change = async {
         loop {
             let result = command::run(&in_shell(&alert.run), &environment).await;
             if (result == CommandResult::Succeeded) == until_success {
                 return AlertChange { after_us: began.elapsed().as_micros() as u64, result };
             }
+            has_result = true;
             sleep(POLL_INTERVAL).await;
         }
     };
-    timeout(Duration::from_micros(alert.within_us), change).await.ok()
+    let change = timeout(Duration::from_micros(alert.within_us), change).await.ok();
+    if change.is_none() && !has_result && !until_success {
+        let reason = format!("its first run was not finished after {}; raise `within`", duration(alert.within_us));
+        return Some(AlertChange { after_us: alert.within_us, result: CommandResult::CannotRun(reason) });
+    }
+    change
 }
 
 impl Runner<'_> {

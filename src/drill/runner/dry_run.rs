@@ -123,6 +123,13 @@ impl Runner<'_> {
             let status = if ran == CommandResult::Succeeded { ConditionStatus::Held } else { ConditionStatus::Failed };
             result.add(status, probes::describe(probe.name, &ran));
         }
+        if self.drill.alert.is_some() {
+            match self.check_no_alert().await {
+                Ok(()) => result.add(ConditionStatus::Held, "the alert is not firing".to_owned()),
+                Err(finding) if finding.verdict == DrillVerdict::Inconclusive => result.add_failure(finding),
+                Err(finding) => return Err(finding),
+            }
+        }
         for kind in hook_kinds(self.drill).flatten() {
             if !self.settings.hooks.commands.contains_key(&kind) || !tried.insert(kind) {
                 continue;

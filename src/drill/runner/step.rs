@@ -186,7 +186,7 @@ impl Runner<'_> {
         measured.slowdown_us = self.slowdown_us();
         measured.duration_us = self.now_us().saturating_sub(early_us);
         measured.write_waits_us = self.stats.take_write_waits();
-        measured.closed = self.stats.closed_ports().clone();
+        measured.closed.clone_from(self.stats.closed_ports());
         if self.drill.forecast {
             let earlier = view.forecast_log.forecasts.last().map_or(0, |last| last.number);
             run.forecasts = super::step_report::forecasts(&self.session.latest(), earlier);

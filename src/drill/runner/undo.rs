@@ -103,7 +103,7 @@ impl Runner<'_> {
     fn describe_timer(&self) -> String {
         let ends_us = self.undo.timer_ends_us;
         let time = self.timeline.clock_time(ends_us).unwrap_or_else(|| duration(ends_us));
-        format!("; the hook's own timer is due to end the fault at {time}")
+        format!("; the hook's own timer expires at {time}, but does not run `undo`")
     }
 
     /// Polls the cluster until `future` completes. Unlike [`Self::poll_during`], it never cancels it.

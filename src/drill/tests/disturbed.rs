@@ -96,7 +96,7 @@ fn quick_restart_of_a_target_or_bystander_aborts() {
 fn missing_key_is_counted_and_named() {
     let key = "drill-test-0000000000000001-once-0003";
     let report = disturbed("isolate follower", "leaders == 1", async |session| {
-        perform(&session, &format!("submit DELETE {key}")).await
+        perform(&session, &format!("submit DELETE {key}")).await;
     });
     assert_eq!((report.verdict, report.clients.lost_writes), (DrillVerdict::Violated, Measured::AtLeast(1)));
     assert!(report.reason.contains(key), "{}", report.reason);

@@ -170,6 +170,8 @@ fn drill_is_inconclusive_if_alert_command_cannot_run_or_never_clears() {
         let alert = format!("{STEP}[alert]\nrun = 'mkdir once{code} || exit {code}'\nwithin = '10s'");
         staging.expect(staging.drill(&alert), 7, &[reason]);
     }
+    let hanging = format!("{STEP}[alert]\nrun = 'mkdir hangs || sleep 600'\nwithin = '2s'");
+    staging.expect(staging.drill(&hanging), 7, &["its first run was not finished"]);
 }
 
 #[test]

@@ -88,7 +88,7 @@ pub(super) fn undo(context: &str, out: &mut dyn Write) -> anyhow::Result<()> {
         undone = runtime.block_on(lease.undo());
     }
     let file = journal(context)?;
-    undone.map_err(|message| anyhow::anyhow!("{message}. If the hook is mistyped, correct it in the context and try again. If you undo `{fault}` by hand, remove {}", file.display()))?;
+    undone.map_err(|message| anyhow::anyhow!("{message}. Fix the cause, or correct the hook in the context, and try again. If you undo `{fault}` by hand, remove {}", file.display()))?;
     Ok(writeln!(
         out,
         "`{fault}` is undone, according to its hook; `{} status --context {context}` shows the members",

@@ -193,7 +193,7 @@ impl RunArguments {
         ];
         let program = if connect.context.is_some() { hooks::program() } else { "raft-tui".to_owned() };
         let mut words = vec![format!("{program} drill run")];
-        words.extend(self.what.iter().map(|what| shell_path(what)));
+        words.extend(self.what.iter().map(shell_path));
         words.extend(switches.into_iter().filter(|(_, is_given)| *is_given).map(|(flag, _)| flag.to_owned()));
         for (flag, value) in valued
             .into_iter()
