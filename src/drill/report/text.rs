@@ -105,7 +105,7 @@ pub(super) fn success_rate(probe: &ProbeReport) -> String {
     }
 }
 
-/// Formats an outage. It keeps the tenths of a second, which `duration` drops from ten seconds on.
+/// Formats an outage. It keeps the tenths of a second, which `duration` drops above ten seconds.
 pub(super) fn wait(us: u64) -> String {
     if (10_000_000..60_000_000).contains(&us) { format!("{:.1}s", us as f64 / 1e6) } else { duration(us) }
 }
@@ -158,7 +158,10 @@ fn impact(step: &StepReport, report: &DrillReport) -> Vec<(&'static str, String)
         (Some(outage), Measured::Exactly(us)) if us > outage.duration_us => {
             facts.push((
                 "outage",
-                format!("writes stopped {outage}; the drill's clients needed {} to write again", wait(us)),
+                format!(
+                    "writes stopped {outage}, as the members reported it; the drill's clients needed {} to write again",
+                    wait(us)
+                ),
             ));
         }
         (Some(outage), _) => facts.push(("outage", format!("writes stopped {outage}"))),

@@ -1,6 +1,6 @@
 //! Waits for the evidence that a step's faults have ended, and that the cluster has recovered.
 //!
-//! The waits go on after an abort, because the outage that a fault caused is measured to its end.
+//! The waits continue after an abort, because the outage that a fault caused is measured to its end.
 
 use super::failures::{describe_absence, member_fault};
 use super::sight::silent_us;

@@ -14,7 +14,7 @@
     ok       in_sync == all: 3 after 800ms
     worst    no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads
     metric   p99: 9.0ms to 700ms, 12ms at the end
-    outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms); the drill's clients needed 700ms to write again
+    outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms), as the members reported it; the drill's clients needed 700ms to write again
     load     the clients sent 70 of the requested 100 requests per second, because each waits for its answer
   forecasts: 1 right, 0 wrong, 0 undecided
   alert: detected after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
@@ -36,7 +36,7 @@
     ok       in_sync == all: 3 after 800ms
     worst    no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads
     metric   p99: 9.0ms to 700ms, 12ms at the end
-    outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms); the drill's clients needed 700ms to write again
+    outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms), as the members reported it; the drill's clients needed 700ms to write again
     load     the clients sent 70 of the requested 100 requests per second, because each waits for its answer
   forecasts: 1 right, 0 wrong, 0 undecided
   alert: detected after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
@@ -57,7 +57,7 @@
     ok       in_sync == all: 3 after 800ms
     worst    no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads
     metric   p99: 9.0ms to 700ms, 12ms at the end
-    outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms); the drill's clients needed 700ms to write again
+    outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms), as the members reported it; the drill's clients needed 700ms to write again
     load     the clients sent 70 of the requested 100 requests per second, because each waits for its answer
   steady state after the drill
     ok       leaders == 1: 1
@@ -80,7 +80,7 @@
     ok       in_sync == all: 3 after 800ms
     worst    no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads
     metric   p99: 9.0ms to 700ms, 12ms at the end
-    outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms); the drill's clients needed 700ms to write again
+    outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms), as the members reported it; the drill's clients needed 700ms to write again
     load     the clients sent 70 of the requested 100 requests per second, because each waits for its answer
   steady state after the drill
     FAILED   leaders == 1: 1
@@ -103,7 +103,7 @@
     ok       in_sync == all: 3 after 800ms
     worst    no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads
     metric   p99: 9.0ms to 700ms, 12ms at the end
-    outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms); the drill's clients needed 700ms to write again
+    outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms), as the members reported it; the drill's clients needed 700ms to write again
     load     the clients sent 70 of the requested 100 requests per second, because each waits for its answer
   forecasts: 1 right, 0 wrong, 0 undecided
   alert: detected after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
