@@ -139,6 +139,7 @@ fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
     }
     for polling in recorded.iter_mut().filter_map(|node| node.vitals.polling.as_mut()) {
         polling.is_about_setting = false;
+        polling.started_unix_ms = None;
     }
     assert_eq!((&replayed.nodes, insight::describe_writes(replayed)), (&recorded, insight::describe_writes(view)));
 
