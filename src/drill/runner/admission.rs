@@ -20,8 +20,7 @@ use crate::raft::NodeId;
 use crate::session::NODES_MAX;
 use crate::session::handle::is_reached;
 
-/// How long a member may look faulty, as it does during an election, before that keeps a drill from
-/// going on.
+/// How long a member may look faulty, as it does during an election, before the drill gives up.
 const FAULTY_GRACE_US: u64 = 10_000_000;
 
 pub(super) fn refused<T>(reason: impl Into<String>) -> Result<T, Finding> {

@@ -78,7 +78,7 @@ pub(crate) struct ConditionWatch {
     sampled_us: u64,
     /// Whether the metric has been unknown for more than [`MAX_GAP_US`] since its first value.
     has_gap: bool,
-    /// Whether a `within` condition must also stay true from its deadline on.
+    /// Whether a `within` condition must also stay true after its deadline.
     must_last: bool,
 }
 
@@ -97,7 +97,7 @@ impl ConditionWatch {
         }
     }
 
-    /// Watches a condition of `expect`. A probe that is to work again by a deadline may not relapse.
+    /// Watches a condition of `expect`. A probe that must work again by a deadline may not relapse.
     pub(crate) fn expectation(condition: DrillCondition, started_us: u64) -> Self {
         let expects_success = (condition.comparison == Comparison::Equal) == (condition.operand == Operand::Word("ok"));
         let must_last = condition.metric == Metric::Probe
