@@ -30,6 +30,7 @@ fn console_log() -> String {
 fn ask(row: &Row, roles: &[String]) -> Diagnosis {
     let diagnosis = thread::scope(|scope| {
         let live = scope.spawn(diagnose);
+        scope.spawn(|| sandbox::assume(&row.situation.premise));
         if env::var_os("BLESS").is_some() {
             record(&row.name, roles).expect("the replies should be saved");
         }

@@ -23,6 +23,10 @@ use crate::support::wait::retry;
 /// The environment variable that tells the child process what to run.
 const NAME_VARIABLE: &str = "RAFT_TUI_TEST_ROW";
 
+/// What a child prints if the servers did not behave as its test assumes.
+const PREMISE_FAILED: &str = "the premise does not hold";
+const SETUP_ATTEMPTS: usize = 5;
+
 const TOOLS: [&str; 9] = ["curl", "etcdctl", "haproxy", "jq", "mount", "nft", "openssl", "prlimit", "socat"];
 
 /// Returns the name of what this process is to run, if it is a child.
@@ -38,6 +42,12 @@ pub fn must(text: &str) -> String {
     let ran = script(text);
     assert_eq!(ran.code, 0, "`{text}` failed: {}\n{}", ran.text, script("tail -n 4 ./?.log | cut -c-250").stdout);
     ran.stdout
+}
+
+/// Ends this child if the script fails. The parent then starts it again.
+pub fn assume(premise: &str) {
+    let ran = script(premise);
+    assert_eq!(ran.code, 0, "{PREMISE_FAILED}: {}", ran.text);
 }
 
 pub fn wait_until_healthy() {
@@ -112,6 +122,23 @@ fn child(name: &str) -> Option<Command> {
     Some(command)
 }
 
+struct Outcome {
+    has_passed: bool,
+    text: String,
+}
+
+fn run_child(command: &mut Command) -> Outcome {
+    let mut attempt = 1;
+    loop {
+        let output = command.output().expect("unshare should start");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        if !text.contains(PREMISE_FAILED) || attempt == SETUP_ATTEMPTS {
+            return Outcome { has_passed: output.status.success() && text.contains("1 passed"), text };
+        }
+        attempt += 1;
+    }
+}
+
 /// Reruns the current test in a child for each name, and passes each child's output to `done`.
 /// Returns the names that failed, or `None` if something is not installed.
 pub fn run_all(names: &[String], done: impl Fn(&str, &str) + Sync) -> Option<Vec<String>> {
@@ -126,9 +153,7 @@ pub fn run_all(names: &[String], done: impl Fn(&str, &str) + Sync) -> Option<Vec
         for _ in 0..env::var("JOBS").map_or(3, |jobs| jobs.parse().expect("JOBS should be a number")) {
             scope.spawn(|| {
                 while let Some((mut command, name)) = next() {
-                    let output = command.output().expect("unshare should start");
-                    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-                    let has_passed = output.status.success() && text.contains("1 passed");
+                    let Outcome { has_passed, text } = run_child(&mut command);
                     println!("{} {name}\n{text}", if has_passed { "PASS" } else { "FAIL" });
                     done(name, &text);
                     lock(&failed).extend((!has_passed).then(|| name.clone()));

@@ -33,6 +33,7 @@ pub struct Situation {
     pub setup: String,
     pub fault: String,
     pub effect: String,
+    pub premise: String,
     pub is_late: bool,
     pub exit: i32,
     cause: String,
