@@ -20,4 +20,4 @@ if [ ! -x "$checkout/raft-tui" ]; then
   cargo build --locked --manifest-path "$checkout/Cargo.toml" --target-dir target/releases/build
   cp target/releases/build/debug/raft-tui "$checkout/"
 fi
-RAFT_TUI_EARLIER=$checkout/raft-tui cargo test --locked --test it -- --ignored --nocapture compat::nightly::
+RAFT_TUI_EARLIER=$checkout/raft-tui cargo test --profile full --all-features --locked --test it -- --ignored --nocapture compat::nightly::
