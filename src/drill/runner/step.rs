@@ -370,6 +370,7 @@ impl Runner<'_> {
             self.timeline.record_operation(self.now_us(), &text, &now);
         }
         self.probes_valid_from_us = self.now_us();
+        self.clients.ledger().note_fault(self.now_us());
         if run.is_hooked {
             // A hook command may take seconds to inject its fault, so time the fault from now.
             run.at_us = self.now_us();

@@ -168,3 +168,21 @@ fn one_stall_among_many_fast_operations_shows_in_the_latency() {
     let metrics = ledger.metrics(0, now_us);
     assert_eq!((metrics.p50_us, metrics.p99_us), (Some(1_000), Some(200_000)));
 }
+
+#[test]
+fn late_reply_to_request_from_before_fault_is_no_success_during_it() {
+    let mut ledger = Ledger::new(1, "a drill", 7, 1);
+    ledger.note_fault(1_000);
+    for (sent_us, writes) in [(900, 0), (300_000, 1)] {
+        // A client writes and reads in turns.
+        for result in [CallResult::Done, CallResult::Value(None)] {
+            let sent = ledger.begin(0, sent_us).expect("the client should be idle");
+            ledger.end(sent.op, sent_us + 200_000, HistoryEvent::Ok { result, term: None, index: None });
+        }
+        let metrics = ledger.metrics(1_000, 1_100_000);
+        assert_eq!(metrics.writes, Some(writes));
+        assert_eq!(metrics.writes_ok.is_some(), writes > 0);
+        assert_eq!(metrics.reads_ok.is_some(), writes > 0);
+        assert_eq!(metrics.p99_us, Some(200_000));
+    }
+}

@@ -181,6 +181,8 @@ pub(crate) struct Ledger {
     interval_us: u64,
     /// Rates and latencies are known once their window lies after this time.
     rates_from_us: u64,
+    /// The time at which the latest fault was in place.
+    injected_us: u64,
 }
 
 fn parse_value(value: Option<&Bytes>) -> u64 {
@@ -218,6 +220,7 @@ impl Ledger {
             lost_by_key: BTreeMap::new(),
             interval_us: u64::MAX,
             rates_from_us: 0,
+            injected_us: 0,
         }
     }
 
@@ -229,6 +232,17 @@ impl Ledger {
     /// Keeps the operations before `from_us` out of the rates and latencies.
     pub(crate) const fn restart_rates(&mut self, from_us: u64) {
         self.rates_from_us = from_us;
+    }
+
+    /// Notes that a fault is in place. An operation that was sent earlier may have been committed
+    /// before the fault, so its success does not count towards the rates.
+    pub(crate) const fn note_fault(&mut self, now_us: u64) {
+        self.injected_us = now_us;
+    }
+
+    fn counts_for_rates(&self, completed: &CompletedOp) -> bool {
+        let sent_us = completed.at_us.saturating_sub(completed.latency_us.into());
+        completed.outcome != Outcome::Ok || sent_us >= self.injected_us
     }
 
     /// Returns a percentile of `latencies`. A slow operation also counts for those that its client
@@ -469,8 +483,9 @@ impl Ledger {
     /// Returns the metrics for a window that starts at `window_start_us`.
     pub(crate) fn metrics_in_window(&self, window_start_us: u64, since_us: u64, now_us: u64) -> ClientMetrics {
         let recent = self.since(window_start_us);
+        let rated = recent.iter().filter(|completed| self.counts_for_rates(completed));
         let share = |write: bool| {
-            let matching = recent.iter().filter(|completed| completed.is_write == write);
+            let matching = rated.clone().filter(|completed| completed.is_write == write);
             per_million(matching.clone().filter(|completed| completed.outcome == Outcome::Ok).count(), matching.count())
         };
         let waiting = self
@@ -483,7 +498,7 @@ impl Ledger {
         let step = self.step_writes(since_us);
         ClientMetrics {
             writes: Some(
-                recent.iter().filter(|completed| completed.is_write && completed.outcome == Outcome::Ok).count() as u64,
+                rated.clone().filter(|completed| completed.is_write && completed.outcome == Outcome::Ok).count() as u64,
             ),
             writes_ok: share(true),
             reads_ok: share(false),
