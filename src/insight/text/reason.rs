@@ -64,7 +64,7 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
         }
         Some(NodeProblem::Excluded { kind: AlarmKind::DataDirectory }) => {
             let its = if is_singular { "its" } else { "their" };
-            format!("a peer of {names} refuses {its} data directory, because it has known another")
+            format!("a peer of {names} refuses {its} data directory, because it remembers a different one")
         }
         Some(NodeProblem::Excluded { kind: AlarmKind::Tls }) => format!("TLS fails between {names} and the leader"),
         Some(NodeProblem::Excluded { kind: AlarmKind::Address }) => {
