@@ -372,6 +372,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let uid = geteuid().as_raw();
         let leftover = temporary_file(directory.path(), uid);
+        assert_eq!(leftover, directory.path().join(format!("raft-tui-{}.log", std::process::id())));
         std::fs::write(&leftover, "").unwrap();
         assert_eq!(temporary_file(directory.path(), uid), leftover);
         assert!(!temporary_file(directory.path(), uid + 1).exists());

@@ -20,8 +20,7 @@ fn log_level_parser_accepts_valid_filters_and_quotes_invalid_ones() {
 #[test]
 fn default_log_is_in_data_dir_or_temp_dir() {
     assert_eq!(default_file(Some(Path::new("demo"))), Path::new("demo/raft-tui.log"));
-    let name = format!("raft-tui-{}.log", std::process::id());
-    assert_eq!(default_file(None), std::env::temp_dir().join(name));
+    assert_eq!(default_file(None).parent(), Some(std::env::temp_dir().as_path()));
 }
 
 /// No other test may start the logger, because it is global to the process.
