@@ -167,7 +167,7 @@ pub(crate) const CATALOG: &[Mutant] = &[
         "M46",
         "nondeterministic_apply",
         "applying a command depends on a memory address",
-        &[Bounds, StateMachineSafety, Linearizability, LocalReads, Snapshots, Evidence],
+        &[Bounds, StateMachineSafety, Linearizability, LocalReads, Snapshots, Evidence, Liveness],
     ),
     mutant(
         "M44",
