@@ -144,8 +144,12 @@ impl Observer {
         }
         let began = Instant::now();
         let mut complete_us = None;
+        let mut leader_found_after = None;
         loop {
-            if began.elapsed() >= insight::time_to_diagnose(&view) {
+            if leader_found_after.is_none() && view.leader().is_some() {
+                leader_found_after = Some(began.elapsed());
+            }
+            if began.elapsed() >= insight::time_to_diagnose(&view, leader_found_after.unwrap_or_default()) {
                 // Later doubts are left to the next command, so that this one ends.
                 let complete_us = *complete_us.get_or_insert_with(|| view.watched_us());
                 if view.stopped || session.is_closed() || view.doubts.values().all(|since_us| *since_us > complete_us) {

@@ -21,7 +21,10 @@ const ELECTION_WAIT_MIN: Duration = Duration::from_secs(1);
 
 /// Returns the longest time to watch the cluster before diagnosing it. Returns zero if waiting
 /// would reveal nothing more.
-pub(crate) fn time_to_diagnose(view: &ClusterView) -> Duration {
+///
+/// `leader_found_after` is the part of the watch that passed before a leader appeared. It does not
+/// count against the wait for a member's peers, because their report comes from the leader.
+pub(crate) fn time_to_diagnose(view: &ClusterView, leader_found_after: Duration) -> Duration {
     let evidence = Evidence::of(view);
     let timeouts = |timeouts| Duration::from_micros(evidence.timeouts_us(timeouts));
     if !view.is_polled() {
@@ -55,7 +58,9 @@ pub(crate) fn time_to_diagnose(view: &ClusterView) -> Duration {
         Verdict::Stalled { .. } => Duration::ZERO,
         Verdict::Unknown { .. } if evidence.commit_source().is_none() => timeouts(LEADERLESS_STALL),
         Verdict::Slow { .. } => timeouts(SLOW_WRITES),
-        _ if view.nodes.iter().any(awaits_peers) || is_sealed_member_counted => PEER_REPORT_TIMEOUT,
+        _ if view.nodes.iter().any(awaits_peers) || is_sealed_member_counted => {
+            leader_found_after + PEER_REPORT_TIMEOUT
+        }
         _ if evidence.reporting().any(may_be_stuck) => PROGRESS_TIMEOUT,
         _ if may_have_died || evidence.leads_without_majority() => timeouts(FINDING_LEADER),
         _ => Duration::ZERO,
