@@ -1,7 +1,7 @@
 //! Compares each list of findings with the one before, and writes an event when a problem begins
 //! and when it has ended.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use super::assess::{Assessment, explains, is_in_doubt};
@@ -37,6 +37,8 @@ struct Problem {
 #[derive(Debug, Default)]
 pub(crate) struct ProblemLog {
     confirmation: Confirmation<Option<NodeId>>,
+    /// The links that needed no second look in the previous view.
+    links_known_down: BTreeSet<Subject>,
     open: BTreeMap<(Kind, Subject), Problem>,
     /// When each fault of each member was last seen, whether or not it is logged.
     faults_seen_us: BTreeMap<(NodeId, Kind), u64>,
@@ -46,6 +48,7 @@ impl ProblemLog {
     /// Looks at a new view, and notes in it which findings are still in doubt. Returns the events.
     pub(crate) fn update(&mut self, view: &mut ClusterView) -> Vec<ClusterEventKind> {
         let mut found = rules::run(&Evidence::of(view));
+        self.keep_links_certain(&Evidence::of(view), &mut found);
         self.confirmation.look(view.watched_us());
         for finding in found.iter().filter(|finding| finding.confirm_us > 0 && !is_certainly_explained(finding, &found))
         {
@@ -63,6 +66,21 @@ impl ProblemLog {
         let mut events = self.end_problems(&evidence, &assessment);
         events.extend(self.begin_problems(&evidence, &assessment));
         events
+    }
+
+    /// A blocked link is in doubt whenever its sender was read after its receiver, which is so for a
+    /// part of every polling interval. Once it was certain, only a sign of recovery renews the doubt.
+    fn keep_links_certain(&mut self, evidence: &Evidence<'_>, found: &mut [Finding]) {
+        let known = std::mem::take(&mut self.links_known_down);
+        for finding in found.iter_mut().filter(|finding| finding.kind == Kind::LinkDown) {
+            let may_be_over = finding.members().iter().any(|member| rules::has_just_found_leader(evidence, *member));
+            if known.contains(&finding.subjects[0]) && !may_be_over {
+                finding.confirm_us = 0;
+            }
+            if finding.confirm_us == 0 {
+                self.links_known_down.insert(finding.subjects[0].clone());
+            }
+        }
     }
 
     fn begin_problems(&mut self, evidence: &Evidence<'_>, assessment: &Assessment) -> Vec<ClusterEventKind> {

@@ -69,7 +69,7 @@ fn counters_age_us(evidence: &Evidence<'_>, node: NodeId) -> Option<u64> {
     evidence.view.node(node)?.vitals.polling.as_ref()?.counters_age_us
 }
 
-fn has_just_found_leader(evidence: &Evidence<'_>, node: NodeId) -> bool {
+pub(in crate::insight) fn has_just_found_leader(evidence: &Evidence<'_>, node: NodeId) -> bool {
     let Some(node) = evidence.view.node(node) else { return false };
     node.leader.is_some() && node.vitals.in_role_us.is_some_and(|us| us < evidence.max_election_timeout_us)
 }

@@ -1,7 +1,8 @@
 //! Tests for the list of findings, and for the event log that compares two lists.
 
+use super::outages::polled;
 use crate::insight::{Kind, ProblemLog, Resource, Severity, assess};
-use crate::model::{Alarm, AlarmKind, Cause, ClusterEventKind, ClusterView, Hosting, RunState, Topic};
+use crate::model::{Alarm, AlarmKind, Cause, ClusterEventKind, ClusterView, Hosting, LinkTraffic, RunState, Topic};
 use crate::raft::NodeId;
 use crate::support::views::{change, healthy};
 
@@ -130,6 +131,30 @@ fn member_without_a_leader_is_reported_only_after_a_second_look() {
         }
     });
     assert_eq!(lines, ["11: n1 follows no leader", "23: n1 follows the leader again after 8.0s"]);
+}
+
+#[test]
+fn blocked_link_stays_listed_whichever_end_was_read_last() {
+    let traffic = |peer, silent_us, sending_us| LinkTraffic {
+        peer: NodeId(peer),
+        received_bytes: 1,
+        sent_bytes: 1,
+        silent_us,
+        received_within_us: None,
+        sending_us,
+    };
+    let mut log = ProblemLog::default();
+    let mut listed = Vec::new();
+    for (look, receiver_age_us) in (0..).zip([200, 0, 200, 200, 0, 200]) {
+        let mut view = polled(10_000_000 + look * 100_000, 3, 7);
+        view.nodes[0].vitals.traffic = vec![traffic(3, 0, 9_000_000)];
+        view.nodes[0].vitals.polling.as_mut().unwrap().counters_age_us = Some(100);
+        view.nodes[2].vitals.traffic = vec![traffic(1, 9_000_000, 9_000_000)];
+        view.nodes[2].vitals.polling.as_mut().unwrap().counters_age_us = Some(receiver_age_us);
+        log.update(&mut view);
+        listed.push(kinds(&view).contains(&Kind::LinkDown));
+    }
+    assert_eq!(listed, [false, true, true, true, true, true]);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::raft::{NodeId, Role, Term};
 use crate::support::views::attached;
 
 /// Returns five polled members that all name `leader`.
-fn polled(now_us: u64, leader: u64, term: u64) -> ClusterView {
+pub(super) fn polled(now_us: u64, leader: u64, term: u64) -> ClusterView {
     let mut view = ClusterView { now_us, real_us: now_us, ..attached() };
     for node in &mut view.nodes {
         node.role = Some(if node.id.0 == leader { Role::Leader } else { Role::Follower });
