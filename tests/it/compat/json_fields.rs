@@ -145,6 +145,8 @@ fn released_json_fields_of_etcd_operations_still_exist() {
     }
     let output = run(&release.program, etcd.directory.path(), &["snapshot", "inspect", "backup.db", "-o", "json"], "");
     describe_all("inspect", &String::from_utf8_lossy(&output.stdout), &mut lines);
+    // Only a busy machine causes findings here. Their fields are frozen with those of `check`.
+    lines.retain(|line| !line.contains(".findings[]"));
     release.compare("json_fields_etcd.txt", &lines);
 }
 

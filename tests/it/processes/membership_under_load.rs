@@ -134,6 +134,7 @@ fn routine_maintenance_fails_no_client_operation() {
     let mut nodes = Nodes::start(5, &[]);
     let mut console = nodes.console();
     let load = Load::start(&nodes, &["--clients", "8", "--rate", "400/s", "--keys", "20"]);
+    load.wait_for_successes(1);
     // Replace a member.
     let new = nodes.join();
     console.request_ok(&format!("member replace n2 n{new} {}", nodes.peer_address(new)));
@@ -151,6 +152,7 @@ fn routine_maintenance_fails_no_client_operation() {
     // Restart all nodes, one at a time.
     nodes.take_removed();
     for id in nodes.ids() {
+        load.wait_for_successes(40 * id);
         assert!(nodes.terminate(id).success(), "n{id} failed: {}", nodes.stderr_tail(id));
         nodes.restart(id);
         wait_caught_up(&mut console, id);

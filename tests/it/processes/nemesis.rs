@@ -205,6 +205,7 @@ fn rolling_restart_under_load_loses_no_writes() {
     let mut console = nodes.console();
     let load = Load::start(&nodes, &["--clients", "8", "--rate", "500/s", "--keys", "20"]);
     for id in 1..=NODES {
+        load.wait_for_successes(40 * id);
         assert!(nodes.terminate(id).success(), "n{id} failed: {}", nodes.stderr_tail(id));
         nodes.restart(id);
         // Do not wait for equal indices on all nodes, which may never happen while clients write.

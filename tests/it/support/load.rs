@@ -25,6 +25,14 @@ impl Load {
         Self { child: load.spawn().expect("the process should start"), file }
     }
 
+    /// Waits until at least `count` operations have succeeded since the start.
+    pub fn wait_for_successes(&self, count: u64) {
+        retry(|| {
+            let seen = std::fs::read_to_string(&self.file).unwrap_or_default().matches(r#""e":"ok""#).count() as u64;
+            if seen >= count { Ok(()) } else { Err(format!("only {seen} of {count} operations have succeeded")) }
+        });
+    }
+
     /// Stops the workload after its pending operations, and asserts that its history is
     /// linearizable.
     pub fn finish(mut self) -> (Vec<HistoryRecord>, Summary) {
