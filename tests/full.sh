@@ -15,12 +15,7 @@ trap 'rm -f "$log"' EXIT
 export FULL_TESTS=1
 # docs/internals/testing.md says which tests belong in modules with these names.
 arguments=(--skip ::nightly:: --skip ::helpers:: "$@")
-if [[ " $* " = *" --ignored "* ]]; then
-  # Optimizing the test code pays off only in the complete run.
-  export RUSTC_WORKSPACE_WRAPPER=$PWD/tests/rustc-wrapper.sh
-else
-  arguments+=(--include-ignored)
-fi
+[[ " $* " = *" --ignored "* ]] || arguments+=(--include-ignored)
 status=0
 cargo test --profile full --all-features --locked -- "${arguments[@]}" 2>&1 | tee "$log" || status=$?
 

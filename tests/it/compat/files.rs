@@ -174,29 +174,34 @@ fn themes_from_old_releases_load_without_warnings() {
 
 #[test]
 #[ignore = "slow"]
-fn drills_from_old_releases_pass() {
-    for release in RELEASES {
-        println!("release {release}");
-        let directory = tempfile::tempdir().expect("the temp dir should be created");
-        for name in ["kill-leader", "rolling-restart", "flipped-byte", "replace-member"] {
-            let file = path(&format!("{release}/drills/{name}.toml"));
-            let report = run_ok(directory.path(), &["drill", "run", &file, "--simulated", "--seed", "1", "-o", "json"]);
-            assert_eq!(
-                serde_json::from_str::<Value>(&report).expect("the JSON should parse")["verdict"],
-                "held",
-                "{name}"
-            );
-        }
-    }
-}
-
-#[test]
-#[ignore = "slow"]
 fn scenes_from_old_releases_play_to_completion() {
     for release in RELEASES {
         println!("release {release}");
         let directory = tempfile::tempdir().expect("the temp dir should be created");
         let [elect, figure_8] = ["elect", "figure-8"].map(|name| path(&format!("{release}/scenes/{name}.toml")));
         run_ok(directory.path(), &["scene", "check", "--seeds", "1", &elect, &figure_8]);
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow"]
+    fn drills_from_old_releases_pass() {
+        for release in RELEASES {
+            println!("release {release}");
+            let directory = tempfile::tempdir().expect("the temp dir should be created");
+            for name in ["kill-leader", "rolling-restart", "flipped-byte", "replace-member"] {
+                let file = path(&format!("{release}/drills/{name}.toml"));
+                let report =
+                    run_ok(directory.path(), &["drill", "run", &file, "--simulated", "--seed", "1", "-o", "json"]);
+                assert_eq!(
+                    serde_json::from_str::<Value>(&report).expect("the JSON should parse")["verdict"],
+                    "held",
+                    "{name}"
+                );
+            }
+        }
     }
 }
