@@ -57,6 +57,7 @@ stream() { api "STREAM.CREATE.$1" '{"name":"'"$1"'","placement":{"tags":["'"$2"'
 publish() { request "$L" ORDERS - "$1"; }
 
 is_ready() { prints '"ok"' monitor "$1" healthz; }
+has_rejoined() { monitor "$1" raftz | jq -en 'input[]._meta_ | .leader and (.catching_up | not)'; }
 write() { request 1 ORDERS x || request 2 ORDERS x; }
 leader() { monitor 1 jsz | jq -r '.meta_cluster.leader[1:]'; }
 
