@@ -117,32 +117,36 @@ impl Summary {
         Value::Period { sum, count, span_ms: PERIOD_MS, id: self.began_ms().unwrap_or(1) }
     }
 
-    /// Finds the followers that the leader could not call for a part of the period. Failed calls are
-    /// not recorded, so there are fewer than the follower's latency explains.
-    fn gaps(&self, source: &Source) -> Vec<PeerValue> {
+    /// Returns for each follower whether the leader could not call it for a part of the period. Most
+    /// failed calls are not recorded, so there are fewer than the follower's latency explains.
+    fn gaps(&self, source: &Source) -> BTreeMap<&str, bool> {
         let followers = select(self.samples.iter(), source);
         let Some(busiest) = followers.values().max_by(|one, other| one.count.total_cmp(&other.count)) else {
-            return Vec::new();
+            return BTreeMap::new();
         };
         let period = PERIOD_MS as f64;
         let pause_ms = period / busiest.count;
         let has_gap = |calls: &Metric| calls.count * pause_ms + calls.sum < period * COVERED_MIN;
-        followers
-            .iter()
-            .map(|(peer, calls)| (Some((*peer).to_owned()), self.period(has_gap(calls).into(), 1.0)))
-            .collect()
+        followers.iter().map(|(peer, calls)| (*peer, has_gap(calls))).collect()
     }
 }
 
 impl Page for Summary {
     fn values(&self, source: &Source) -> Vec<PeerValue> {
         if source.take == Take::Gaps {
-            return self.gaps(source);
+            let gaps = self.gaps(source).into_iter();
+            return gaps.map(|(peer, has_gap)| (Some(peer.to_owned()), self.period(has_gap.into(), 1.0))).collect();
         }
         let mut selected = match source.take {
             Take::Gauge => select(self.gauges.iter(), source),
             _ => select(self.counters.iter().chain(&self.samples), source),
         };
+        // Pipelined calls are timed even if they fail. Their times describe the follower only while its
+        // heartbeats get through.
+        if source.metric == signals::APPENDS.metric {
+            let gaps = self.gaps(&signals::LINK);
+            selected.retain(|peer, _| gaps.get(peer) == Some(&false));
+        }
         // A counter is absent from a period in which nothing was counted.
         if matches!(source.take, Take::Sum | Take::Count) && source.peers.label().is_none() {
             selected.entry("").or_default();
@@ -269,12 +273,26 @@ mod tests {
         let page = summary(
             r#"{"Name": "vault.raft.replication.appendEntries.rpc", "Labels": {"peer_id": "a"}, "Count": 2, "Sum": 6},
                {"Name": "vault.raft.replication.appendEntries.rpc.a", "Count": 2, "Sum": 6},
+               {"Name": "vault.raft.replication.heartbeat.a", "Count": 13, "Sum": 6},
+               {"Name": "consul.raft.replication.heartbeat.b", "Count": 13, "Sum": 6},
                {"Name": "consul.raft.replication.appendEntries.rpc.b", "Count": 1, "Sum": 1}"#,
         );
         assert_eq!(page.values(&APPENDS), [period(Some("a"), 6_000.0, 2.0), period(Some("b"), 1_000.0, 1.0)]);
         assert_eq!(page.values(&metric("runtime.alloc_bytes", Take::Gauge)), [period(None, 7.0, 1.0)]);
         assert_eq!(page.values(&metric("raft.apply", Take::Sum)), [period(None, 0.0, 0.0)]);
         assert_eq!(page.values(&timer("raft.commitTime", Take::Mean)), [], "a timer that did not run is unknown");
+    }
+
+    #[test]
+    fn time_to_append_is_unknown_for_a_follower_that_missed_heartbeats() {
+        let page = summary(
+            r#"{"Name": "x.raft.replication.appendEntries.rpc.slow", "Count": 3, "Sum": 9000},
+               {"Name": "x.raft.replication.heartbeat.slow", "Count": 13, "Sum": 6},
+               {"Name": "x.raft.replication.appendEntries.rpc.cut", "Count": 1, "Sum": 10000},
+               {"Name": "x.raft.replication.appendEntries.rpc.healed", "Count": 20, "Sum": 7000},
+               {"Name": "x.raft.replication.heartbeat.healed", "Count": 3, "Sum": 2}"#,
+        );
+        assert_eq!(page.values(&APPENDS), [period(Some("slow"), 9e6, 3.0)]);
     }
 
     #[test]

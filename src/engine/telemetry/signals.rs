@@ -39,7 +39,7 @@ const LEADER_STORE: Source = timer("raft.leader.dispatchLog", Take::Mean);
 const FOLLOWER_STORE: Source = timer("raft.rpc.appendEntries.storeLogs", Take::Mean);
 const COMMITS: Source = timer("raft.commitTime", Take::Mean);
 const HEARTBEATS: Source = timer("raft.replication.heartbeat", Take::Mean);
-const LINK: Source = HEARTBEATS.about(Peers::Link("peer_id"));
+pub(super) const LINK: Source = HEARTBEATS.about(Peers::Link("peer_id"));
 pub(in crate::engine) const APPENDS: Source =
     timer("raft.replication.appendEntries.rpc", Take::Mean).about(Peers::Follower("peer_id"));
 const COLLECTIONS: Source = metric("runtime.gc_pause_ns", Take::Sum).time(1e-3);
