@@ -65,6 +65,9 @@ pub(super) struct Maintenance {
     /// operations are still allowed to time out.
     invoked_before: u64,
     copy: Option<MemoryDisk>,
+    /// The follower that this operation has restarted on a slow disk. If its copy is damaged, it must
+    /// fetch the whole log, so a write that needs this follower may time out.
+    restored: Option<NodeId>,
     /// Whether the last leadership transfer was refused because its target lacked entries. This is
     /// legitimate. A single entry can exceed a small replication window, so even a healthy target
     /// can count as behind.
@@ -104,6 +107,7 @@ impl Maintenance {
                 steps.push(Step::Settle);
                 steps.reverse();
                 self.steps = steps;
+                self.restored = None;
                 self.invoked_before = clients.invoked();
                 return true;
             }
@@ -119,7 +123,10 @@ impl Maintenance {
             ctx.coverage.hit(Situation::OperationDone);
             return Ok(Vec::new());
         };
-        self.request.take_if(|_| matches!(step, Step::RestoreDisk(_)));
+        if let Step::RestoreDisk(host) = step {
+            self.request = None;
+            self.restored = Some(node_id(host));
+        }
         self.was_transfer_target_behind = false;
         ctx.log(|| format!("operator: {step:?}"));
         Ok(match step {
@@ -218,6 +225,7 @@ impl Maintenance {
             ClientOutcome::Unknown { .. } => {
                 let must_complete = is_operator || hosts[host].operation_of(ticket) > Some(self.invoked_before);
                 must_complete
+                    && ctx.checker.members().is_majority(|voter| Some(voter) != self.restored)
                     && ctx.plan.client_timeout_ticks >= MIN_CLIENT_TIMEOUT_TICKS
                     && healed.working_members(ctx, hosts).contains(&host)
             }

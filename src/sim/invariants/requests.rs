@@ -268,7 +268,8 @@ impl Requests {
                 let has_capacity = before.pending_reads < facts.limits.reads_waiting;
                 let is_recent = is_early && facts.clock_us < open.requested_us + FORWARDED_READ_TIMEOUT_US / 2;
                 let is_needless = keeps_leader && has_capacity && is_recent && before.hard_state == after.hard_state;
-                step.require(RULE, !is_needless, || describe("it has a leader and there is time"))
+                let has_diverged = facts.disputed_in.is_some() || step.open_dispute().is_some();
+                step.require(RULE, !is_needless || has_diverged, || describe("it has a leader and there is time"))
             }
             (RequestKind::Command, ClientOutcome::Unknown { .. }) => {
                 step.require(RULE, !is_early || facts.inputs.has_restored, || describe("its time is not up"))

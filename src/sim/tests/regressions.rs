@@ -39,6 +39,11 @@ fn checker_lets_data_loss_recovery_end_without_commits_of_later_terms() {
     assert_eq!(run(444_243_070, Profile::Everything, &Limits::default()).violation, None);
 }
 
+#[test]
+fn checker_lets_a_diverged_node_refuse_a_read() {
+    assert_eq!(run(17_430, Profile::Everything, &Limits::default()).violation, None);
+}
+
 mod helpers {
     use super::*;
 
