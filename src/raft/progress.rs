@@ -24,8 +24,8 @@ pub(super) struct Progress {
     pub(super) match_index: Index,
     /// Last index that the follower had acknowledged before it restarted.
     pub(super) match_before_restart: Index,
-    /// If the follower lost entries in a restart, the last index that it had acknowledged. Zero if
-    /// nothing was lost, or once the follower has confirmed the loss.
+    /// If the follower lost entries in a restart, the index to report to it. Zero if nothing was
+    /// lost.
     pub(super) lost_up_to: Index,
     pub(super) next_index: Index,
     pub(super) mode: ProgressMode,

@@ -94,8 +94,8 @@ impl Raft {
                     ..Quarantine::default()
                 };
             });
-            // The leader stops reporting the loss after this node's next reply, so the quarantine
-            // must be durable by then. Force a disk write, which the reply will wait for.
+            // Only this leader knows of the loss, so the quarantine must survive a restart. Force a
+            // disk write, which the next reply will wait for.
             self.hard_state_changed = true;
         }
     }

@@ -222,7 +222,9 @@ impl Raft {
         progress.last_contact_at = now;
         progress.counted = reply.counted;
         if !reply.counted {
-            progress.lost_up_to = Index::ZERO;
+            // The follower needs only the committed entries to leave quarantine. A report of later
+            // ones would put it back in.
+            progress.lost_up_to = progress.lost_up_to.min(self.commit);
         }
         progress.round = progress.round.max(reply.round);
         progress.flow.on_heartbeat_reply(
@@ -287,9 +289,7 @@ impl Raft {
         let lost = (hint.index < progress.match_before_restart).then_some(progress.match_before_restart);
         if let Some(had) = lost {
             progress.match_before_restart = Index::ZERO;
-            // Tell the follower that it lost entries. A follower that is not `counted` has
-            // quarantined itself, so it already knows.
-            progress.lost_up_to = if progress.counted { had } else { Index::ZERO };
+            progress.lost_up_to = had;
         }
         // Search backwards for the last matching entry a whole term at a time, so that each term
         // costs at most one probe. The follower's `hint` has skipped the conflicting terms in its
@@ -315,8 +315,9 @@ impl Raft {
     }
 
     /// Tells a follower that it lost entries across a restart. The message is repeated until the
-    /// follower confirms the loss or has the entries again. The follower may be unable to detect
-    /// the loss itself, because a directory restored from a backup looks intact.
+    /// follower has the entries again. The follower may be unable to detect the loss itself, because
+    /// a directory restored from a backup looks intact. If that directory is also damaged, the
+    /// follower quarantines itself, but underestimates its loss.
     fn send_lost_entries(&mut self, peer: NodeId) {
         let Some(progress) = self.progress_mut(peer) else { return };
         let had = progress.lost_up_to;

@@ -316,6 +316,35 @@ fn leader_notifies_follower_that_unknowingly_lost_entries() {
     assert!(cores.node(n(2)).events.contains(&EventKind::QuarantineLeft));
 }
 
+/// An older copy of a directory that is also damaged knows of a loss, but not of the whole loss.
+#[test]
+fn leader_notifies_quarantined_follower_that_lost_more_than_it_knows() {
+    let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
+    cores.propose(n(1), "x");
+    cores.stabilize();
+    cores.lose_from(n(2), Index(4), false);
+    cores.lose_exactly_from(n(2), Index(3));
+    let mut reports = 0;
+    for _ in 0..100 {
+        cores.tick(n(1), 1);
+        // Drop the entries, which would repair the log, and the first reports.
+        cores.wire.retain(|envelope| match envelope.message.kind() {
+            MessageKind::AppendEntries => false,
+            MessageKind::LostEntries => {
+                reports += 1;
+                reports > 2
+            }
+            _ => true,
+        });
+        for envelope in std::mem::take(&mut cores.wire) {
+            cores.deliver_message(envelope);
+        }
+    }
+    cores.inject_append(n(1), n(2), 2, append(&[1, 1, 1], 2, 3, 0));
+    assert_eq!(cores.status(n(2)).last.index, Index(3));
+    assert!(cores.status(n(2)).quarantined, "two committed entries are still missing");
+}
+
 #[test]
 fn node_that_lost_entries_neither_votes_nor_campaigns() {
     let mut cores = Cores::new(3);

@@ -44,6 +44,11 @@ fn checker_lets_a_diverged_node_refuse_a_read() {
     assert_eq!(run(17_430, Profile::Everything, &Limits::default()).violation, None);
 }
 
+#[test]
+fn older_copy_that_is_also_damaged_stays_in_quarantine() {
+    assert_eq!(run(22_552, Profile::Everything, &Limits::default()).violation, None);
+}
+
 mod helpers {
     use super::*;
 
