@@ -330,9 +330,10 @@ fn parse_raftz(reply: &Reply, limit: ReplyLimit) -> Result<BTreeMap<String, Raft
     if reply.status.as_u16() == 404 {
         return Ok(BTreeMap::new());
     }
-    let groups: BTreeMap<_, _> = reply.json_within::<Raftz>(limit)?.into_values().flatten().collect();
-    for group in groups.values() {
+    let mut groups = BTreeMap::new();
+    for (name, group) in reply.json_within::<Raftz>(limit)?.into_values().flatten() {
         check_member_count(group.peer_ids().count())?;
+        groups.insert(name, *group);
     }
     Ok(groups)
 }

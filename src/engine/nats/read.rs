@@ -13,8 +13,9 @@ use crate::model::{AlarmKind, Cause, PeerContact};
 use crate::raft::Role;
 use crate::util::text::clip;
 
-/// The reply of `/raftz`: groups by account and by their internal name.
-pub(crate) type Raftz = BTreeMap<String, BTreeMap<String, RaftzGroup>>;
+/// The reply of `/raftz`: groups by account and by their internal name. They are boxed because even
+/// the smallest map allocates room for eleven values.
+pub(crate) type Raftz = BTreeMap<String, BTreeMap<String, Box<RaftzGroup>>>;
 
 /// One server's view of one group.
 #[derive(Clone, Debug, Deserialize)]
