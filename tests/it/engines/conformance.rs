@@ -12,7 +12,6 @@ use raft_tui::engine::native::Spec;
 use raft_tui::engine::polled::reading::{RaftPosition, SourceError, SourceReading};
 use raft_tui::engine::polled::track::{SourceRole, SourceSpec, TrackerConfig};
 use raft_tui::engine::polled::{self, Source};
-use raft_tui::engine::secret::Secret;
 use raft_tui::engine::{AttachSpec, ExternalEngine, attach, native};
 use raft_tui::insight::report::status::StatusDocument;
 use raft_tui::insight::report::table::table;
@@ -227,6 +226,7 @@ async fn view_of_healthy_etcd_cluster_passes_engine_conformance_checks() {
 #[tokio::main(flavor = "current_thread")]
 pub async fn servers_conform(servers: &crate::support::servers::Servers) {
     use raft_tui::engine::EngineOptions;
+    use raft_tui::engine::secret::Secret;
 
     let options = EngineOptions {
         addresses: servers.addresses(),

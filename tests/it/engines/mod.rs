@@ -3,6 +3,7 @@
 
 mod addresses;
 mod conformance;
+#[cfg(target_os = "linux")]
 mod connecting;
 mod deployments;
 #[cfg(target_os = "linux")]

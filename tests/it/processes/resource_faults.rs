@@ -1,6 +1,7 @@
 //! Tests nodes under CPU starvation, snapshot corruption and disk stalls.
 
 use std::path::{Path, PathBuf};
+#[cfg(target_os = "linux")]
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
