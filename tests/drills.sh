@@ -6,6 +6,7 @@
 #   ENGINE/dry-run                    `--dry-run`, refused runs and `drill undo`
 #   ENGINE/FAULT/DISTURBANCE/PHASE    something goes wrong before, during or after the fault
 #
+# Each of the JOBS (2) needs an idle core. Otherwise the probes time out, and the console reports its own pauses.
 # The output and the report of each row are kept in target/drills.
 # It needs root, openssh-server, sudo, the packages in tests/packages.txt, and `tests/servers.sh etcd-3.5 nats vault nomad consul`.
 set -euo pipefail
@@ -40,4 +41,4 @@ run() {
   fi
 }
 export -f run
-printf '%s\n' "${rows[@]}" | grep -E "${2:-.}" | xargs -r -n 1 -P "${JOBS:-3}" bash -c 'run "$@"' - "$program"
+printf '%s\n' "${rows[@]}" | grep -E "${2:-.}" | xargs -r -n 1 -P "${JOBS:-2}" bash -c 'run "$@"' - "$program"
