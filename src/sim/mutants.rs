@@ -235,7 +235,7 @@ pub(crate) const CATALOG: &[Mutant] = &[
         "N25",
         "snapshot_means_not_applied",
         "a command that a snapshot covers is reported as not applied",
-        &[Outcomes],
+        &[Outcomes, ExactlyOnce],
     ),
     mutant(
         "R01",
