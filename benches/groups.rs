@@ -93,7 +93,7 @@ fn start_mock_server(host: &str, streams: usize) -> Result<String> {
         ("/raftz?acc=%24G", format!("{:#}", json!({"$G": groups}))),
         ("/jsz", format!(r#"{{"account_details":[{{"id":"$G","stream_detail":[{}]}}]}}"#, details.join(","))),
     ];
-    for path in ["/raftz", "/routez", "/varz", "/accountz"] {
+    for path in ["/raftz", "/routez", "/varz", "/accountz", "/healthz"] {
         replies.push((path, get(path)?.to_string()));
     }
     let replies = &*replies.leak();
