@@ -26,7 +26,7 @@ rows=(
   vault/crash/stays-sealed/before
 )
 
-# run PROGRAM ROW
+# run PROGRAM ROW [again]
 run() {
   local kept=$PWD/target/drills/${2//\//.} servers
   servers=$(printf '%s:' "$PWD"/target/servers/{etcd-3.5,nats,vault,nomad,consul})
@@ -35,6 +35,9 @@ run() {
   if env -i PATH="$servers/usr/local/sbin:/usr/sbin:/usr/bin" HOME=/run LANG=C.UTF-8 timeout --signal KILL 1200 \
     unshare -nmp --kill-child --mount-proc bash tests/deployments/drills.sh "$1" "$2" "$kept" >"$kept/result" 2>"$kept/errors"; then
     echo "PASS $2: $(cat "$kept/result")"
+  elif [ $? = 75 ] && [ -z "${3:-}" ]; then
+    echo "AGAIN $2: the console paused, which this row did not plan"
+    run "$1" "$2" again
   else
     echo "FAIL $2: $(cat "$kept/result"; tail -n 3 "$kept/errors")"
     return 1

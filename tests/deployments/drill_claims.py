@@ -1,6 +1,8 @@
 """Compares each claim of a drill's report with what really happened, and prints the false ones.
 
 Usage: drill_claims.py DISTURBANCE PHASE TARGET BYSTANDER    in the directory of drills.sh
+
+Exits with 75 if the row has to be set up again, because a pause that it did not plan left figures unknown.
 """
 
 import itertools
@@ -16,6 +18,7 @@ Json = dict[str, Any]
 
 DISTURBANCE, PHASE, TARGET, BYSTANDER = sys.argv[1:]
 TOLERANCE_SECONDS = 1.0
+UNKNOWN = "is unknown, although the console could measure it"
 
 
 class Write(NamedTuple):
@@ -48,7 +51,7 @@ def right_verdicts() -> set[str]:
 def compare(name: str, claimed_us: int | None, is_exact: bool, seconds: float) -> Iterator[str]:
     if claimed_us is None:
         if not DISTURBANCE.startswith(("console-", "network-", "leader-", "data-")):
-            yield f"the {name} is unknown, although the console could measure it"
+            yield f"the {name} {UNKNOWN}"
         return
     print(f"{name} {claimed_us / 1e6:.1f} s,", end=" ")
     excess = claimed_us / 1e6 - seconds
@@ -138,6 +141,9 @@ def main() -> None:
     false_claims = [claim for drill in drills for claim in check_drill(drill)]
     for claim in false_claims:
         print(f"FALSE: {claim}")
+    has_paused = any("itself did not run" in spot["reason"] for drill in drills for spot in drill["blind_spots"])
+    if has_paused and false_claims and all(claim.endswith(UNKNOWN) for claim in false_claims):
+        sys.exit(75)
     sys.exit(1 if false_claims or not drills else 0)
 
 
