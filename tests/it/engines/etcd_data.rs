@@ -61,10 +61,13 @@ fn member_restored_from_old_snapshot_is_blamed_only_if_majority_agrees() {
 fn corrupt_value_on_one_member_is_detected_by_hash_with_or_without_alarm() {
     let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
     cluster.etcdctl(2, "put key intact-value");
-    // Defragment to force the value into the database file, where it is corrupted below.
+    // Wait for the periodic commit. If the defragmentation commits the value, older releases do not
+    // store the applied index with it, and write the value again after the restart.
+    let database = cluster.etcd.directory.path().join("cp-c/member/snap/db");
+    cluster.until(&format!("grep -q intact-value {}", database.display()), 0, &[]);
+    // This returns only after that commit is complete.
     cluster.etcdctl(2, "defrag");
     cluster.etcd.kill(2);
-    let database = cluster.etcd.directory.path().join("cp-c/member/snap/db");
     cluster.shell.ok(&format!("LC_ALL=C sed -i s/intact-value/broken-value/g {}", database.display()));
     cluster.etcd.restart(2);
     assert!(cluster.etcdctl(2, "get key").contains_all(&["broken-value"]));
