@@ -61,8 +61,21 @@ has_rejoined() { monitor "$1" raftz | jq -en 'input[]._meta_ | .leader and (.cat
 write() { request 1 ORDERS x || request 2 ORDERS x; }
 leader() { monitor 1 jsz | jq -r '.meta_cluster.leader[1:]'; }
 
+# copies_unheard MEMBER: succeeds if it is copying a stream, and a leader has had no Raft message from it for 10 s.
+copies_unheard() {
+  prints paused monitor "$1" 'raftz?acc=%24G' || return
+  for n in 1 2 3; do monitor $n 'raftz?acc=%24G'; done |
+    jq -en --arg name "m$1" 'any(inputs[][] | select(.state == "LEADER") | .peers[]; .name == $name and (.last_seen | test("^[0-9]{2}[.][0-9]+s")))'
+}
+
 # Succeeds if one of the first three servers leads the metadata group, and otherwise asks for an election.
 lead_locally() { prints '^[1-3]$' leader || { user=system api META.LEADER.STEPDOWN; false; }; }
+
+# lead_orders MEMBER: succeeds if it leads ORDERS, which must be the only group of its account, and otherwise asks for an election.
+lead_orders() {
+  wait_for write
+  prints '"LEADER"' monitor "$1" 'raftz?acc=%24G' || { api STREAM.LEADER.STEPDOWN.ORDERS; false; }
+}
 
 # No package has the `nats` program. This sends the request that its `server cluster peer-remove ID` sends.
 nats() { [ "${*:1:3}" = 'server cluster peer-remove' ] && user=system api SERVER.REMOVE '{"peer_id":"'"$4"'"}'; }

@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use super::counts::{Counts, Suspects};
 use super::monitor::Monitor;
 use super::read::{RaftzGroup, Routes, peer_id};
+use super::traffic::Traffic;
 use super::{META, NO_JETSTREAM};
 use crate::engine::EngineOptions;
 use crate::engine::polled::directory::Directory;
@@ -29,6 +30,7 @@ struct Server {
     id: Option<String>,
     /// Maps internal group names to display names.
     names: BTreeMap<String, String>,
+    traffic: Traffic,
 }
 
 /// The state that one server has reported.
@@ -66,7 +68,8 @@ impl Server {
         let (routez, _) = self.monitor.routes().await?;
         self.id = Some(peer_id(&routez.server_name));
         let settings = self.monitor.settings().await?;
-        let routes = Routes::new(&routez, settings.has_only_routes);
+        self.traffic.add(&routez);
+        let routes = Routes::new(&routez, self.traffic.received_ago_us(), settings.has_only_routes);
         let groups = self.monitor.raft_groups().await?;
         if !groups.contains_key(META) {
             self.monitor.check_enabled().await?;
@@ -102,6 +105,7 @@ impl Survey {
             monitor: Monitor::new(options, address),
             id: None,
             names: BTreeMap::new(),
+            traffic: Traffic::default(),
         };
         Self {
             spec: super::track_spec(options),

@@ -16,6 +16,7 @@ pub mod read;
 mod signals;
 mod source;
 mod store;
+mod traffic;
 
 use std::sync::Arc;
 

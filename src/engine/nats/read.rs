@@ -79,14 +79,20 @@ pub(super) struct Route {
 #[derive(Debug)]
 pub(crate) struct Routes {
     peers: BTreeSet<String>,
+    /// How long ago any data arrived from a peer, if the console has seen that happen.
+    received_ago_us: BTreeMap<String, u64>,
     /// Whether `peers` lists every reachable server. If not, others may be reachable through NATS
     /// gateways or leaf nodes.
     is_complete: bool,
 }
 
 impl Routes {
-    pub(crate) fn new(routez: &Routez, is_complete: bool) -> Self {
-        Self { peers: routez.routes.iter().map(|route| peer_id(&route.remote_name)).collect(), is_complete }
+    pub(crate) fn new(routez: &Routez, received_ago_us: BTreeMap<String, u64>, is_complete: bool) -> Self {
+        Self {
+            peers: routez.routes.iter().map(|route| peer_id(&route.remote_name)).collect(),
+            received_ago_us,
+            is_complete,
+        }
     }
 
     fn may_reach(&self, id: &str) -> bool {
@@ -113,13 +119,38 @@ impl RaftzGroup {
         self.peers.keys()
     }
 
+    const fn is_copying(&self) -> bool {
+        self.catching_up || self.paused
+    }
+
+    /// Returns the time since the server heard from a peer from which this replica expects messages.
+    ///
+    /// Heartbeats can wait for minutes behind other data on a route. If they are overdue, the
+    /// arrival of that data therefore counts as contact.
+    fn contact_us(&self, id: &String, leader: Option<&String>, routes: &Routes) -> Option<u64> {
+        if !routes.may_reach(id) {
+            return None;
+        }
+        let data_us = routes.received_ago_us.get(id).copied().filter(|us| *us < ELECTION_TIMEOUT_US);
+        // On NATS 2.10, a replica forgets its leader while it copies from it.
+        if leader.is_none() && self.is_copying() {
+            return data_us;
+        }
+        // Followers do not exchange messages.
+        if self.state != "LEADER" && leader != Some(id) {
+            return None;
+        }
+        let seen_us = go_duration(self.peers.get(id)?.last_seen.as_deref()?)?;
+        Some(if seen_us > ELECTION_TIMEOUT_US { data_us.unwrap_or(seen_us) } else { seen_us })
+    }
+
     fn problems(&self, routes: &Routes) -> Vec<(Cause, String)> {
         let log_error = self.wal_error.as_ref().map(|error| {
             let error: serde_json::Value = json::parse(error.get().as_bytes()).unwrap_or_default();
             (Cause::LogError, format!("its log has the error {}", clip(&error.to_string(), 200)))
         });
-        let catching_up = (self.catching_up || self.paused)
-            .then(|| (Cause::CatchingUp, "it is copying missed messages from the leader".to_owned()));
+        let catching_up =
+            self.is_copying().then(|| (Cause::CatchingUp, "it is copying missed messages from the leader".to_owned()));
         let is_alone = self.quorum_needed > 1 && routes.is_complete && routes.peers.is_empty();
         let alone = is_alone.then(|| (Cause::Disconnected, "it has no route to any other server".to_owned()));
         log_error.into_iter().chain(alone).chain(catching_up).collect()
@@ -153,9 +184,6 @@ impl RaftzGroup {
             mode: None,
             silent_us: age_us(id),
         };
-        // Followers do not exchange messages, so `last_seen` matters only between a leader and a
-        // follower.
-        let talks_to = |id: &&String| is_connected(id) && (self.state == "LEADER" || leader.as_ref() == Some(id));
         // A leader uses the time since it heard from a majority. A follower uses the time since it
         // heard from any peer, because that peer was its leader.
         let last_contact_us = if self.state == "LEADER" { majority_us } else { ages.get(1).copied() };
@@ -168,9 +196,7 @@ impl RaftzGroup {
             followers: (role == Role::Leader).then(|| peers().map(follower).collect()),
             leader_silent_us: leader.as_deref().and_then(age_us).or(last_contact_us).or(Some(0)),
             peer_contact_us: peers()
-                .map(|(id, _)| id)
-                .filter(talks_to)
-                .filter_map(|id| Some((id.clone(), age_us(id)?)))
+                .filter_map(|(id, _)| Some((id.clone(), self.contact_us(id, leader.as_ref(), routes)?)))
                 .collect(),
             leader,
             ..RaftPosition::with_role(role)

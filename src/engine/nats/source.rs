@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::monitor::{Group, Monitor, Settings};
 use super::read::{RaftzGroup, Routes, Routez, peer_id};
 use super::signals::{ROUND_TRIP, SLOW_ROUND_TRIPS};
+use super::traffic::Traffic;
 use super::{META, NO_JETSTREAM};
 use crate::engine::EngineOptions;
 use crate::engine::polled::Source;
@@ -101,33 +102,6 @@ impl Cluster {
     }
 }
 
-/// The total bytes received from and sent to each peer. The server's own counters reset whenever it
-/// reconnects to a peer, so the console keeps running totals.
-#[derive(Default)]
-struct Traffic {
-    routes: BTreeMap<u64, (u64, u64)>,
-    peers: BTreeMap<String, (u64, u64)>,
-}
-
-impl Traffic {
-    /// Adds the traffic since the previous `/routez` reply. Returns the updated totals for the
-    /// connected peers.
-    fn add(&mut self, routez: &Routez) -> BTreeMap<String, (u64, u64)> {
-        let before = std::mem::take(&mut self.routes);
-        let mut connected = BTreeMap::new();
-        for route in &routez.routes {
-            let was = before.get(&route.rid).copied().unwrap_or_default();
-            let peer = peer_id(&route.remote_name);
-            let total = self.peers.entry(peer.clone()).or_default();
-            total.0 = total.0.saturating_add(route.in_bytes.saturating_sub(was.0));
-            total.1 = total.1.saturating_add(route.out_bytes.saturating_sub(was.1));
-            self.routes.insert(route.rid, (route.in_bytes, route.out_bytes));
-            connected.insert(peer, *total);
-        }
-        connected
-    }
-}
-
 /// Returns the readings of the last round trips to each peer, of which each route has one.
 fn round_trips(routez: &Routez) -> Vec<Reading> {
     let mut by_peer = BTreeMap::<_, Vec<f64>>::new();
@@ -211,7 +185,9 @@ impl Server {
             .replace((state.term, state.committed))
             .is_some_and(|(term, commit)| state.term < term || state.committed < commit);
         reply.is_new_connection |= was_reset;
-        let mut reading = state.reading(&routez.server_name, &Routes::new(&routez, settings.has_only_routes));
+        let traffic = self.traffic.add(&routez);
+        let routes = Routes::new(&routez, self.traffic.received_ago_us(), settings.has_only_routes);
+        let mut reading = state.reading(&routez.server_name, &routes);
         reading.group = Some(group);
         let round_trip_us = routez.routes.iter().filter_map(|route| go_duration(&route.rtt)).max();
         reading.measurements = gauges([(Figure::PeerRoundTrip, round_trip_us)]);
@@ -223,7 +199,7 @@ impl Server {
         reading.counters = Some(CounterSample {
             started_unix_ms: settings.started_unix_ms,
             uptime_us: settings.uptime.map(|uptime| (uptime + read_at.elapsed()).as_micros() as u64),
-            traffic: settings.has_only_routes.then(|| self.traffic.add(&routez)),
+            traffic: settings.has_only_routes.then_some(traffic),
             ..CounterSample::default()
         });
         // In a NATS supercluster, the metadata group spans clusters with different names. Use a

@@ -165,6 +165,12 @@ impl Evidence<'_> {
                 .or(faulty)
                 .or_else(excluded)
                 .or(of_network);
+            // The leader's heartbeats can wait behind the data that the member is copying.
+            let received_us = member.traffic_with(leader.id).and_then(|link| link.received_within_us);
+            let is_receiving = received_us.is_some_and(|us| us <= self.max_election_timeout_us);
+            if cause.is_none() && is_receiving && self.is_copying_from_leader(member) {
+                return Some(NodeProblem::Reported(Cause::CatchingUp));
+            }
             return Some(
                 cause
                     .or_else(|| unreachable_problem(member, Some(for_us)))
