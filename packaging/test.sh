@@ -17,6 +17,13 @@ check() {
   echo "$1: ok"
 }
 
+# install_from NAME SOURCE…
+install_from() {
+  # Only the dependencies may be reused. Cargo would take an earlier build of other sources for this one.
+  cargo clean --quiet --package raft-tui
+  cargo install --debug --locked --quiet --root "$work/$1" "${@:2}"
+}
+
 case ${1:-} in
 packages)
   packages=$CARGO_TARGET_DIR/packages
@@ -38,8 +45,8 @@ sources)
   tar -xzf "$CARGO_TARGET_DIR/package/raft-tui-$version.crate" -C "$work"
   test ! -e "$work/raft-tui-$version/tests"
   export CARGO_TARGET_DIR=$CARGO_TARGET_DIR/install
-  cargo install --debug --locked --quiet --root "$work/crate" --path "$work/raft-tui-$version"
-  cargo install --debug --locked --quiet --root "$work/git" --git "file://$checkout" raft-tui
+  install_from crate --path "$work/raft-tui-$version"
+  install_from git --git "file://$checkout" raft-tui
   check crate
   check git
   ;;
