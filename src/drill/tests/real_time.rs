@@ -42,11 +42,24 @@ async fn run_over(session: Session, drill: &Drill, interrupt: Interrupt) -> Dril
     run(session, drill, &settings(), &mut |_| (), interrupt).await
 }
 
+/// Starts a cluster and runs a drill on it. If the machine pauses this process meanwhile, the drill
+/// rightly calls its figures unknown, so it is set up again, at most twice.
+async fn run_undisturbed(spec: Spec, mut run_drill: impl AsyncFnMut(Session) -> DrillReport) -> DrillReport {
+    let mut attempt = 1;
+    loop {
+        let (session, guard) = native::start(spec.clone()).expect("the cluster starts");
+        let report = run_drill(session).await;
+        guard.join().await;
+        let was_paused = report.blind_spots.iter().any(|spot| spot.reason.contains("the console itself did not run"));
+        if !was_paused || attempt == 3 {
+            return report;
+        }
+        attempt += 1;
+    }
+}
+
 async fn run_on(spec: Spec, drill: &Drill) -> DrillReport {
-    let (session, guard) = native::start(spec).expect("the cluster starts");
-    let report = run_over(session, drill, Box::pin(std::future::pending())).await;
-    guard.join().await;
-    report
+    run_undisturbed(spec, async |session| run_over(session, drill, Box::pin(std::future::pending())).await).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -89,19 +102,21 @@ async fn manual_drill_step_waits_for_enter_and_reports_requested_metrics() {
     let refused = run_on(three_nodes(), &drill).await;
     assert!(refused.verdict == DrillVerdict::Refused && refused.reason.contains("no terminal"), "{refused:#?}");
 
-    let (session, guard) = native::start(three_nodes()).expect("the cluster starts");
     let lines = broadcast::Sender::new(4);
     let settings = DrillSettings { input_lines: Some(lines.clone()), ..settings() };
     let mut prompted = false;
-    let mut log = |line: &str| {
-        assert!(prompted || !line.contains("isolate"), "nothing moves before: {line}");
-        if line.contains("press Enter") {
-            prompted = true;
-            lines.send(String::new()).expect("the drill waits");
-        }
-    };
-    let report = run(session, &drill, &settings, &mut log, Box::pin(std::future::pending())).await;
-    guard.join().await;
+    let report = run_undisturbed(three_nodes(), async |session| {
+        prompted = false;
+        let mut log = |line: &str| {
+            assert!(prompted || !line.contains("isolate"), "nothing moves before: {line}");
+            if line.contains("press Enter") {
+                prompted = true;
+                lines.send(String::new()).expect("the drill waits");
+            }
+        };
+        run(session, &drill, &settings, &mut log, Box::pin(std::future::pending())).await
+    })
+    .await;
     assert!(prompted && report.verdict == DrillVerdict::Held, "{report:#?}");
     let [writes, role] = report.steps[0].metrics.as_slice() else { panic!("{report:#?}") };
     assert!(writes.metric == "writes" && writes.highest > Some(Value::Number(0)), "{writes:?}");
