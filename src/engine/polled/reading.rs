@@ -28,7 +28,7 @@ pub struct SourceReading {
     pub problems: Vec<(Cause, String)>,
     /// Problems of other members, as member ID, cause and evidence.
     pub peer_problems: Vec<(String, Cause, String)>,
-    /// If set, `problems` and `measurements` count only if the tracked member has this ID. A load
+    /// If set, `problems`, `measurements` and `signals` count only if the tracked member has this ID. A load
     /// balancer may have routed this call to a different member than the other calls.
     pub only_for: Option<String>,
     /// A problem that would explain timeouts. It is reported as the cause if other calls to this

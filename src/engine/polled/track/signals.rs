@@ -13,8 +13,9 @@ const FASTEST_FOR_US: u64 = 60_000_000;
 /// The readings that the session has not taken yet.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
-    /// Those from replies that name the member.
-    signed: Vec<Reading>,
+    /// Those from replies that name a member, with its ID. Behind a load balancer, that can be
+    /// another member than the one that is being tracked.
+    signed: Vec<(String, Reading)>,
     anonymous: Vec<Reading>,
     /// How often another member has responded at the address. Once may be a replacement.
     other_members: u32,
@@ -55,10 +56,9 @@ impl MemberTracker {
         if pending.signed.len() + pending.anonymous.len() > PENDING_MAX {
             return;
         }
-        match (&reading.only_for, &reading.member) {
-            (Some(its), _) if self.history.member.as_ref().is_some_and(|ours| ours != its) => {}
-            (None, None) => pending.anonymous.extend(readings),
-            _ => pending.signed.extend(readings),
+        match reading.only_for.as_ref().or(reading.member.as_ref()) {
+            Some(member) => pending.signed.extend(readings.into_iter().map(|reading| (member.clone(), reading))),
+            None => pending.anonymous.extend(readings),
         }
         if (reading.is_timed_read || reading.probe == Some(Ok(()))) && !reading.is_new_connection {
             pending.time_read(slot, route_us);
@@ -86,11 +86,46 @@ impl MemberTracker {
         if std::mem::replace(&mut self.signals.was_waiting, is_waiting) != is_waiting {
             self.signals.anonymous.push(Reading::observed(WAITING_CALL, is_waiting.into()));
         }
-        let mut readings = std::mem::take(&mut self.signals.signed);
+        let mut readings = Vec::new();
+        for (member, reading) in std::mem::take(&mut self.signals.signed) {
+            if self.history.member == Some(member) {
+                readings.push(reading);
+            }
+        }
         let anonymous = std::mem::take(&mut self.signals.anonymous);
         if self.is_alone_at(address) {
             readings.extend(anonymous);
         }
         readings
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::EngineOptions;
+    use crate::engine::polled::directory::Directory;
+    use crate::engine::polled::reading::SourceReading;
+    use crate::engine::polled::track::{SourceSpec, TrackerConfig};
+
+    #[test]
+    fn start_time_is_credited_only_to_its_own_member_whichever_reply_comes_first() {
+        for (sender, expected) in [("m1", 1), ("m2", 0)] {
+            for order in [[0, 1], [1, 0]] {
+                let config = TrackerConfig::new("test", &EngineOptions::default(), 1_000_000, "1.0");
+                let roles = [SourceRole::Position, SourceRole::Details];
+                let mut tracker =
+                    MemberTracker::new(config, roles.map(|role| SourceSpec { name: "", provides: "", role }));
+                let signals = vec![Reading::Started { at_ms: 5_000, uptime_ms: 1_000 }];
+                let replies = [
+                    SourceReading { member: Some("m1".into()), ..SourceReading::default() },
+                    SourceReading { only_for: Some(sender.into()), signals, ..SourceReading::default() },
+                ];
+                for source in order {
+                    tracker.end(source, 0, Ok(replies[source].clone()), &mut Directory::default());
+                }
+                assert_eq!(tracker.take_readings("balancer:8222", 0).len(), expected, "{sender}, {order:?}");
+            }
+        }
     }
 }
