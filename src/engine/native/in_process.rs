@@ -568,8 +568,13 @@ impl ProcessStatus for InProcessCluster {
 
     fn run_state(&self, view: &NodeView) -> Option<RunState> {
         let service = &self.nodes.get(&view.id)?.service;
-        Some(match service.run_state() {
+        let run_state = service.run_state();
+        // The node runs on another thread, and may have restarted since the view's report was read.
+        let epoch = service.report().map(|report| report.status.epoch);
+        let is_outdated = view.status().is_some_and(|status| Some(status.epoch) != epoch);
+        Some(match run_state {
             RunState::Running if service.spec.clock.is_frozen() => RunState::Paused,
+            RunState::Running if is_outdated => RunState::Starting,
             run_state => run_state,
         })
     }
@@ -660,5 +665,31 @@ impl MembershipControl for InProcessCluster {
         self.stop(node, Stop::Shutdown);
         self.nodes.remove(&node);
         lock(&self.services).remove(&node);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::support::views;
+    use crate::support::wait::until_async;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn node_counts_as_starting_while_the_view_has_the_report_of_an_earlier_run() {
+        let spec = Spec::new(1).real_time().in_memory();
+        let data_dir = DataDir::open(&spec.disks, spec.nodes).unwrap();
+        let mut cluster = InProcessCluster::new(spec, data_dir, random_session());
+        cluster.start(NodeId(1));
+        let service = &cluster.nodes[&NodeId(1)].service;
+        until_async("the first report", || service.run_state() == RunState::Running && service.report().is_some())
+            .await;
+        let present = service.report().unwrap().status.epoch;
+
+        let mut view = views::healthy(3).nodes.remove(0);
+        for (epoch, expected) in [(Epoch(present.0 - 1), RunState::Starting), (present, RunState::Running)] {
+            views::change(&mut view, |native| native.status.epoch = epoch);
+            assert_eq!(cluster.run_state(&view), Some(expected));
+        }
+        cluster.kill(NodeId(1));
     }
 }
