@@ -143,6 +143,10 @@ async fn retry_stops(cluster: &SecuredEtcd, (mut operator, plan): (EtcdOperator,
         never = freeze => never,
     };
     cluster.etcd.signal(2, Signal::CONT);
+    // If the first attempt succeeds, the freeze can still come before the step's last health check.
+    if matches!(&result, Err(EtcdError::Failed(why)) if why.contains("has not recovered since")) {
+        return false;
+    }
     if result.is_err() {
         assert!(changes(&cluster.etcd, 0) > before, "no attempt was made: {result:?}");
         assert_blames(&result, 2);
