@@ -43,7 +43,7 @@ async fn run_over(session: Session, drill: &Drill, interrupt: Interrupt) -> Dril
 }
 
 /// Starts a cluster and runs a drill on it. If the machine pauses this process meanwhile, the drill
-/// rightly calls its figures unknown, so it is set up again, at most twice.
+/// rightly calls its metrics unknown, so it is set up again, at most twice.
 async fn run_undisturbed(spec: Spec, mut run_drill: impl AsyncFnMut(Session) -> DrillReport) -> DrillReport {
     let mut attempt = 1;
     loop {
