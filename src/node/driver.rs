@@ -111,6 +111,8 @@ pub(crate) struct NodeSpec {
     pub trace: Option<NodeSink>,
     /// Returns the log format version that each connected member can read.
     pub versions: Box<dyn Fn() -> BTreeMap<NodeId, u16> + Send>,
+    /// Returns whether a connection to or from a peer is open.
+    pub is_connected: Box<dyn Fn(NodeId) -> bool + Send>,
 }
 
 /// Starts a node.
@@ -193,6 +195,7 @@ async fn run_node<A: Responder>(
         slow_write_reported_at: None,
         snapshot_damaged: None,
         versions: spec.versions,
+        is_connected: spec.is_connected,
     };
     let exit = driver.run(&spec.idle_timer, &mut stop_request).await;
     driver.release_notices();
@@ -259,6 +262,7 @@ struct Driver<A> {
     /// The last snapshot whose file was found damaged, and the time of the discovery.
     snapshot_damaged: Option<(LogPosition, Instant)>,
     versions: Box<dyn Fn() -> BTreeMap<NodeId, u16> + Send>,
+    is_connected: Box<dyn Fn(NodeId) -> bool + Send>,
 }
 
 impl<A: Responder> Driver<A> {
@@ -372,6 +376,7 @@ impl<A: Responder> Driver<A> {
                 tracing::warn!("{} was paused for {:.1} s, or the machine is overloaded", self.id, late.as_secs_f64());
             }
             self.release_notices();
+            self.node.abandon_transfer_if_disconnected(&self.is_connected);
             inputs.extend(self.tick());
         }
         self.turn(now, inputs)

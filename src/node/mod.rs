@@ -349,6 +349,11 @@ impl Node {
         self.raft.wants_versions()
     }
 
+    /// Makes a leadership transfer fail at the next tick if its target is no longer connected.
+    pub(crate) fn abandon_transfer_if_disconnected(&mut self, is_connected: impl FnOnce(NodeId) -> bool) {
+        self.raft.abandon_transfer_if_disconnected(is_connected);
+    }
+
     /// Index of the last applied entry.
     #[cfg(test)]
     pub(crate) fn applied(&self) -> Index {

@@ -194,6 +194,16 @@ impl Raft {
         }
     }
 
+    /// Moves the transfer's deadline to the next tick if its target is no longer connected. A closed
+    /// connection shows that the target has died long before its silence does.
+    pub(crate) fn abandon_transfer_if_disconnected(&mut self, is_connected: impl FnOnce(NodeId) -> bool) {
+        if let Some(transfer) = &mut self.transfer
+            && !is_connected(transfer.to)
+        {
+            transfer.deadline = self.now;
+        }
+    }
+
     /// Ends the transfer if its deadline has passed.
     pub(super) fn expire_transfer(&mut self) {
         let is_expired = self.transfer.as_ref().is_some_and(|transfer| self.now >= transfer.deadline);

@@ -291,6 +291,8 @@ impl InProcessCluster {
             // There is no need to track the peers' log versions. All nodes run this executable, so
             // they all support the newest one.
             versions: Box::new(BTreeMap::new),
+            // The in-process network has no connections that could close.
+            is_connected: Box::new(|_| true),
         });
         task.starts += 1;
         task.is_stopping = false;

@@ -256,6 +256,7 @@ fn driver_spec(
     let faults = node.spec.disk.clone();
     let listed: Vec<_> = config.peers.keys().copied().collect();
     let membership = peers.clone();
+    let versioned = peers.clone();
     let connected = peers.clone();
     let wire_version = config.wire_version;
     let id = config.id;
@@ -309,7 +310,8 @@ fn driver_spec(
         wants_commands: Box::new(move |now| commands_wanted() && commands.take(now)),
         dropped: Arc::clone(&node.dropped),
         trace: config.trace.as_ref().map(|sink| sink.for_node(config.id)),
-        versions: Box::new(move || connected.versions()),
+        versions: Box::new(move || versioned.versions()),
+        is_connected: Box::new(move |peer| connected.is_connected(peer)),
     }
 }
 

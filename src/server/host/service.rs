@@ -389,14 +389,17 @@ impl HostedNode {
         let is_leader = || self.report().is_some_and(|report| report.status.role == Role::Leader);
         tracing::info!(node = %self.spec.id, "shutdown requested");
         let mut attempts = 0;
+        let mut failed = Vec::new();
         while is_leader() && attempts < TRANSFER_ATTEMPTS {
-            match self.transfer(self.connected_successor(attempts)).await {
+            let successor = self.connected_successor(&failed);
+            match self.transfer(successor).await {
                 Ok(leader) => return tracing::info!(node = %self.spec.id, %leader, "leadership was transferred"),
                 Err(Refused {
                     code: RefusalCode::NotReady | RefusalCode::TimedOut | RefusalCode::Unreachable,
                     message,
                 }) => {
                     attempts += 1;
+                    failed.extend(successor);
                     if attempts == TRANSFER_ATTEMPTS {
                         tracing::warn!(node = %self.spec.id, "{message}");
                     }
@@ -408,8 +411,8 @@ impl HostedNode {
     }
 
     /// A closed connection shows that a voter has died before the Raft core can know. In that case,
-    /// returns the connected voter of the given rank. Otherwise the core chooses.
-    fn connected_successor(&self, rank: usize) -> Option<NodeId> {
+    /// returns the best connected voter that has not `failed` yet. Otherwise the core chooses.
+    fn connected_successor(&self, failed: &[NodeId]) -> Option<NodeId> {
         let status = &self.report()?.status;
         let disconnected = self.network.get()?.disconnected();
         let voters = status.peers.iter().filter(|peer| status.configuration.is_voter(peer.id));
@@ -418,7 +421,7 @@ impl HostedNode {
             return None;
         }
         connected.sort_by_key(|peer| (std::cmp::Reverse(peer.match_index), peer.silent_ticks));
-        connected.get(rank).map(|peer| peer.id)
+        connected.iter().map(|peer| peer.id).find(|id| !failed.contains(id))
     }
 
     /// Returns a refusal if this node is the leader but cannot open client sessions. Sessions

@@ -547,6 +547,11 @@ impl Peers {
         self.shared().roster.get(peer).map(|peer| peer.address()).filter(|address| !address.is_empty())
     }
 
+    /// Returns whether a connection to or from a peer is open.
+    pub(crate) fn is_connected(&self, peer: NodeId) -> bool {
+        self.shared().roster.get(peer).is_some_and(|peer| peer.is_connected())
+    }
+
     /// Returns the log format version that each connected peer can read.
     pub(crate) fn versions(&self) -> BTreeMap<NodeId, u16> {
         let peers = self.shared().roster.all();

@@ -1,13 +1,16 @@
 //! A leftover node, a dead successor and a failed write are no dead ends.
 
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+use raft_tui::storage::faults::Survival;
+use raft_tui::storage::memory::MemoryDisk;
 
 use super::embedded_server::{TestResult, assert_value, builder, set, start};
 use crate::support::command::run;
 use crate::support::ports::free_ports;
 use crate::support::shell::Shell;
-use crate::support::wait::{retry_async, with_timeout};
+use crate::support::wait::{retry_async, until_async, with_timeout};
 
 fn addresses(count: usize) -> Vec<String> {
     free_ports(count as _).iter().map(|port| format!("127.0.0.1:{port}")).collect()
@@ -72,6 +75,36 @@ async fn a_stopping_leader_does_not_hand_over_to_a_node_that_has_just_gone() -> 
     leading.await??;
     // Alone, this node cannot begin a term. Only a transfer can have done so.
     with_timeout(live.wait_for(|status| status.term > 1)).await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn writes_do_not_wait_for_a_successor_that_dies_during_the_transfer() -> TestResult {
+    let shell = Shell::new();
+    let at = addresses(3);
+    let node = |id| builder(id, &shell.path(&format!("n{id}")));
+    let (founder, _founding) = start(node(1).peers([(1, &at[0])]).bootstrap(true)).await?;
+    set(&founder.client().await?, "ready").await?;
+    let admin = founder.admin().await?;
+    let election_timeout = Duration::from_mins(1);
+    let (leader, _leading) = start(node(2).election_timeout(election_timeout).listen(&at[1]).join([&at[0]])).await?;
+    admin.add_voter(2, &at[1]).await?;
+    let disk = MemoryDisk::new();
+    let store = disk.clone();
+    let (_, dying) = start(node(3).listen(&at[2]).join([&at[0]]).storage(move |identity| store.open(identity))).await?;
+    admin.add_voter(3, &at[2]).await?;
+    retry_async(async || admin.transfer_leadership(2).await).await;
+    let client = leader.client().await?;
+    let index = set(&client, "before").await?;
+    until_async("n3 has stored the whole log", || disk.durable().1.index.0 >= index).await;
+
+    // The successor halts at its next write, which is its own vote.
+    disk.crash(|_| Survival::Kept);
+    let started = Instant::now();
+    assert!(client.admin().transfer_leadership(3).await.is_err());
+    set(&client, "after").await?;
+    assert!(started.elapsed() < election_timeout, "the write should not wait for the transfer's deadline");
+    assert!(with_timeout(dying).await?.is_err());
     Ok(())
 }
 
