@@ -115,7 +115,9 @@ fn member_replacement_survives_kills_in_every_phase() {
     let newest = nodes.ids().into_iter().max().expect("the cluster should have nodes");
     assert_eq!(console.value("read newest"), format!("n{newest}"));
     let status = console.request_ok("status");
-    assert_eq!(status["status"]["cluster"]["alarms"], serde_json::json!([]), "there should be no safety alarms");
+    let alarms = status["status"]["cluster"]["alarms"].as_array().expect("the status should list alarms");
+    // A node that wins several elections is killed each time, and is rightly reported for its restarts.
+    assert!(alarms.iter().all(|alarm| alarm["kind"] == "restarts"), "there should be no other alarms: {alarms:?}");
 }
 
 /// Waits until node `id` reaches the highest index that any node has applied so far.
