@@ -26,7 +26,7 @@ use std::time::{Duration, Instant};
 use clap::Parser;
 use raft_tui::cli::commands::load::{self, LoadArguments};
 use raft_tui::cli::commands::{Endpoints, SessionOptions, ShutdownSignal, connect};
-use raft_tui::cli::target::ConnectArgs;
+use raft_tui::cli::connect::ConnectArgs;
 use raft_tui::engine::native::{Disks, Spec};
 use raft_tui::machine::kv::KvCommand;
 use raft_tui::model::{Access, Answer, Condition, Operation};

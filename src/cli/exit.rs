@@ -6,8 +6,8 @@
 use std::io;
 use std::process::ExitCode;
 
+use super::connect::contexts::TargetError;
 use super::errors::{ConfigError, NotAllowed, UnreachableError, UsageError};
-use super::target::contexts::TargetError;
 use crate::model::grammar::GrammarError;
 use crate::node::driver::HaltReason;
 use crate::recording::file::RecordingError;

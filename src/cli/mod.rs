@@ -3,6 +3,7 @@
 //! An invalid command line changes nothing, prints an error and exits with code 64.
 
 pub mod commands;
+pub mod connect;
 pub mod errors;
 pub mod exit;
 pub mod frontend;
@@ -18,7 +19,6 @@ mod recordings;
 pub mod repeats;
 mod shutdown;
 mod stdio;
-pub mod target;
 pub mod telemetry;
 #[cfg(test)]
 mod tests;
@@ -50,13 +50,13 @@ use commands::{
 };
 use errors::with_causes;
 
+use connect::engine_args;
 pub use exit::Exit;
 use frontend::FrontendArguments;
 use lines::LineFormat;
 use paths::CommandPaths;
 use preferences::Preferences;
 use stdio::Printer;
-use target::engine_args;
 use trace_file::TraceFile;
 
 /// The flags that apply only to raft-tui nodes, and therefore conflict with `--engine`.

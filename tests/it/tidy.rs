@@ -125,7 +125,7 @@ fn collect_rust_files(dir: &Path, into: &mut Vec<PathBuf>) {
     for entry in entries.flatten() {
         let path = entry.path();
         // Skip the directories of generated files, to which the style rules do not apply.
-        if path.is_dir() && !path.ends_with("target") && !path.ends_with("frozen") {
+        if path.is_dir() && !path.ends_with("benches/peers/target") && !path.ends_with("tests/frozen") {
             collect_rust_files(&path, into);
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             into.push(path);
@@ -349,6 +349,16 @@ fn files_stay_within_line_limit() {
         }
     }
     assert!(violations.is_empty(), "{}", violations.join("\n"));
+}
+
+/// Editors, search tools and backups often skip directories with the names of build output.
+#[test]
+fn no_source_directory_is_named_like_build_output() {
+    for name in sources().keys() {
+        for part in name.split('/') {
+            assert!(!["target", "build", "dist", "out"].contains(&part), "rename the directory `{part}` of src/{name}");
+        }
+    }
 }
 
 /// A comment may name a file by a suffix of its path, or by its path in the repository.

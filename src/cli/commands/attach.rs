@@ -7,10 +7,10 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::cli::Exit;
+use crate::cli::connect::addresses::explain_failure;
+use crate::cli::connect::contexts::{ContextsFile, TargetError};
+use crate::cli::connect::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
 use crate::cli::frontend::FrontendArguments;
-use crate::cli::target::addresses::explain_failure;
-use crate::cli::target::contexts::{ContextsFile, TargetError};
-use crate::cli::target::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
 use crate::engine::{AttachSpec, attach};
 use crate::model::values;
 use crate::session::{FaultDuration, Guard, Session};

@@ -8,11 +8,11 @@ use clap::{Args, Subcommand};
 
 use super::node;
 use crate::cli::Exit;
+use crate::cli::connect::contexts::ContextsFile;
+use crate::cli::connect::{ClusterTarget, TokenChoice, check_cluster, split_endpoints};
 use crate::cli::errors::{ConfigError, with_causes};
 use crate::cli::parse::read_settings_file;
 use crate::cli::preferences::{self, Preferences};
-use crate::cli::target::contexts::ContextsFile;
-use crate::cli::target::{ClusterTarget, TokenChoice, check_cluster, split_endpoints};
 
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
@@ -51,7 +51,7 @@ fn check_contexts(path: &Path) -> anyhow::Result<()> {
             check_cluster(&cluster)?;
             cluster.probes()?;
             // Checking a file must not run kubectl.
-            cluster.endpoints = crate::cli::target::route::endpoints(&cluster);
+            cluster.endpoints = crate::cli::connect::route::endpoints(&cluster);
             cluster.kube = None;
             cluster.kube_context = None;
             ClusterTarget { cluster, context: Some(name.clone()) }.spec(TokenChoice::Best)

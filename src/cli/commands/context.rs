@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 
+use crate::cli::connect::contexts::{AccessArg, ClusterContext, ContextsFile, TargetError, check_name};
+use crate::cli::connect::engine_args::{self, EngineArgs};
+use crate::cli::connect::{self, check_cluster, split_endpoints};
 use crate::cli::stdio;
-use crate::cli::target::contexts::{AccessArg, ClusterContext, ContextsFile, TargetError, check_name};
-use crate::cli::target::engine_args::{self, EngineArgs};
-use crate::cli::target::{self, check_cluster, split_endpoints};
 use crate::cli::{Exit, toml_file};
 use crate::model::Access;
 use crate::util::secrets::shown_path;
@@ -63,7 +63,7 @@ pub enum ContextCommand {
         #[arg(long, value_enum)]
         access: Option<AccessArg>,
         /// Console name shown to other users
-        #[arg(long = "name", value_name = "NAME", value_parser = target::name)]
+        #[arg(long = "name", value_name = "NAME", value_parser = connect::name)]
         console: Option<String>,
         /// Label the cluster as production on the dashboard
         #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
@@ -185,7 +185,7 @@ fn show(name: &str, cluster: &ClusterContext, out: &mut dyn Write) -> std::io::R
     for (label, value) in rows {
         writeln!(out, "{label:<12}{}", sanitize_str(&value.unwrap_or_else(|| "none".into())))?;
     }
-    for (flag, value) in engine_args::flags(cluster).into_iter().chain(target::route::flags(cluster)) {
+    for (flag, value) in engine_args::flags(cluster).into_iter().chain(connect::route::flags(cluster)) {
         let is_secret_file = ["--tls-key", "--creds", "--password-file"].contains(&flag);
         let value = if is_secret_file { shown(&value.map(PathBuf::from)) } else { value };
         let label = flag.trim_start_matches('-').replace('-', " ");

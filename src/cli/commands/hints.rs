@@ -1,9 +1,9 @@
 //! Explains the errors of subcommands that are caused by the cluster's address.
 
 use super::Headless;
+use crate::cli::connect::addresses::{explain_failure, suggest_by_port, with_hint};
+use crate::cli::connect::contexts::TargetError;
 use crate::cli::errors::UsageError;
-use crate::cli::target::addresses::{explain_failure, suggest_by_port, with_hint};
-use crate::cli::target::contexts::TargetError;
 use crate::engine::EngineDescriptor;
 use crate::engine::plan::PlanRequest;
 use crate::model::grammar::GrammarError;

@@ -51,12 +51,12 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::Exit;
+use super::connect::addresses::explain_failure;
+use super::connect::contexts::ContextsFile;
+use super::connect::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
 use super::errors::{NotAllowed, UnreachableError};
 pub use super::shutdown::ShutdownSignal;
 use super::shutdown::{RUNTIME_SHUTDOWN_TIMEOUT, shutdown_on_signal};
-use super::target::addresses::explain_failure;
-use super::target::contexts::ContextsFile;
-use super::target::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
 use crate::engine::native::Spec;
 use crate::engine::{self, AttachSpec, native};
 use crate::model::{Access, ClusterView, Condition, Limits, Operation, RefusalCode, Refused, values};

@@ -13,11 +13,11 @@ use serde::Serialize;
 use super::observe::Observer;
 use super::{Endpoints, Output, OutputArguments, SIGNAL_GRACE, SessionOptions, connect};
 use crate::cli::Exit;
+use crate::cli::connect::contexts::TargetError;
+use crate::cli::connect::route;
+use crate::cli::connect::{ClusterTarget, TokenChoice};
 use crate::cli::errors::{NotAllowed, UnreachableError, with_causes};
 use crate::cli::shutdown::shutdown_on_signal;
-use crate::cli::target::contexts::TargetError;
-use crate::cli::target::route;
-use crate::cli::target::{ClusterTarget, TokenChoice};
 use crate::engine::EngineDescriptor;
 use crate::engine::dial::KubeCluster;
 use crate::engine::plan::{

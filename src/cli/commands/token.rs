@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::cli::Exit;
-use crate::cli::target::contexts::AccessArg;
-use crate::cli::target::name;
+use crate::cli::connect::contexts::AccessArg;
+use crate::cli::connect::name;
 use crate::server::control::tokens::{Holder, Token, Tokens};
 
 /// The examples at the end of `--help`.

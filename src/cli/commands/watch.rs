@@ -13,10 +13,10 @@ use serde::Serialize;
 
 use super::{Endpoints, Output, OutputArguments, ShutdownSignal, time};
 use crate::cli::Exit;
+use crate::cli::connect::Masking;
 use crate::cli::errors::UnreachableError;
 use crate::cli::lines::LineFormat;
 use crate::cli::repeats::EventCollapser;
-use crate::cli::target::Masking;
 use crate::cli::thresholds::LimitArguments;
 use crate::insight::report::status::StatusDocument;
 use crate::insight::{self, summary};

@@ -7,10 +7,10 @@ use anyhow::Context as _;
 
 use super::{RunArguments, SNAPSHOT_ENTRIES, hooks};
 use crate::cli::commands::{self, SessionOptions};
+use crate::cli::connect::contexts::{AccessArg, ClusterContext};
+use crate::cli::connect::engine_args::parse_endpoints;
+use crate::cli::connect::route;
 use crate::cli::errors::NotAllowed;
-use crate::cli::target::contexts::{AccessArg, ClusterContext};
-use crate::cli::target::engine_args::parse_endpoints;
-use crate::cli::target::route;
 use crate::drill::command::CommandEnvironment;
 use crate::drill::{Drill, DrillSettings, needed_access};
 use crate::engine::EngineDescriptor;

@@ -4,9 +4,9 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use super::RunArguments;
+use crate::cli::connect::ClusterTarget;
+use crate::cli::connect::contexts::{AccessArg, ClusterContext, ContextsFile, check_name};
 use crate::cli::errors::NotAllowed;
-use crate::cli::target::ClusterTarget;
-use crate::cli::target::contexts::{AccessArg, ClusterContext, ContextsFile, check_name};
 use crate::drill::hooks::lease::HookLease;
 use crate::drill::hooks::{self, HookCall, Hooks};
 use crate::drill::{Drill, uses_hooks};

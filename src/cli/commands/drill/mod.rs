@@ -18,11 +18,11 @@ use clap::{Args, Subcommand};
 
 use super::{Endpoints, OutputArguments};
 use crate::cli::Exit;
+use crate::cli::connect::contexts::ClusterContext;
+use crate::cli::connect::engine_args::LocalEngineArguments;
+use crate::cli::connect::{engine_args, route};
 use crate::cli::errors::ConfigError;
 use crate::cli::parse::read_settings_file;
-use crate::cli::target::contexts::ClusterContext;
-use crate::cli::target::engine_args::LocalEngineArguments;
-use crate::cli::target::{engine_args, route};
 use crate::drill::{Drill, DrillFileError, DrillReport, DrillVerdict, catalog, file};
 use crate::model::grammar::GrammarError;
 use crate::util::input;

@@ -9,7 +9,7 @@ use std::{env, fs, thread};
 
 use clap::Parser;
 use raft_tui::cli::commands::Endpoints;
-use raft_tui::cli::target::{Environment, engine_args};
+use raft_tui::cli::connect::{Environment, engine_args};
 use raft_tui::engine::EngineOptions;
 use raft_tui::util::sync::lock;
 
