@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           repository: OWNER/raft-tui # the repository to build raft-tui from
           path: raft-tui
@@ -23,7 +23,7 @@ jobs:
       # Exits with 0 if every drill held. See docs/guide/drills.md for the other exit codes.
       - run: raft-tui drill run quick --processes --report drills
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: drills
           path: drills
