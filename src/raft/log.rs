@@ -16,8 +16,10 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
+
 use super::batch::Batch;
-use super::entry::Entry;
+use super::entry::{Entry, EntryKind};
 use super::interface::Base;
 use super::status::TermRun;
 use super::types::{Digest, Index, LogPosition, Term};
@@ -291,11 +293,12 @@ impl Log {
         (0..count).map(|_| entries.next().expect("the log should have `count` entries").clone()).collect()
     }
 
-    /// Appends an entry that this node created as leader.
-    pub(super) fn append(&mut self, entry: Entry) {
-        debug_assert!(entry.continues(self.last_chain()), "{} does not continue the chain", entry.position());
+    /// Creates the next entry of the hash chain, as leader of `term`, and appends it.
+    pub(super) fn append(&mut self, term: Term, kind: EntryKind, proposed_at_us: u64, command: Bytes) -> &Entry {
+        let position = LogPosition { index: self.last().index.next(), term };
+        let entry = Entry::chained(self.last_chain(), position, kind, proposed_at_us, command);
         self.record_appended(std::slice::from_ref(&entry));
-        self.unbatched.push(entry);
+        self.unbatched.push_mut(entry)
     }
 
     /// Appends entries whose hash chain the caller has verified.
@@ -486,7 +489,6 @@ impl super::Raft {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::EntryKind;
     use crate::raft::rng::Rng;
 
     /// Returns four random entries that extend `log`.
@@ -531,7 +533,9 @@ mod tests {
             }
             (4, _) => {
                 model.extend_from_slice(&new[..cut]);
-                new.into_iter().take(cut).for_each(|entry| log.append(entry));
+                for entry in &new[..cut] {
+                    assert_eq!(log.append(entry.term, entry.kind, entry.proposed_at_us, entry.command.clone()), entry);
+                }
             }
             _ => {
                 let batch = Batch::from(new);

@@ -27,14 +27,13 @@ const KEEP_ALIVE: u64 = 0;
 impl Raft {
     /// Appends an entry of the current term to the leader's log.
     pub(super) fn append(&mut self, kind: EntryKind, proposed_at_us: u64, command: Bytes) -> LogPosition {
-        let position = LogPosition { index: self.log.last().index.next(), term: self.hard_state.current_term };
         let proposed_at_us = self.log_time_us(kind, proposed_at_us);
-        let entry = Entry::chained(self.log.last_chain(), position, kind, proposed_at_us, command);
+        let entry = self.log.append(self.hard_state.current_term, kind, proposed_at_us, command);
+        let position = entry.position();
         if let RoleState::Leader(leader) = &mut self.role {
             leader.uncommitted_bytes += entry.cost_bytes();
         }
-        let configuration = Configuration::of(&entry);
-        self.log.append(entry);
+        let configuration = Configuration::of(entry);
         self.emit(EventKind::Appended { first: position, last: position });
         if let Some(configuration) = configuration {
             self.activate_configuration(configuration);
