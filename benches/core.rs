@@ -2,16 +2,20 @@
 //!
 //! Each round submits a batch of 256-byte proposals, and delivers messages until the leader has
 //! applied them. Run it with `cargo bench --bench core`.
+#![allow(clippy::print_stdout, reason = "a bench prints what it measured")]
+
+#[path = "support/samples.rs"]
+mod samples;
 
 use std::collections::VecDeque;
-use std::time::Duration;
+use std::time::Instant;
 
 use bytes::Bytes;
-use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use raft_tui::raft::{
     Configuration, Digest, Effects, EntryKind, Envelope, Index, Input, NodeId, Options, Proposal, Raft, Recovered,
     TICK_US, Ticket,
 };
+use samples::Samples;
 
 struct Cluster {
     nodes: Vec<Raft>,
@@ -81,29 +85,20 @@ impl Cluster {
     }
 }
 
-fn proposals(criterion: &mut Criterion) {
+fn main() {
     let command = Bytes::from(vec![7; 256]);
-    let mut group = criterion.benchmark_group("proposals");
-    group.measurement_time(Duration::from_secs(5));
     for count in [64, 256] {
-        group.throughput(Throughput::Elements(count * 16));
-        group.bench_function(format!("{count} a round"), |bencher| {
-            bencher.iter_batched(
-                Cluster::new,
-                |mut cluster| {
-                    let mut applied = Index::ZERO;
-                    for _ in 0..16 {
-                        applied = cluster.round(count, &command);
-                    }
-                    assert_eq!(applied, Index(count * 16 + 1), "everything is applied");
-                    cluster
-                },
-                BatchSize::PerIteration,
-            );
+        let proposals = count * 16;
+        let times = Samples::take(2_000, || {
+            let mut cluster = Cluster::new();
+            let mut applied = Index::ZERO;
+            let started = Instant::now();
+            for _ in 0..16 {
+                applied = cluster.round(count, &command);
+            }
+            assert_eq!(applied, Index(proposals + 1), "everything is applied");
+            started.elapsed()
         });
+        println!("{count} a round: {:.0} proposals/s; {times}", times.per_second(proposals));
     }
-    group.finish();
 }
-
-criterion_group!(benches, proposals);
-criterion_main!(benches);

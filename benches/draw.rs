@@ -5,6 +5,8 @@
 
 #[path = "../tests/it/support/board.rs"]
 mod board;
+#[path = "support/samples.rs"]
+mod samples;
 #[path = "../tests/it/support/views.rs"]
 mod views;
 
@@ -12,9 +14,8 @@ use std::cell::Cell;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use criterion::Criterion;
 use raft_tui::model::ClusterView;
 use raft_tui::tui::event::UiEvent;
 use raft_tui::tui::state::State;
@@ -24,6 +25,7 @@ use raft_tui::tui::view;
 use ratatui::backend::CrosstermBackend;
 use ratatui::layout::Rect;
 use ratatui::{Terminal, TerminalOptions, Viewport};
+use samples::Samples;
 
 /// The number of frames sampled for the percentiles.
 const FRAMES: usize = 2_000;
@@ -95,25 +97,15 @@ impl Console {
 }
 
 fn main() {
-    let mut criterion = Criterion::default().warm_up_time(Duration::from_millis(500)).configure_from_args();
     for (width, height, shows_diagram) in [(120, 40, false), (200, 60, false), (120, 40, true), (200, 60, true)] {
         let what = if shows_diagram { "a partition" } else { "9 nodes" };
         let mut console = Console::new(width, height, shows_diagram);
-        criterion.bench_function(&format!("draw {what} {width}x{height}"), |bencher| bencher.iter(|| console.frame()));
-        let mut times: Vec<Duration> = (0..FRAMES)
-            .map(|_| {
-                let start = Instant::now();
-                console.frame();
-                start.elapsed()
-            })
-            .collect();
-        let bytes = console.written.replace(0) / console.frames.max(1);
-        times.sort_unstable();
-        println!(
-            "draw {what} {width}x{height}: p50 {:?} p99 {:?} of {FRAMES} frames, {bytes} bytes a frame",
-            times[FRAMES / 2],
-            times[FRAMES * 99 / 100]
-        );
+        let times = Samples::take(FRAMES, || {
+            let started = Instant::now();
+            console.frame();
+            started.elapsed()
+        });
+        let bytes = console.written.get() / console.frames;
+        println!("draw {what} {width}x{height}: {times}, {bytes} bytes a frame");
     }
-    criterion.final_summary();
 }

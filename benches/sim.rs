@@ -5,9 +5,11 @@
 
 #![allow(clippy::print_stdout, reason = "a bench prints what it measured")]
 
+#[path = "support/samples.rs"]
+mod samples;
+
 use std::time::{Duration, Instant};
 
-use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use raft_tui::engine::native::{RunScript, Spec, start_replayable};
 use raft_tui::model::{Answer, ClusterView, NodeView, Pace, grammar};
 use raft_tui::raft::TICK_US;
@@ -15,6 +17,7 @@ use raft_tui::raft::rng::Rng;
 use raft_tui::session::Session;
 use raft_tui::sim::swarm::{self, SwarmTotals};
 use raft_tui::sim::{Limits, Profile};
+use samples::Samples;
 
 /// These seeds cover every cluster size and every class of fault.
 const SEEDS: std::ops::Range<u64> = 0..24;
@@ -27,15 +30,17 @@ fn round(profile: Profile) -> SwarmTotals {
     batch
 }
 
-fn simulated_events(criterion: &mut Criterion) {
-    let mut group = criterion.benchmark_group("sim");
+fn simulated_events() {
     for (name, profile) in [("quiet", Profile::Quiet), ("every fault", Profile::Everything)] {
         let batch = round(profile);
         assert!(batch.failed.is_empty(), "all seeds should pass");
-        group.throughput(Throughput::Elements(batch.events));
-        group.bench_function(name, |bench| bench.iter(|| round(profile)));
+        let times = Samples::take(20, || {
+            let started = Instant::now();
+            std::hint::black_box(round(profile));
+            started.elapsed()
+        });
+        println!("{name}: {:.0} events/s; {times}", times.per_second(batch.events));
     }
-    group.finish();
 }
 
 /// The number of events to simulate first, and the number of rewinds to measure.
@@ -51,13 +56,7 @@ async fn ask(session: &mut Session, line: &str) -> Answer {
     session.request(grammar::parse(line).expect("the operation should parse"), None).await.expect("the cluster runs")
 }
 
-fn rewinds(_: &mut Criterion) {
-    let is_wanted = |word: &str| std::env::args().any(|argument| argument == word);
-    let (wanted, instants) = match (is_wanted("--test"), is_wanted("rewind")) {
-        (true, _) => (3_000, 5),
-        (false, true) => REWINDS,
-        (false, false) => return,
-    };
+fn rewinds((wanted, instants): (u64, usize)) {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("the runtime should start");
     runtime.block_on(async {
         let script = RunScript::new(7, 5, Pace { cluster: 10, real: 1 });
@@ -94,9 +93,13 @@ fn rewinds(_: &mut Criterion) {
     });
 }
 
-criterion_group! {
-    name = benches;
-    config = Criterion::default().sample_size(20).measurement_time(Duration::from_secs(15));
-    targets = rewinds, simulated_events
+fn main() {
+    if samples::is_test() {
+        rewinds((3_000, 5));
+        simulated_events();
+    } else if std::env::args().any(|argument| argument == "rewind") {
+        rewinds(REWINDS);
+    } else {
+        simulated_events();
+    }
 }
-criterion_main!(benches);
