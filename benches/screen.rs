@@ -6,10 +6,11 @@
 #![allow(missing_docs, clippy::print_stdout, reason = "a bench prints what it measured")]
 
 use std::io::{Read as _, Write as _};
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use portable_pty::{CommandBuilder, PtySize, native_pty_system};
+use pty_process::Size;
+use pty_process::blocking::Command;
 
 /// Terminal replies that enable synchronized output, so that each frame starts with [`FRAME`].
 const TERMINAL_REPLIES: &[u8] = b"\x1b[?2026;2$y\x1b[?62c";
@@ -42,24 +43,22 @@ fn cpu_ns(process: &str) -> [u64; 2] {
 }
 
 fn measure((name, arguments, keys, is_remote): (&str, &str, &str, bool), duration: Duration) {
-    let size = PtySize { rows: 40, cols: 120, ..PtySize::default() };
-    let terminal = native_pty_system().openpty(size).expect("there is a pseudo-terminal");
-    let mut command = CommandBuilder::new(env!("CARGO_BIN_EXE_raft-tui"));
-    command.args(arguments.split_whitespace());
-    command.env_clear();
-    command.env("TERM", "xterm-256color");
-    command.env("LANG", "C.UTF-8");
+    let (terminal, device) = pty_process::blocking::open().expect("there is a pseudo-terminal");
+    terminal.resize(Size::new(40, 120)).expect("the terminal can be resized");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(arguments.split_whitespace());
+    command = command.env_clear().env("TERM", "xterm-256color").env("LANG", "C.UTF-8");
     if is_remote {
-        command.env("SSH_TTY", "bench");
+        command = command.env("SSH_TTY", "bench");
     }
-    let mut child = terminal.slave.spawn_command(command).expect("the program starts");
-    let process = child.process_id().expect("the system under test should be running").to_string();
-    let mut reader = terminal.master.try_clone_reader().expect("the terminal can be read");
-    let mut writer = terminal.master.take_writer().expect("the terminal can be written");
+    let mut child = command.spawn(device).expect("the program starts");
+    let process = child.id().to_string();
+    let terminal = Arc::new(terminal);
+    let reader = Arc::clone(&terminal);
+    let mut writer = terminal.as_ref();
     let (sender, output) = mpsc::channel();
     std::thread::spawn(move || {
         let mut buffer = vec![0; 1 << 16];
-        while let Ok(count @ 1..) = reader.read(&mut buffer) {
+        while let Ok(count @ 1..) = reader.as_ref().read(&mut buffer) {
             let _ = sender.send(buffer[..count].to_vec());
         }
     });

@@ -361,6 +361,27 @@ fn no_source_directory_is_named_like_build_output() {
     }
 }
 
+#[test]
+fn tests_start_programs_without_the_users_environment() {
+    // These files set up that environment, or run the test binary itself.
+    const EXEMPT: &[&str] = &[
+        "support/command.rs",
+        "support/terminal.rs",
+        "support/own_process.rs",
+        "support/mutants.rs",
+        "sandbox.rs",
+        "tidy.rs",
+    ];
+    let mut files = Vec::new();
+    collect_rust_files(&root().join("tests/it"), &mut files);
+    for path in files {
+        if !EXEMPT.iter().any(|exempt| path.ends_with(exempt)) {
+            let text = fs::read_to_string(&path).expect("the source should be readable");
+            assert!(!text.contains("Command::new("), "{} should use `clean_command`", path.display());
+        }
+    }
+}
+
 /// A comment may name a file by a suffix of its path, or by its path in the repository.
 #[test]
 fn files_mentioned_in_comments_exist() {

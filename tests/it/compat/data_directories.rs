@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use raft_tui::machine::kv::KvStore;
@@ -16,6 +15,7 @@ use raft_tui::storage::{Identity, Storage as _, fence};
 use serde_json::json;
 
 use super::{RELEASES, fixture};
+use crate::support::command::clean_command;
 use crate::support::node_dirs::options;
 use crate::support::nodes::Nodes;
 use crate::support::program::Program;
@@ -36,7 +36,7 @@ fn archives(release: &str, prefix: &str, count: usize) -> Vec<PathBuf> {
 }
 
 pub(super) fn unpack(archive: &Path, into: &Path) {
-    let mut tar = Command::new("tar");
+    let mut tar = clean_command("tar");
     tar.args(["--no-same-owner", "--strip-components=1", "-xzf"]).arg(archive).arg("-C").arg(into);
     assert!(tar.status().expect("the command should run").success(), "{}", archive.display());
 }

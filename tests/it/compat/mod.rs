@@ -18,7 +18,9 @@ mod library_api_0_3;
 mod nightly;
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
+
+use crate::support::command::clean_command;
 
 /// The commit hashes of releases 0.1.1, 0.2.0 and 0.3.0, which name their fixtures. Release 0.1.0
 /// is omitted, because it did not write every kind of file.
@@ -34,7 +36,7 @@ fn fixture(name: &str) -> PathBuf {
 fn run(program: &Path, directory: &Path, arguments: &[&str], input: &str) -> Output {
     std::fs::write(directory.join("input"), input).expect("the file should be writable");
     let input = std::fs::File::open(directory.join("input")).expect("the file should open");
-    let mut command = Command::new(program);
+    let mut command = clean_command(program);
     command.args(arguments).current_dir(directory).env("XDG_CONFIG_HOME", directory).stdin(Stdio::from(input));
     command.output().expect("the command should run")
 }

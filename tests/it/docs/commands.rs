@@ -28,8 +28,7 @@ fn run(shell: &Shell, script: &str) {
     }
     let home = shell.path("").display().to_string();
     let mut script = script.to_owned();
-    let mut setup =
-        format!("cd {home}; export HOME={home} TMPDIR={home} PATH=$(dirname {PROGRAM}):$PATH; unset XDG_CONFIG_HOME\n");
+    let mut setup = format!("cd {home}; export HOME={home} TMPDIR={home} PATH=$(dirname {PROGRAM}):$PATH\n");
     // Derive the nodes' IP address from the process id, so that concurrent test runs do not
     // collide.
     let _ =

@@ -1,13 +1,12 @@
 //! Routes, certificates and forks with which an engine's own client works.
 
 use std::fs;
-use std::process::Command;
 
 use serde_json::Value;
 
 use super::mock_cluster::{MockCluster, Setup};
 use super::secrets::{Route, open_route, write_files_for};
-use crate::support::command::{finish, run_with};
+use crate::support::command::{clean_command, finish, run_with};
 use crate::support::nodes::PROGRAM;
 use crate::support::proxy;
 
@@ -24,7 +23,7 @@ fn timeout_covers_a_slow_credential_plugin_and_its_advice_is_shown() {
             "check --expect 3 --timeout 1m --endpoints consul://{} {flags}",
             cluster.addresses([cluster.leader])
         );
-        finish(Command::new(PROGRAM).env_clear().env("PATH", path).args(line.split(' '))).text
+        finish(clean_command(PROGRAM).env("PATH", path).args(line.split(' '))).text
     };
     let slow = status("sleep 6");
     assert!(slow.contains(" leads") && !slow.contains("printed nothing"), "{slow}");
@@ -40,7 +39,7 @@ fn a_discovered_server_may_have_a_certificate_for_its_role_but_not_a_clients() {
             write_files_for(dir.path(), vec!["127.0.0.1".into(), name.into()]).expect("the files should be written");
         let cluster = MockCluster::start("nomad", Setup { tls: Some(tls), ..Setup::default() });
         let line = format!("status --timeout 1m --tls-ca ca.pem --endpoints nomad+tls://{}", cluster.addresses([1]));
-        let output = finish(Command::new(PROGRAM).env_clear().current_dir(&dir).args(line.split(' ')));
+        let output = finish(clean_command(PROGRAM).current_dir(&dir).args(line.split(' ')));
         assert_eq!(output.code, 0, "{}", output.text);
         assert_eq!(cluster.received().iter().any(|request| request.member != 1), is_accepted, "{}", output.text);
     }

@@ -2,14 +2,13 @@
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
-use std::process::Command;
 
 use raft_tui::engine::EngineOptions;
 use raft_tui::engine::etcd::bolt;
 use raft_tui::engine::etcd::operate::{EtcdOperation, EtcdOperator};
 use raft_tui::engine::plan::Concerns;
 
-use crate::support::command::{CommandOutput, finish, run};
+use crate::support::command::{CommandOutput, clean_command, finish, run};
 use crate::support::etcd::{CLIENT_PORT, Etcd};
 use crate::support::require::{Need, require};
 use crate::support::wait::until;
@@ -24,7 +23,7 @@ fn start(flags: &[&str]) -> Option<Etcd> {
 }
 
 fn etcdctl(etcd: &Etcd, member: usize, line: &str) -> CommandOutput {
-    finish(Command::new("etcdctl").args(["--endpoints", &etcd.address(member, CLIENT_PORT)]).args(line.split(' ')))
+    finish(clean_command("etcdctl").args(["--endpoints", &etcd.address(member, CLIENT_PORT)]).args(line.split(' ')))
 }
 
 #[track_caller]
@@ -63,7 +62,7 @@ async fn transfer_requires_access_and_arm_flags_and_invalidates_older_plan() {
     );
 
     let back = expect(&etcd, 0, &format!("ctl transfer {} --dry-run -o json", Etcd::name(leader)), 0, &[]).json();
-    assert_eq!(finish(Command::new("sh").arg("-c").args(back["steps"][0]["etcdctl"].as_str())).code, 0);
+    assert_eq!(finish(clean_command("sh").arg("-c").args(back["steps"][0]["etcdctl"].as_str())).code, 0);
     assert!(leads(&etcd, leader), "the plan's etcdctl line does the same");
 }
 

@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::io::Read as _;
-use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -15,7 +14,7 @@ use raft_tui::util::sync::lock;
 use serde_json::{Value, json};
 
 use super::mock_cluster::{MEMBERS, MockCluster, RepliesByMember, Setup, grpc_frame, unrecorded_reply};
-use crate::support::command::{CommandOutput, finish};
+use crate::support::command::{CommandOutput, clean_command, finish};
 use crate::support::nodes::PROGRAM;
 
 const MIB: usize = 1 << 20;
@@ -193,7 +192,7 @@ fn reply_for(case: &Case, mut reply: Reply) -> Reply {
 /// Runs a command on all members. The last line of its output is the CPU time that it used.
 fn run_limited(engine: &str, cluster: &MockCluster, command: &str) -> CommandOutput {
     let endpoints = format!("{engine}://{}", cluster.addresses(MEMBERS));
-    let mut shell = Command::new("/bin/sh");
+    let mut shell = clean_command("/bin/sh");
     shell.args(["-c", r#"ulimit -v 1048576 && "$@"; code=$?; times; exit $code"#, "sh", PROGRAM]);
     shell.args(command.split(' ')).env_clear().env("RAFT_TUI_ENDPOINTS", endpoints).env("ETCDCTL_USER", "root:unused");
     finish(shell.envs(["VAULT_TOKEN", "NOMAD_TOKEN", "CONSUL_HTTP_TOKEN"].map(|name| (name, "unused"))))

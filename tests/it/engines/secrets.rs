@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio_rustls::TlsAcceptor;
 
 use super::mock_cluster::{MEMBERS, MockCluster, Received, Setup};
-use crate::support::command::{ChildGuard, CommandOutput, finish};
+use crate::support::command::{ChildGuard, CommandOutput, clean_command, finish};
 use crate::support::nodes::PROGRAM;
 use crate::support::proxy;
 use crate::support::wait::eventually;
@@ -111,7 +111,7 @@ pub(super) fn write_files_for(dir: &Path, names: Vec<String>) -> Result<TlsAccep
 
 /// Returns a command that uses the credential: NATS needs one only for an operation.
 fn console(dir: &Path, engine: &str, settings: &str) -> Command {
-    let mut command = Command::new(PROGRAM);
+    let mut command = clean_command(PROGRAM);
     command.env_clear().current_dir(dir).arg(if engine == "nats" { "ctl" } else { "watch" });
     for word in settings.split_whitespace() {
         match word.split_once('=').filter(|(name, _)| *name == name.to_uppercase()) {
@@ -294,7 +294,7 @@ fn secret_in_a_rejected_url_or_a_saved_path_is_not_printed() {
         ("context show", "not shown"),
     ] {
         let line = line.replace('$', SEED);
-        let ran = finish(Command::new(PROGRAM).env_clear().env("RAFT_TUI_CONFIG", &config).args(line.split(' ')));
+        let ran = finish(clean_command(PROGRAM).env("RAFT_TUI_CONFIG", &config).args(line.split(' ')));
         assert!(ran.contains_all(&[text]) && !ran.text.contains(SEED), "{ran:?}");
     }
 }

@@ -2,13 +2,15 @@
 
 use serde_json::Value;
 
+use crate::support::command::clean_command;
+use crate::support::nodes::PROGRAM;
 use crate::support::ports::free_port;
 use crate::support::processes::Nodes;
 use crate::support::program::{Program, run_plain};
 use crate::support::wait::retry;
 
 fn attach(addresses: &str, extra_args: &[&str]) -> Program {
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut command = clean_command(PROGRAM);
     command.args(["attach", "--json", addresses]).args(extra_args);
     Program::spawn(&mut command)
 }
@@ -123,10 +125,7 @@ fn attach_takes_endpoints_from_context_or_environment() {
     let nodes = Nodes::start(3, true);
     let contexts = nodes.path("contexts.toml");
     let program = || {
-        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_raft-tui"));
-        for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("RAFT_TUI_")) {
-            command.env_remove(name);
-        }
+        let mut command = clean_command(PROGRAM);
         command.env("RAFT_TUI_CONFIG", &contexts);
         command
     };
@@ -177,7 +176,7 @@ fn attach_takes_endpoints_from_context_or_environment() {
 fn attach_to_closed_port_fails_with_hint() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let address = format!("127.0.0.1:{}", free_port());
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut command = clean_command(PROGRAM);
     command.args(["attach", "--plain", &address]).stdin(std::process::Stdio::null()).current_dir(&dir);
     let output = command.output().expect("the command should run");
     let printed = String::from_utf8_lossy(&output.stderr).into_owned();

@@ -1,7 +1,7 @@
 //! Tests disaster recovery on real nodes, from a backup or from a single surviving node.
 
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,16 +16,18 @@ use raft_tui::session::{BackupError, BackupSpec};
 use raft_tui::transport::net::Tcp;
 use serde_json::Value;
 
+use crate::support::command::clean_command;
 use crate::support::members::{
     Member, NodeProcess, node, read, run_subcommand, status, three_members, wait_for_alarm, write,
 };
 use crate::support::node_dirs::tree;
+use crate::support::nodes::PROGRAM;
 use crate::support::ports::free_port;
 use crate::support::scripted::spec;
 use crate::support::wait::{TIMEOUT, until};
 
 fn raft_tui(arguments: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut command = clean_command(PROGRAM);
     command.args(arguments).stdin(Stdio::null()).output().expect("the command should run")
 }
 
@@ -220,7 +222,7 @@ fn sole_survivor_recovers_and_grows_back_to_three_nodes() {
     for id in [4, 5] {
         let listen = free_port();
         let control = free_port();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         command.args(["node", "--id", &id.to_string(), "--join", &address(alone.listen), "--listen", &address(listen)]);
         command.args(["--control", &address(control), "--data-dir", path_str(&root.path().join(id.to_string()))]);
         others.push(crate::support::capture::spawn(command.stdout(Stdio::null())));

@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use raft_tui::model::operation::Access;
 use raft_tui::raft::NodeId;
@@ -11,12 +10,13 @@ use raft_tui::server::control::protocol::{ControlRequest, FromConsole, Subscript
 use raft_tui::transport::net::{Net as _, Tcp};
 use raft_tui::transport::tls::{PeerCertificate, Tls};
 
+use crate::support::command::clean_command;
 use crate::support::consoles::{Console, Greeting, token};
 use crate::support::nodes::{Nodes, PROGRAM};
 use crate::support::wait::{eventually_async, retry};
 
 fn certs(dir: &Path, extra_args: &[&str]) {
-    let output = Command::new(PROGRAM).args(["certs", "--out"]).arg(dir).args(extra_args).output().unwrap();
+    let output = clean_command(PROGRAM).args(["certs", "--out"]).arg(dir).args(extra_args).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 

@@ -1,10 +1,11 @@
 //! Tests the dashboard on a terminal, with child processes and with a remote cluster.
 
-use std::process::Command;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::support::command::clean_command;
+use crate::support::nodes::PROGRAM;
 use crate::support::processes::{Nodes, pids_matching};
 use crate::support::terminal::Terminal;
 use crate::support::wait::eventually;
@@ -131,7 +132,7 @@ fn refused_login_prints_reason_without_opening_dashboard() {
     ] {
         let mut terminal = Terminal::start(120, 40, arguments);
         let status = terminal.wait();
-        assert_eq!(status.exit_code(), 77, "{}", terminal.screen());
+        assert_eq!(status.code(), Some(77), "{}", terminal.screen());
         terminal.until_shown(reason);
         assert!(!terminal.is_alternate_screen() && !terminal.screen().contains("read-only"), "{}", terminal.screen());
     }
@@ -147,8 +148,7 @@ fn masked_values_appear_in_no_pane_or_watch_output() {
     let nodes = Nodes::start(1, false);
     let address = nodes.address(1);
     let program = |arguments: &[&str]| {
-        let output =
-            Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(arguments).output().expect("the command should run");
+        let output = clean_command(PROGRAM).args(arguments).output().expect("the command should run");
         assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).expect("the output should be UTF-8")
     };

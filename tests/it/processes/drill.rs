@@ -5,7 +5,9 @@ use std::process::{Command, Output, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::support::command::clean_command;
 use crate::support::members::{Member, NodeProcess, run_subcommand, three_members};
+use crate::support::nodes::PROGRAM;
 use crate::support::terminal::Terminal;
 use crate::support::wait::until;
 
@@ -31,8 +33,8 @@ within = "1m"
 "#;
     std::fs::write(&file, text).expect("the file should be writable");
     let out = dir.path().join("out");
-    let output = Command::new(env!("CARGO_BIN_EXE_raft-tui"))
-        .env("CHECK", env!("CARGO_BIN_EXE_raft-tui"))
+    let output = clean_command(PROGRAM)
+        .env("CHECK", PROGRAM)
         .args(["drill", "run"])
         .arg(&file)
         .args(["--processes", "--nodes", "3", "-o", "json", "--report"])
@@ -46,7 +48,7 @@ within = "1m"
     assert_eq!((&report["verdict"], &step["proof"]["proved"]), (&"held".into(), &true.into()), "{report}");
     let alert = &report["drills"][0]["alert"];
     assert!(alert["after_us"].is_u64() && alert["said"].as_str().is_some_and(|printed| !printed.is_empty()), "{alert}");
-    let replay = Command::new(env!("CARGO_BIN_EXE_raft-tui"))
+    let replay = clean_command(PROGRAM)
         .args(["replay", "--plain"])
         .arg(out.join("freeze.rtd"))
         .output()
@@ -62,7 +64,7 @@ within = "1m"
 
 #[test]
 fn unknown_drill_name_is_usage_error_with_suggestion() {
-    let output = Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(["drill", "run", "kill-leadr"]).output();
+    let output = clean_command(PROGRAM).args(["drill", "run", "kill-leadr"]).output();
     let output = output.expect("the command should run");
     let printed = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(64), "{printed}");
@@ -81,8 +83,7 @@ impl RemoteCluster {
     fn start() -> Self {
         let root = tempfile::tempdir().expect("the temp dir should be created");
         let token = root.path().join("token").to_str().expect("the path should be UTF-8").to_owned();
-        let created =
-            Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(["token", "chaos", "ann", "--file", &token]).output();
+        let created = clean_command(PROGRAM).args(["token", "chaos", "ann", "--file", &token]).output();
         assert!(created.expect("the command should run").status.success());
         let mut members = three_members(root.path(), &["--chaos", "--enable-chaos", "--token-file", &token]);
         // Use an odd cluster ID, because its lowest bit allows fault injection.
@@ -108,7 +109,7 @@ impl RemoteCluster {
              fault = \"isolate {target}\"\nttl = \"{ttl}\"\nexpect = [\"leaders == 1 within {ttl}\"]\n"
         );
         std::fs::write(&file, text).expect("the file should be writable");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         let endpoint = format!("127.0.0.1:{}", self.control);
         command.args(["drill", "run"]).arg(&file);
         command.args(["--endpoints", &endpoint, "--token-file", &self.token, "--timeout", "30s"]);
@@ -212,7 +213,7 @@ fn interrupted_suite_is_reported_as_aborted() {
     let text = "[drill]\nname = \"short\"\nhypothesis = \"one leads\"\n[baseline]\nfor = \"500ms\"\n[[step]]\n\
                 note = \"a cut\"\nfault = \"isolate follower\"\nttl = \"1s\"\nexpect = [\"up >= 2\"]\n";
     std::fs::write(&file, text).expect("the file should be writable");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut command = clean_command(PROGRAM);
     command.args(["drill", "run"]).arg(&file).args(["-n", "3", "--repeat", "50"]);
     let mut running = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the process should start");
     let mut progress =
@@ -231,7 +232,7 @@ fn interrupted_suite_is_reported_as_aborted() {
 #[test]
 fn unreachable_cluster_is_reported_as_inconclusive() {
     let out = tempfile::tempdir().expect("the temp dir should be created");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut command = clean_command(PROGRAM);
     command.args(["drill", "run", "isolate-follower", "--endpoints", "127.0.0.1:1", "--timeout", "1s", "--report"]);
     let (code, stdout) = run_command(command.arg(out.path()));
     assert!(code == Some(7) && stdout.contains("INCONCLUSIVE"), "{code:?} {stdout}");
@@ -241,7 +242,7 @@ fn unreachable_cluster_is_reported_as_inconclusive() {
 
 #[test]
 fn drill_show_lists_drills_of_a_suite_and_prints_source_of_a_drill() {
-    let show = |what: &str| run_command(Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(["drill", "show", what]));
+    let show = |what: &str| run_command(clean_command(PROGRAM).args(["drill", "show", what]));
     let (code, stdout) = show("quick");
     assert!(code == Some(0) && stdout.starts_with("kill-leader ") && stdout.lines().count() == 5, "{stdout}");
     assert!(show("kill-leader").1.contains("[[step]]"));
@@ -251,7 +252,7 @@ fn drill_show_lists_drills_of_a_suite_and_prints_source_of_a_drill() {
 #[test]
 fn election_trials_print_samples_and_summary() {
     let run = |extra_args: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         let output = command
             .args(["drill", "elections", "--trials", "20"])
             .args(extra_args)
@@ -275,7 +276,7 @@ fn election_trials_print_samples_and_summary() {
 #[ignore = "slow"]
 fn simulated_drill_is_reproducible_from_seed() {
     let run = || {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         let output =
             command.args(["drill", "run", "freeze-leader", "--simulated", "-n", "3", "--seed", "11", "-o", "json"]);
         let output = output.output().expect("the command should run");

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Command, Stdio};
 
-use crate::support::command::{ChildGuard, CommandOutput, finish};
+use crate::support::command::{ChildGuard, CommandOutput, clean_command, finish};
 use crate::support::nodes::{PROGRAM, write_secret};
 use crate::support::ports::free_ports;
 use crate::support::processes::{Nodes, pids_matching};
@@ -33,7 +33,7 @@ impl Staging {
     }
 
     fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(PROGRAM);
+        let mut command = clean_command(PROGRAM);
         command.current_dir(self.0.path("")).env("RAFT_TUI_CONFIG", "contexts.toml").env("PROGRAM", PROGRAM);
         command.env("no_proxy", "*").args(line.split(' ')).stdin(Stdio::null());
         command
@@ -182,7 +182,7 @@ fn reports_sanitize_drill_text_and_are_readable_in_ci() {
     let text = format!("[drill]\nname = 'd'\nhypothesis = {hostile}\n{}note = {hostile}", STEP.replace("== 1", "== 0"));
     fs::write(directory.path().join("d.toml"), text).expect("the file should be writable");
     let line = format!("umask 022; '{PROGRAM}' drill run d.toml --simulated --seed 1 --repeat 2 --report out 2>&1");
-    let output = finish(Command::new("sh").args(["-c", &line]).current_dir(directory.path())).stdout;
+    let output = finish(clean_command("sh").args(["-c", &line]).current_dir(directory.path())).stdout;
     assert!(output.starts_with("running on a new cluster of 5 simulated nodes"), "{output}");
     assert!(!output.contains('\x1b') && !output.lines().any(|line| line.trim().starts_with("::")), "{output}");
     let xml = fs::read_to_string(directory.path().join("out/junit.xml")).expect("the file should be readable");
@@ -217,7 +217,7 @@ async fn drill_on_custom_state_machine_requires_probe() {
     for (probe_section, code, text) in [("", 77, "use a [probe]"), (&probe, 0, "ok probe app == ok")] {
         fs::write(&file, format!("[drill]\nname = 'd'\nhypothesis = 'h'\n{STEP}{probe_section}"))
             .expect("the file should be writable");
-        let mut drill = Command::new(PROGRAM);
+        let mut drill = clean_command(PROGRAM);
         let output = finish(
             drill
                 .args(["drill", "run", "--yes", "--endpoints", &controls.join(","), "--token-file"])

@@ -7,16 +7,15 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::support::capture;
+use crate::support::command::clean_command;
 use crate::support::members::{three_members, write};
+use crate::support::nodes::PROGRAM;
 use crate::support::processes::Nodes;
 use crate::support::terminal::Terminal;
 use crate::support::wait::until;
 
 fn program(arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
-    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("RAFT_TUI_")) {
-        command.env_remove(name);
-    }
+    let mut command = clean_command(PROGRAM);
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
@@ -301,8 +300,8 @@ fn node_survives_sighup_and_reopens_log() {
 
 #[test]
 fn program_started_with_sighup_ignored_keeps_running_after_sighup() {
-    let mut command = Command::new("sh");
-    let line = format!("trap '' HUP; exec {} --plain --nodes 1 --memory --pace real", env!("CARGO_BIN_EXE_raft-tui"));
+    let mut command = clean_command("sh");
+    let line = format!("trap '' HUP; exec {PROGRAM} --plain --nodes 1 --memory --pace real");
     let command = command.args(["-c", &line]).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = capture::spawn(command);
     let mut input = child.stdin.take().expect("the stream should be piped");

@@ -4,18 +4,17 @@
 //! points in time that are compared in a browser.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use raft_tui::model::grammar::Grammar;
 use raft_tui::raft::rng::Rng;
 use serde_json::Value;
 
-use crate::support::command::ChildGuard;
+use crate::support::command::{ChildGuard, clean_command};
+use crate::support::nodes::PROGRAM;
 use crate::support::require::{Need, require};
 use crate::support::terminal::Terminal;
 use crate::support::wait::until;
-
-const PROGRAM: &str = env!("CARGO_BIN_EXE_raft-tui");
 
 fn recording() -> PathBuf {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/recording.rtd");
@@ -23,7 +22,7 @@ fn recording() -> PathBuf {
 }
 
 fn run_ok(arguments: &[&str]) -> String {
-    let output = Command::new(PROGRAM).args(arguments).output().expect("the command should run");
+    let output = clean_command(PROGRAM).args(arguments).output().expect("the command should run");
     assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).expect("the output should be UTF-8")
 }
@@ -61,7 +60,8 @@ fn markdown_svg_cast_and_script_exports_are_well_formed() {
 
 /// Opens the page at time `at_ms` in an offline browser, and returns the resulting DOM.
 fn in_browser(page: &Path, profile: &Path, at_ms: u64) -> String {
-    let browser = Command::new("chromium")
+    let browser = clean_command("chromium")
+        .env("HOME", profile)
         .args([
             "--headless",
             "--no-sandbox",

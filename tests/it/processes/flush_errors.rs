@@ -1,8 +1,9 @@
 //! Tests that a node reports the real cause when its database fails in the background. The tests
 //! use strace to inject an error into the write of a table file.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
+use crate::support::command::clean_command;
 use crate::support::nodes::PROGRAM;
 use crate::support::ports::free_ports;
 use crate::support::require::{Need, require};
@@ -19,7 +20,7 @@ fn fail_first_table(errno: &str) -> (Option<i32>, String) {
         .expect("the address should be free");
     let errors = directory.path().join("stderr");
     // With `-D`, strace detaches itself, so the spawned child is the node and not the tracer.
-    let mut node = Command::new("strace")
+    let mut node = clean_command("strace")
         .args(["-D", "-f", "-qq", "-o", "/dev/null", "-e", &format!("inject=write:error={errno}")])
         .args((0..8).flat_map(|table| ["-P".into(), data.join(format!("db/keyspaces/1/tables/{table}"))]))
         .args([PROGRAM, "node", "--id", "1", "--cluster", "flush", "--bootstrap", "--peers", &format!("1={peer}")])
@@ -31,7 +32,7 @@ fn fail_first_table(errno: &str) -> (Option<i32>, String) {
         .map(KillOnDrop)
         .expect("the process should start");
     let status = until("the node stops", || {
-        let mut load = Command::new(PROGRAM);
+        let mut load = clean_command(PROGRAM);
         load.args(["load", "--endpoints", &control, "--duration", "1s", "--value-size", "32768"]);
         load.output().expect("the command should run");
         node.0.try_wait().expect("the process status should be available")

@@ -3,16 +3,18 @@
 use std::fs;
 use std::io::Write;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use serde_json::Value;
 
+use crate::support::command::clean_command;
+use crate::support::nodes::PROGRAM;
 use crate::support::program::Program;
 use crate::support::trace_checker::Checker;
 
 /// Runs `raft-tui core`, and returns its exit code, standard output and standard error.
 fn core(commands: &[u8]) -> (Option<i32>, String, String) {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_raft-tui"))
+    let mut child = clean_command(PROGRAM)
         .arg("core")
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -132,7 +134,7 @@ fn trace_with_crashes_and_partitions_satisfies_raft_invariants() {
 /// hash is altered, and must also reject a file that is not a trace.
 fn assert_trace_check_works(trace: &Path, text: &str) {
     let check = || {
-        let output = Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(["trace", "check"]).arg(trace).output();
+        let output = clean_command(PROGRAM).args(["trace", "check"]).arg(trace).output();
         let output = output.expect("the command should run");
         (output.status.code(), String::from_utf8(output.stdout).expect("the output should be UTF-8"))
     };
@@ -154,7 +156,7 @@ fn trace_reports_write_errors_and_omits_messages_by_default() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let run = |trace: &str| {
         let arguments = ["--nodes", "1", "--memory", "--pace", "real", "--plain", "--trace", trace];
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         command.args(arguments).env("TMPDIR", dir.path());
         let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = piped.spawn().expect("the process should start");

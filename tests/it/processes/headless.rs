@@ -4,9 +4,11 @@ use std::fs;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
+use crate::support::command::clean_command;
 use crate::support::members::{Member, run_subcommand, three_members, write};
+use crate::support::nodes::PROGRAM;
 use crate::support::wait::until;
 
 const SUBCOMMANDS: [&str; 12] =
@@ -19,10 +21,7 @@ fn run(config: &Path, arguments: &[&str], input: &str) -> (i32, String, String) 
 
 /// Like [`run`], but sets additional environment variables.
 fn run_with_env(config: &Path, environment: &[(&str, &str)], arguments: &[&str], input: &str) -> (i32, String, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
-    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("RAFT_TUI_")) {
-        command.env_remove(name);
-    }
+    let mut command = clean_command(PROGRAM);
     let mut child = command
         .args(arguments)
         .env("RAFT_TUI_CONFIG", config)
@@ -229,7 +228,7 @@ fn exit_codes_distinguish_usage_errors_refusals_and_failures() {
 
 #[test]
 fn watch_exits_silently_when_stdout_closes() {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_raft-tui"))
+    let mut child = clean_command(PROGRAM)
         .args(["watch", "--jsonl", "--endpoints", "lab:3"])
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -246,7 +245,7 @@ fn interrupted_load_prints_summary() {
     use std::io::{BufRead as _, BufReader};
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let history = dir.path().join("history.jsonl");
-    let mut child = Command::new(env!("CARGO_BIN_EXE_raft-tui"))
+    let mut child = clean_command(PROGRAM)
         .args(["load", "--endpoints", "lab:1", "--duration", "10m", "--rate", "200/s", "--history"])
         .arg(&history)
         .stdout(Stdio::piped())

@@ -12,6 +12,8 @@ use raft_tui::model::grammar::{self, Grammar};
 use raft_tui::model::{Capabilities, Operation, Supported, policy};
 use serde_json::Value;
 
+use crate::support::command::clean_command;
+use crate::support::nodes::PROGRAM;
 use crate::support::processes::Nodes;
 use crate::support::program::Program;
 use crate::support::wait::{TIMEOUT, retry};
@@ -198,7 +200,7 @@ impl Cluster {
             roles: ["n1".into(), "n2".into(), "n3".into()],
         };
         let nodes = Nodes::start(3, true);
-        let mut attach = std::process::Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut attach = clean_command(PROGRAM);
         attach.args(["attach", "--json", &nodes.address(1), "--token-file", &nodes.token("chaos")]);
         [
             cluster("tasks", in_process::CAPABILITIES, Program::start(&[&local[..], &["--memory"]].concat()), None),

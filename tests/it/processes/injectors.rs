@@ -4,7 +4,9 @@
 //! silently skips the injection of one kind of fault.
 
 use std::path::Path;
-use std::process::Command;
+
+use crate::support::command::clean_command;
+use crate::support::nodes::PROGRAM;
 
 /// Runs a drill with `faults` on a new cluster, and returns the verdict and the output.
 fn verdict(dir: &Path, faults: &[&str], extra_args: &[&str], mutant: Option<&str>) -> (String, String) {
@@ -16,7 +18,7 @@ fn verdict(dir: &Path, faults: &[&str], extra_args: &[&str], mutant: Option<&str
     );
     let file = dir.join("injector.toml");
     std::fs::write(&file, text).expect("the file should be writable");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut command = clean_command(PROGRAM);
     command.args(["drill", "run"]).arg(&file).args(["-n", "3", "-o", "json"]).args(extra_args);
     if let Some(mutant) = mutant {
         command.env("RAFT_TUI_VARIANT", mutant);

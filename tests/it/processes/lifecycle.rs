@@ -4,10 +4,12 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
+use crate::support::command::{clean_command, stop_ignoring_hangup};
+use crate::support::nodes::PROGRAM;
 use crate::support::wait::until;
 
 fn raft_tui(arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut command = clean_command(PROGRAM);
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
@@ -140,14 +142,7 @@ fn unrelated_or_locked_data_dir_is_refused() {
 
 #[test]
 fn termination_signals_cause_clean_exit() {
-    // Under `nohup`, this process ignores SIGHUP, and the child would ignore it too. Install a
-    // handler to prevent that. Unlike an ignored signal, a handled signal is reset to its default
-    // action by `exec`.
-    if raft_tui::util::signals::ignores_hangup() {
-        let runtime = tokio::runtime::Runtime::new().unwrap();
-        let _context = runtime.enter();
-        drop(tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()).unwrap());
-    }
+    stop_ignoring_hangup();
     for signal in [rustix::process::Signal::INT, rustix::process::Signal::TERM, rustix::process::Signal::HUP] {
         let (mut child, mut output) = start(&["--nodes", "3", "--memory"]);
         rustix::process::kill_process(rustix::process::Pid::from_child(&child), signal)

@@ -4,7 +4,8 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 
 use crate::support::capture;
-use crate::support::nodes::Nodes as Cluster;
+use crate::support::command::clean_command;
+use crate::support::nodes::{Nodes as Cluster, PROGRAM};
 use crate::support::processes::Nodes;
 use crate::support::program::Program;
 use crate::support::wait::eventually;
@@ -40,7 +41,7 @@ impl Drop for ExtraNode {
 }
 
 fn node(nodes: &Nodes, id: u64, data_dir: &str, extra_args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut command = clean_command(PROGRAM);
     command.args(["node", "--id", &id.to_string()]);
     for flag in ["--listen", "--control"].into_iter().filter(|flag| !extra_args.contains(flag)) {
         command.args([flag, "127.0.0.1:0"]);
@@ -71,7 +72,7 @@ fn joining_node_needs_unused_id_and_awaits_member_add_across_restarts() {
 
 /// Attaches a console that may write and change members, but not inject faults.
 fn console(nodes: &Nodes) -> Program {
-    let mut attach = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut attach = clean_command(PROGRAM);
     let mut console = Program::spawn(attach.args(["attach", "--json", &nodes.address(1), &nodes.address(3)]));
     console.request_ok("arm operate 15m test");
     console

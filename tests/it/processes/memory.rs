@@ -1,14 +1,11 @@
 //! Tests the memory use of decoding. The test runs in a child process, because peak memory is
 //! measured per process.
 
-use std::process::Command;
-
 use bytes::Bytes;
 use raft_tui::raft::{Entry, Envelope, SnapshotMeta};
 use raft_tui::util::codec::{LIMIT_BYTES, decode};
 
-/// The test reruns itself in a child process. This environment variable marks that process.
-const CHILD_VARIABLE: &str = "RAFT_TUI_TEST_ALONE";
+use crate::support::own_process::in_own_process;
 
 /// Returns the peak virtual memory size of this process, in KiB.
 fn peak_kib() -> u64 {
@@ -21,18 +18,10 @@ fn peak_kib() -> u64 {
 /// If the decoder trusted length prefixes, one message could exhaust a node's memory.
 #[test]
 fn oversized_length_prefix_is_rejected_before_allocation() {
-    if std::env::var_os(CHILD_VARIABLE).is_none() {
-        let name = "processes::memory::oversized_length_prefix_is_rejected_before_allocation";
-        let mut child = Command::new(std::env::current_exe().expect("the test binary should have a path"));
-        let output = child
-            .args(["--exact", name, "--nocapture"])
-            .env(CHILD_VARIABLE, "1")
-            .output()
-            .expect("the command should run");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "the child should run the test");
-        return;
-    }
+    in_own_process(decode_oversized_lengths);
+}
+
+fn decode_oversized_lengths() {
     let before = peak_kib();
     for size in [81, 1 << 16, LIMIT_BYTES - 100, LIMIT_BYTES, LIMIT_BYTES + 1, 1 << 40, u64::MAX / 2, u64::MAX] {
         // Encode a 64-bit length that exceeds the remaining input, at several offsets in the

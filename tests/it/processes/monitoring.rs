@@ -1,14 +1,13 @@
 //! Tests the metrics and health endpoints of real nodes, and their access control.
 #![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use raft_tui::transport::net::{Net as _, Tcp, Wire};
 use raft_tui::transport::tls::Tls;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::support::command::{ChildGuard, finish};
+use crate::support::command::{ChildGuard, clean_command, finish};
 use crate::support::nodes::{Nodes, PROGRAM};
 use crate::support::ports::free_ports;
 use crate::support::require::{Need, require};
@@ -110,7 +109,7 @@ async fn nodes_report_metrics_liveness_and_readiness() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn public_metrics_port_requires_tls_and_certificate_or_token() {
     let dir = tempfile::tempdir().unwrap();
-    let output = Command::new(PROGRAM).args(["certs", "--nodes", "1", "--out"]).arg(dir.path()).output().unwrap();
+    let output = clean_command(PROGRAM).args(["certs", "--nodes", "1", "--out"]).arg(dir.path()).output().unwrap();
     assert!(output.status.success());
     let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
     let ca = path("ca.pem");
@@ -138,7 +137,7 @@ async fn public_metrics_port_requires_tls_and_certificate_or_token() {
 #[test]
 fn unsecured_public_metrics_port_is_refused() {
     let dir = tempfile::tempdir().unwrap();
-    let mut command = Command::new(PROGRAM);
+    let mut command = clean_command(PROGRAM);
     command.args([
         "node",
         "--id",

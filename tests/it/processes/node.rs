@@ -18,7 +18,9 @@ use raft_tui::server::control::protocol::{ControlReply, ControlRequest, FromCons
 use raft_tui::transport::net::{Net as _, Tcp};
 
 use crate::support::capture;
+use crate::support::command::clean_command;
 use crate::support::consoles::{Console, Greeting, cut, token};
+use crate::support::nodes::PROGRAM;
 use crate::support::ports::free_ports;
 use crate::support::wait::{retry, retry_async};
 
@@ -55,7 +57,7 @@ impl Cluster {
     fn command(&self, id: usize, extra_args: &[&str]) -> Command {
         let peers: Vec<_> =
             self.ports.iter().enumerate().map(|(index, port)| format!("{}=127.0.0.1:{port}", index + 1)).collect();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         command.args(["node", "--id", &format!("n{id}"), "--control", "127.0.0.1:0", "--peers", &peers.join(",")]);
         command.arg("--listen").arg(format!("127.0.0.1:{}", self.ports[id - 1]));
         command.arg("--data-dir").arg(self.data_dir(id)).arg("--ready-file").arg(self.ready(id)).args(extra_args);
@@ -207,7 +209,7 @@ fn invalid_node_setup_is_refused_with_specific_exit_code() {
         assert_eq!(code, expected, "{stderr}");
         assert!(stderr.contains(message), "{stderr}");
     };
-    assert_exit(run(Command::new(env!("CARGO_BIN_EXE_raft-tui")).arg("node")), 64, "is missing");
+    assert_exit(run(clean_command(PROGRAM).arg("node")), 64, "is missing");
     assert_exit(cluster.run_to_exit(1, &["--pace", "warp"]), 64, "--pace");
     assert_exit(cluster.run_to_exit(1, &["--nonsense"]), 64, "--nonsense");
     assert_exit(cluster.run_to_exit(1, &[]), 76, "--bootstrap");
@@ -221,7 +223,7 @@ fn invalid_node_setup_is_refused_with_specific_exit_code() {
     assert_exit(open("bogus = 1"), 78, "node.toml:1: unknown setting `bogus`");
     assert_exit(open("# mine\npace = 7"), 78, "node.toml:2: `pace`");
     assert_exit(open("\nlink-delay = \"7\""), 78, "node.toml:2: `link-delay`");
-    let mut public = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut public = clean_command(PROGRAM);
     public.args(["node", "--id", "1", "--peers", "1=127.0.0.1:1", "--bootstrap", "--listen", "127.0.0.1:0"]);
     public.args(["--control", "0.0.0.0:0", "--data-dir"]).arg(&data_dir);
     assert_exit(run(&mut public), 78, "--insecure-i-know");
@@ -293,7 +295,7 @@ fn node_refuses_data_dir_in_use() {
     let cluster = Cluster::new(1);
     let process = cluster.start(1, &["--bootstrap", "--cluster-id", "0a"]);
     let other_cluster = Cluster::new(1);
-    let mut second = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut second = clean_command(PROGRAM);
     let port = other_cluster.ports[0];
     second.args(["node", "--id", "1", "--peers", &format!("1=127.0.0.1:{port}"), "--listen"]);
     second.args([&format!("127.0.0.1:{port}"), "--control", "127.0.0.1:0", "--cluster-id", "0a", "--data-dir"]);
@@ -309,7 +311,7 @@ fn node_refuses_data_dir_in_use() {
 async fn public_control_port_requires_tls_and_token() {
     let cluster = Cluster::new(1);
     let certs = cluster.root.path().join("certs");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut command = clean_command(PROGRAM);
     let (code, stderr) = run(command.args(["certs", "--nodes", "1", "--out"]).arg(&certs).stdout(Stdio::null()));
     assert_eq!(code, 0, "{stderr}");
     let tokens = cluster.root.path().join("tokens");
@@ -323,7 +325,7 @@ async fn public_control_port_requires_tls_and_token() {
         format!("[peers]\n1 = \"127.0.0.1:{}\"\n", cluster.ports[0]),
     ];
     let file = config(&cluster, &text.concat());
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut command = clean_command(PROGRAM);
     command.args(["node", "--id", "1", "--config"]).arg(file).arg("--ready-file").arg(cluster.ready(1));
     let process = cluster.spawn(1, command);
 

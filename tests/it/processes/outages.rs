@@ -2,13 +2,15 @@
 //! started.
 
 use std::io::{BufRead as _, BufReader, Lines, Write as _};
-use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::process::{Child, ChildStdin, ChildStdout, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+use crate::support::command::clean_command;
 use crate::support::members::{Member, NodeProcess, node, run_subcommand, status, three_members, write};
+use crate::support::nodes::PROGRAM;
 use crate::support::processes::Nodes;
 use crate::support::program::Program;
 use crate::support::wait::{eventually, until};
@@ -23,7 +25,7 @@ struct Client {
 impl Client {
     fn start(controls: &[u16]) -> Self {
         let endpoints: Vec<_> = controls.iter().map(|port| format!("127.0.0.1:{port}")).collect();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         command.args(["client", "--jsonl", "--endpoints", &endpoints.join(",")]);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("the process should start");
         let answers = BufReader::new(child.stdout.take().expect("the stream should be piped")).lines();
@@ -181,7 +183,7 @@ fn attached_status_includes_acknowledged_writes() {
 fn ctl_fault_needs_hold_flag_or_script_and_prints_how_long_it_lasts() {
     let nodes = Nodes::start(3, true);
     let ctl = |extra_args: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         command.args(["ctl", "--endpoints", &nodes.address(1), "--token-file", &nodes.token("chaos")]);
         let output = command.args(["--arm", "a test", "--yes"]).args(extra_args).stdin(Stdio::null()).output();
         let output = output.expect("the command should run");
@@ -205,7 +207,7 @@ fn ctl_fault_needs_hold_flag_or_script_and_prints_how_long_it_lasts() {
     assert_eq!(ctl(&["isolate n3", "--hold", "0s"]).0, 64);
     // `slow-disk n3 0ms` removes the fault only if the same session injected it. Here another
     // session did, so the command fails with a hint.
-    let mut held = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut held = clean_command(PROGRAM);
     held.args(["ctl", "--endpoints", &nodes.address(1), "--token-file", &nodes.token("chaos"), "--arm", "a test"]);
     let mut held = held
         .args(["--yes", "slow-disk n3 20ms", "--hold", "60s"])
@@ -230,7 +232,7 @@ fn ctl_fault_needs_hold_flag_or_script_and_prints_how_long_it_lasts() {
 #[test]
 fn failed_compare_and_swap_exits_with_1() {
     let run = |arguments: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         let output = command.args(arguments).args(["--endpoints", "lab:1"]).stdin(Stdio::null()).output();
         let output = output.expect("the command should run");
         (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
@@ -254,7 +256,7 @@ fn failed_compare_and_swap_exits_with_1() {
 fn list_and_show_subcommands_report_no_error_when_stdout_is_closed() {
     for line in ["theme list", "theme show nord", "drill list", "drill show quick", "scene list", "config show", "man"]
     {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         let mut child = command
             .args(line.split(' '))
             .stdout(Stdio::piped())
@@ -273,7 +275,7 @@ fn list_and_show_subcommands_report_no_error_when_stdout_is_closed() {
 #[test]
 fn missing_key_node_or_entry_fails_with_empty_stdout() {
     let run = |arguments: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         let output = command.args(arguments).args(["--endpoints", "lab:1"]).stdin(Stdio::null()).output();
         let output = output.expect("the command should run");
         let text = |bytes| String::from_utf8(bytes).expect("the output should be UTF-8");
@@ -316,7 +318,7 @@ fn missing_token_is_reported_once_and_fails_each_client_request() {
     let nodes = Nodes::start(3, true);
     let endpoints = [1, 2, 3].map(|id| nodes.address(id)).join(",");
     let run = |arguments: &[&str], input: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         command.args(arguments).args(["--endpoints", &endpoints]).stdin(Stdio::piped());
         let mut child =
             command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the process should start");

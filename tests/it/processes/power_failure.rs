@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::support::command::clean_command;
+use crate::support::nodes::PROGRAM;
 use crate::support::program::{Acknowledged, Program};
 use crate::support::require::{Need, require};
 use crate::support::syncs::{CALLS, synced_lengths};
@@ -34,10 +35,10 @@ fn acknowledged_writes_survive_loss_of_unsynced_data() {
         let before = journals(&data);
         let trace = dir.path().join(format!("trace-{cut}"));
         let mut program = Program::spawn(
-            Command::new("strace")
+            clean_command("strace")
                 .args(["-f", "-y", "-qq", "-e", &format!("trace={CALLS}"), "-o"])
                 .arg(&trace)
-                .arg(env!("CARGO_BIN_EXE_raft-tui"))
+                .arg(PROGRAM)
                 .args(["--json", "--pace", "real", "--nodes", "3", "--data-dir"])
                 .arg(&data)
                 .arg("--log-file")
@@ -99,7 +100,7 @@ fn kill_traced(program: &mut Program) {
 fn copy_without_unsynced(from: &Path, to: &Path, synced: &BTreeMap<PathBuf, u64>) -> usize {
     // Use `cp`, which can keep the preallocated journals sparse.
     let copied =
-        Command::new("cp").args(["-a", "--sparse=always"]).arg(from).arg(to).status().expect("the command should run");
+        clean_command("cp").args(["-a", "--sparse=always"]).arg(from).arg(to).status().expect("the command should run");
     assert!(copied.success(), "cp should succeed");
     let copies = journals(to);
     for (journal, preallocated) in &copies {

@@ -1,12 +1,12 @@
 //! Tests unattended use: recordings that survive SIGKILL, and `check -o prometheus`.
 
 use std::fs::{self, File};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::support::command::{ChildGuard, run};
+use crate::support::command::{ChildGuard, clean_command, run};
 use crate::support::nodes::PROGRAM;
 use crate::support::require::{Need, require};
 use crate::support::shell::Shell;
@@ -34,7 +34,7 @@ fn recorder_killed_during_a_failover_leaves_files_that_replay() {
     let arguments = ["watch", "--record", &directory, "--endpoints", &endpoints(&cluster), "--timeout", "1s"];
     let start = || {
         let log = File::create(&log).expect("the log should be created");
-        let child = Command::new(PROGRAM).env_clear().args(arguments).stdout(Stdio::null()).stderr(log).spawn();
+        let child = clean_command(PROGRAM).args(arguments).stdout(Stdio::null()).stderr(log).spawn();
         ChildGuard(child.expect("the recorder should start"))
     };
     let recorder = start();

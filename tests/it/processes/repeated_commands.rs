@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
+use crate::support::command::clean_command;
 use crate::support::members::{Member, run_subcommand};
 use crate::support::nodes::{Nodes, PROGRAM};
 use crate::support::three_nodes::Cluster;
@@ -132,7 +133,7 @@ fn snapshot_save_restore_and_recover_succeed_when_run_again() {
     let abandoned = nodes.path("backupAb12Cd.raft-tui-partial");
     fs::write(&abandoned, "half").expect("the file should be writable");
     let save = || {
-        let mut command = Command::new(PROGRAM);
+        let mut command = clean_command(PROGRAM);
         command.args(["snapshot", "save", "--endpoints", &nodes.endpoints()]).arg(&backup);
         run(command.arg("--token-file").arg(nodes.path("tokens"))).0
     };
@@ -142,7 +143,8 @@ fn snapshot_save_restore_and_recover_succeed_when_run_again() {
     assert_eq!(save(), Some(73), "the file holds an older state");
 
     let restored = nodes.path("restored");
-    let restore = || succeed(Command::new(PROGRAM).args(["snapshot", "restore"]).arg(&backup).arg("-d").arg(&restored));
+    let restore =
+        || succeed(clean_command(PROGRAM).args(["snapshot", "restore"]).arg(&backup).arg("-d").arg(&restored));
     restore();
     let parts = ["snap", "db", "mark", "origin", "fence"];
     for in_place in 0..=parts.len() {
@@ -157,7 +159,7 @@ fn snapshot_save_restore_and_recover_succeed_when_run_again() {
 
     nodes.terminate(1);
     for _ in 0..2 {
-        succeed(Command::new(PROGRAM).args(["recover", "--as-only-member", "--yes", "-d"]).arg(nodes.path("n1")));
+        succeed(clean_command(PROGRAM).args(["recover", "--as-only-member", "--yes", "-d"]).arg(nodes.path("n1")));
     }
     fs::remove_dir_all(nodes.path("n1")).expect("the directory should be removed");
     fs::rename(nodes.path("n1.recovered"), nodes.path("n1")).expect("the rename should succeed");

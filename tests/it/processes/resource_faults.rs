@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use crate::support::command::clean_command;
 use crate::support::members::{Member, run_subcommand, three_members};
+use crate::support::nodes::PROGRAM;
 use crate::support::processes::Nodes;
 use crate::support::program::{Program, leader_and_term};
 use crate::support::wait::until;
@@ -59,7 +61,7 @@ fn node_with_stalled_disk_exits_and_cluster_continues() {
         member.cluster = None;
     }
     let mut running: Vec<_> = members.values().map(Member::start).collect();
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut command = clean_command(PROGRAM);
     command.args(["attach", "--json", "--fault-ttl", "5m", "--token-file", &token]);
     let mut console = Program::spawn(command.arg(format!("127.0.0.1:{}", members[&1].control)));
     let leader = leader_and_term(&mut console).0;

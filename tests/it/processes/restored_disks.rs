@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
+use crate::support::command::clean_command;
 use crate::support::members::{Member, copy_dir, node, read, run_subcommand, status, wait_for_alarm};
 use crate::support::three_nodes::Cluster;
 use crate::support::wait::until;
@@ -55,7 +56,7 @@ fn last_node_with_acknowledged_writes_halts_to_preserve_them() {
         "{code:?}: {stderr}"
     );
 
-    let mut recover = std::process::Command::new(crate::support::nodes::PROGRAM);
+    let mut recover = clean_command(crate::support::nodes::PROGRAM);
     let recovered = recover.args(["recover", "--as-only-member", "--yes", "--data-dir"]).arg(&intact.dir).output();
     assert!(recovered.expect("the command should run").status.success());
     let dir = intact.dir.with_extension("recovered");

@@ -10,7 +10,7 @@ use raft_tui::model::ConnectFailure;
 use serde_json::json;
 use tokio::runtime::Runtime;
 
-use crate::support::command::finish;
+use crate::support::command::{clean_command, finish};
 use crate::support::nodes::PROGRAM;
 use crate::support::ports::free_ports;
 use crate::support::proxy::{self, install_kubectl};
@@ -25,7 +25,7 @@ fn start_proxy(fixed_port: Option<u16>) -> (Runtime, String) {
 }
 
 fn console(dir: &Path, line: &str) -> Command {
-    let mut command = Command::new(PROGRAM);
+    let mut command = clean_command(PROGRAM);
     command.args(line.split(' ')).current_dir(dir).env("RAFT_TUI_CONFIG", dir.join("contexts.toml"));
     command.env("PATH", format!("{}:/usr/bin:/bin", dir.display())).env("KUBECONFIG", dir.join("kubeconfig"));
     command
@@ -138,9 +138,9 @@ fn failed_port_forward_is_restarted_and_ends_with_a_killed_console() {
         echo "Forwarding from 127.0.0.1$port -> 1"
         exec sleep 200"#,
     );
-    assert!(Command::new("mkfifo").arg(dir.join("alive")).status().is_ok_and(|status| status.success()));
+    assert!(clean_command("mkfifo").arg(dir.join("alive")).status().is_ok_and(|status| status.success()));
     let mut reader =
-        Command::new("cat").arg(dir.join("alive")).stdout(Stdio::null()).spawn().expect("cat should start");
+        clean_command("cat").arg(dir.join("alive")).stdout(Stdio::null()).spawn().expect("cat should start");
     expect(dir, &format!("context set lab --endpoints :{} --kube lab/app=db", cluster.control(1)), 0, "saved");
     let watch = Watch::start(dir);
     wait_for_status(dir, "3 of 3");

@@ -4,10 +4,12 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use raft_tui::check::clients::check_history;
 use raft_tui::check::history;
+
+use crate::support::command::clean_command;
+use crate::support::nodes::PROGRAM;
 
 /// The arguments of a short simulation with crashes, several leaders and unknown outcomes.
 const SHORT_RUN: &[&str] =
@@ -15,11 +17,7 @@ const SHORT_RUN: &[&str] =
 
 /// Runs `raft-tui sim`, and returns its exit code, standard output and standard error.
 fn sim(arguments: &[&str]) -> (Option<i32>, String, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_raft-tui"))
-        .arg("sim")
-        .args(arguments)
-        .output()
-        .expect("the command should run");
+    let output = clean_command(PROGRAM).arg("sim").args(arguments).output().expect("the command should run");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (output.status.code(), text(&output.stdout), text(&output.stderr))
 }

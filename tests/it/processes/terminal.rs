@@ -1,10 +1,10 @@
 //! Tests the dashboard's input, output and shutdown on a pseudo-terminal.
 
-use std::process::Command;
-
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::allow_list::{AllowList, Source};
+use crate::support::command::clean_command;
+use crate::support::nodes::PROGRAM;
 use crate::support::processes::Nodes;
 use crate::support::terminal::Terminal;
 use crate::support::wait::until;
@@ -90,8 +90,7 @@ fn dashboard_exits_when_terminal_closes() {
 fn ctrl_z_restores_terminal_until_resumed() {
     let mut terminal = Terminal::shell(80, 24);
     terminal.until_shown("shell>");
-    let program = env!("CARGO_BIN_EXE_raft-tui");
-    terminal.press(&format!("{program} --nodes 3 --pace real --memory\r"));
+    terminal.press(&format!("{PROGRAM} --nodes 3 --pace real --memory\r"));
     terminal.until_shown("LEADER");
     terminal.press("\u{1a}");
     terminal.until("the normal screen", |_| !terminal.is_alternate_screen());
@@ -321,7 +320,7 @@ fn hostile_keys_and_values_are_shown_as_escapes() {
     terminal.until_shown("1 of 1 up");
     terminal.press("E");
     let program = |arguments: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         let output =
             command.args(arguments).args(["--endpoints", &nodes.address(1)]).output().expect("the command should run");
         assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));

@@ -4,44 +4,27 @@
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::time::SystemTime;
 
+use crate::support::command::clean_command;
+use crate::support::nodes::PROGRAM;
 use crate::support::ports::free_ports;
 use crate::support::program::Program;
 
-/// Returns the modification time of a file, or of the newest file below a directory.
-fn modified(path: &Path) -> Option<std::time::SystemTime> {
-    match path.read_dir() {
-        Ok(entries) => entries.flatten().filter_map(|entry| modified(&entry.path())).max(),
-        Err(_) => path.metadata().and_then(|file| file.modified()).ok(),
-    }
+fn modified(path: &Path) -> Option<SystemTime> {
+    path.metadata().and_then(|file| file.modified()).ok()
 }
 
-/// Returns the path of an example's binary, and rebuilds it if it is outdated.
-/// `cargo test --test it` does not build examples.
+/// Returns the path of an example's binary. Cargo builds the examples only if its own arguments
+/// select no tests, so this fails if the binary is missing or older than one of its sources.
 pub(super) fn example(name: &str) -> PathBuf {
-    let test = std::env::current_exe().expect("the test binary should have a path");
-    let profile = test.ancestors().nth(2).expect("the test should be in target/PROFILE/deps");
-    let example = profile.join("examples").join(name);
-    let sources =
-        ["src", "examples", "Cargo.lock"].map(|name| modified(&Path::new(env!("CARGO_MANIFEST_DIR")).join(name)));
-    if sources.iter().any(|source| modified(&example) < *source) {
-        let mut cargo = Command::new(env!("CARGO"));
-        cargo.args(["build", "--quiet", "--example", name]);
-        cargo.arg("--target-dir").arg(profile.parent().expect("the path should have a parent"));
-        // Remove the variables that cargo set for this test, because they would trigger needless
-        // rebuilds.
-        for (name, _) in
-            std::env::vars().filter(|(name, _)| name.starts_with("CARGO_PKG_") || name.contains("MANIFEST"))
-        {
-            cargo.env_remove(name);
-        }
-        if cfg!(feature = "mutants") {
-            cargo.args(["--features", "mutants"]);
-        }
-        if !profile.ends_with("debug") {
-            cargo.arg("--profile").args(profile.file_name());
-        }
-        assert!(cargo.status().expect("the command should run").success(), "the example should build");
+    const ADVICE: &str = "the example should be up to date: run `cargo test --no-run` first";
+    let example = Path::new(PROGRAM).with_file_name("examples").join(name);
+    // Cargo lists the sources as a rule for make, with a backslash before each space in a path.
+    let rule = std::fs::read_to_string(example.with_extension("d")).expect(ADVICE);
+    for source in rule.replace("\\ ", "\0").split_whitespace().skip(1) {
+        let source = PathBuf::from(source.replace('\0', " "));
+        assert!(modified(&source) <= modified(&example), "{} has changed; {ADVICE}", source.display());
     }
     example
 }
@@ -73,7 +56,7 @@ impl Servers {
     }
 
     fn command(&self) -> Command {
-        let mut command = Command::new(example("three_processes"));
+        let mut command = clean_command(example("three_processes"));
         command.current_dir(self.dir.path()).env("BASE_PORT", self.base.to_string()).env("TOKEN_FILE", "tokens");
         command
     }
@@ -100,7 +83,7 @@ impl Servers {
     fn attach(&self) -> Program {
         let addresses: Vec<_> = (11..=13).map(|port| format!("127.0.0.1:{}", self.base + port)).collect();
         let tokens: &Path = &self.dir.path().join("tokens");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         command.args(["attach", "--json", &addresses.join(","), "--token-file"]).arg(tokens);
         Program::spawn(&mut command)
     }

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use crate::support::command::clean_command;
 use crate::support::nodes::{Nodes, PROGRAM, write_secret};
 use crate::support::program::Program;
 use crate::support::wait::until;
@@ -19,7 +20,7 @@ fn token_reload_revokes_connections_and_invalid_file_grants_nothing() {
         write_secret(&nodes.path(name), line);
     }
     let command = |verb: &str, name: &str| {
-        let mut command = std::process::Command::new(PROGRAM);
+        let mut command = clean_command(PROGRAM);
         command.arg(verb).arg("--token-file").arg(nodes.path(name));
         command.args((verb != "attach").then_some("--endpoints")).arg(nodes.endpoints());
         command

@@ -3,7 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::thread::{self, JoinHandle};
@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::command::{ChildGuard, CommandOutput, inject_sync_fault, run};
+use super::command::{ChildGuard, CommandOutput, clean_command, inject_sync_fault, run};
 use super::relay::{self, Cuts};
 use super::require::require_server;
 use super::wait::{retry, until};
@@ -107,7 +107,7 @@ impl Etcd {
         let listen = if has_http_port { client.clone() } else { format!("{client},{}", url(ADMIN_PORT)) };
         let peers =
             (0..cluster_size).map(|peer| format!("{}=http://{}", Self::name(peer), self.address(peer, RELAY_PORT)));
-        let mut command = Command::new(&self.program);
+        let mut command = clean_command(&self.program);
         command
             .env_clear()
             .env("ETCD_UNSUPPORTED_ARCH", "arm64")
@@ -146,7 +146,7 @@ impl Etcd {
 
     /// Returns etcd's major, minor and patch version.
     pub fn version(&self) -> Vec<u32> {
-        let output = Command::new(&self.program).arg("--version").output().expect("the command should run");
+        let output = clean_command(&self.program).arg("--version").output().expect("the command should run");
         let text = String::from_utf8_lossy(&output.stdout);
         let version = text.split_whitespace().nth(2).expect("etcd should print its version");
         version.split('.').map(|number| number.parse().expect("the number should parse")).collect()

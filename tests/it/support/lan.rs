@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use super::authority::Authority;
 use super::capture;
-use super::command::{ChildGuard, CommandOutput, finish};
+use super::command::{ChildGuard, CommandOutput, clean_command, finish};
 use super::nodes::PROGRAM;
 use super::require::{Need, require};
 use super::wait::eventually;
@@ -41,7 +41,7 @@ pub fn address(host: u64) -> String {
 }
 
 fn ip(arguments: &[&str]) -> Result<(), String> {
-    let output = Command::new("ip").args(arguments).output().map_err(|error| format!("ip: {error}"))?;
+    let output = clean_command("ip").args(arguments).output().map_err(|error| format!("ip: {error}"))?;
     if output.status.success() {
         return Ok(());
     }
@@ -124,7 +124,7 @@ impl Lan {
     }
 
     pub fn command_on(&self, host: u64) -> Command {
-        let mut command = Command::new("ip");
+        let mut command = clean_command("ip");
         command.args(["netns", "exec", &self.namespace(host)]).current_dir(self.path(""));
         command
     }

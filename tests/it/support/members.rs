@@ -8,6 +8,8 @@ use std::process::{Child, Command, Output, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+use super::command::clean_command;
+use super::nodes::PROGRAM;
 use super::ports::free_ports;
 use super::wait::{retry, until};
 
@@ -45,7 +47,7 @@ impl Member {
     /// Builds the node's command line, without `--bootstrap`.
     pub fn command(&self) -> Command {
         let peers: Vec<_> = self.peers.iter().map(|(id, port)| format!("{id}=127.0.0.1:{port}")).collect();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         command
             .args(["node", "--id", &self.id.to_string(), "--peers", &peers.join(",")])
             .args(self.cluster.map(|id| ["--cluster-id", id]).into_iter().flatten())
@@ -133,7 +135,7 @@ impl Drop for NodeProcess {
 /// Runs a subcommand against these control ports.
 pub fn run_subcommand(verb: &str, controls: &[u16], extra_args: &[&str]) -> Output {
     let endpoints: Vec<_> = controls.iter().map(|port| format!("127.0.0.1:{port}")).collect();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut command = clean_command(PROGRAM);
     command.args([verb, "--endpoints", &endpoints.join(",")]).args(extra_args).stdin(Stdio::null());
     command.output().expect("the command should run")
 }

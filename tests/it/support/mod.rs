@@ -26,6 +26,7 @@ pub mod mutants;
 pub mod node_dirs;
 pub mod nodes;
 pub mod operator;
+pub mod own_process;
 pub mod ports;
 pub mod processes;
 pub mod program;

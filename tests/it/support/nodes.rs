@@ -7,6 +7,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use super::command::clean_command;
 use super::ports::free_ports;
 use super::program::Program;
 use super::wait::{eventually, retry};
@@ -132,7 +133,7 @@ impl Nodes {
     /// Starts a node, which must not be running.
     pub fn restart(&mut self, id: u64) {
         let dir = self.path(&format!("n{id}"));
-        let mut command = Command::new(if self.is_traced { Path::new("strace") } else { &self.program });
+        let mut command = clean_command(if self.is_traced { Path::new("strace") } else { &self.program });
         if self.is_traced {
             // With `-D`, strace detaches itself, so the spawned child is the node and not the
             // tracer.
@@ -243,7 +244,7 @@ impl Nodes {
 
     /// Builds a subcommand that connects to the cluster.
     pub fn command(&self, verb: &str) -> Command {
-        let mut command = Command::new(PROGRAM);
+        let mut command = clean_command(PROGRAM);
         command.arg(verb);
         if verb != "attach" {
             command.args(["--endpoints", &self.endpoints()]);

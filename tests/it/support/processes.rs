@@ -1,9 +1,11 @@
 //! Node processes with fixed addresses, for tests that attach a console.
 
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
 use super::capture;
+use super::command::clean_command;
+use super::nodes::PROGRAM;
 use super::ports::free_ports;
 use super::wait::{eventually, until};
 
@@ -73,7 +75,7 @@ impl Nodes {
         let ready = self.path(&format!("ready-{id}"));
         // Remove the stale ready file of the previous process.
         let _ = std::fs::remove_file(&ready);
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+        let mut command = clean_command(PROGRAM);
         command
             .args(["node", "--id", &id.to_string(), "--peers", &peers.join(","), "--bootstrap"])
             .args(["--listen", &format!("127.0.0.1:{}", self.peers[id - 1]), "--control", &self.address(id)])
@@ -151,7 +153,7 @@ pub fn pids_matching(pattern: &str) -> Vec<u32> {
 #[cfg(not(target_os = "linux"))]
 pub fn pids_matching(pattern: &str) -> Vec<u32> {
     let listed =
-        Command::new("ps").args(["-A", "-ww", "-o", "pid=", "-o", "args="]).output().expect("the command should run");
+        clean_command("ps").args(["-A", "-ww", "-o", "pid=", "-o", "args="]).output().expect("the command should run");
     let pid = |line: &str| line.split_whitespace().next()?.parse().ok();
     String::from_utf8_lossy(&listed.stdout).lines().filter(|line| line.contains(pattern)).filter_map(pid).collect()
 }

@@ -10,6 +10,8 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::capture;
+use super::command::clean_command;
+use super::nodes::PROGRAM;
 use super::wait::TIMEOUT;
 
 /// A `raft-tui --json` process, which is killed on drop.
@@ -24,7 +26,7 @@ pub struct Program {
 impl Program {
     /// Starts `raft-tui --json` with additional arguments.
     pub fn start(arguments: &[&str]) -> Self {
-        Self::spawn(Command::new(env!("CARGO_BIN_EXE_raft-tui")).arg("--json").args(arguments))
+        Self::spawn(clean_command(PROGRAM).arg("--json").args(arguments))
     }
 
     /// Spawns a command that runs `raft-tui --json`, possibly through a wrapper such as strace.
@@ -221,7 +223,7 @@ impl Acknowledged {
 
 /// Runs a script with `raft-tui --plain`, and returns the output and exit status.
 pub fn run_plain(arguments: &[&str], script: &str, dir: &Path) -> (String, ExitStatus) {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_raft-tui"))
+    let mut child = clean_command(PROGRAM)
         .arg("--plain")
         .args(arguments)
         .arg("--log-file")

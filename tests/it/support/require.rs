@@ -7,11 +7,11 @@
 use std::io::Write as _;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use raft_tui::util::process;
 
-use super::command::ChildGuard;
+use super::command::{ChildGuard, clean_command};
 use super::wait::until;
 
 /// Each line names a program and the Debian package that provides it. CI installs its tools from
@@ -118,15 +118,15 @@ fn find_on_path(program: &str) -> Option<PathBuf> {
 }
 
 fn succeeds(program: &str, arguments: &[&str]) -> bool {
-    Command::new(program).args(arguments).output().is_ok_and(|output| output.status.success())
+    clean_command(program).args(arguments).output().is_ok_and(|output| output.status.success())
 }
 
 /// Returns whether strace can attach to a process that it did not start. Linux's Yama module may
 /// forbid that, even if strace can trace its own children.
 fn can_attach_strace() -> bool {
-    let target = ChildGuard(Command::new("cat").stdin(Stdio::piped()).spawn().expect("cat should start"));
+    let target = ChildGuard(clean_command("cat").stdin(Stdio::piped()).spawn().expect("cat should start"));
     let pid = target.0.id().to_string();
-    let strace = Command::new("strace").args(["-p", &pid]).stderr(Stdio::null()).spawn();
+    let strace = clean_command("strace").args(["-p", &pid]).stderr(Stdio::null()).spawn();
     let mut strace = ChildGuard(strace.expect("strace should start"));
     until("strace to attach or exit", || {
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
@@ -137,7 +137,7 @@ fn can_attach_strace() -> bool {
 
 #[test]
 fn test_lacking_required_program_prints_skipped_locally_and_fails_in_ci() {
-    let mut test = Command::new(std::env::current_exe().expect("the test binary should have a path"));
+    let mut test = clean_command(std::env::current_exe().expect("the test binary should have a path"));
     test.args(["--ignored", "processes::unix::pki::certs_adds_nodes"]).env_clear();
     let local = super::command::finish(&mut test);
     assert!(local.code == 0 && local.contains_all(&["SKIPPED", "install the package openssl"]), "{local:?}");

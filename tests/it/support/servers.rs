@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use raft_tui::engine::{EngineDescriptor, nats};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::command::{ChildGuard, CommandOutput, finish, run_with};
+use super::command::{ChildGuard, CommandOutput, clean_command, finish, run_with};
 use super::require::{Need, require, require_server};
 use super::wait::{TIMEOUT, retry};
 
@@ -35,7 +35,7 @@ pub fn is_isolated() -> bool {
     if !require(&[Need::UserNamespaces]) {
         return false;
     }
-    let mut rerun = Command::new("unshare");
+    let mut rerun = clean_command("unshare");
     rerun
         .args(["-rn", "sh", "-c", r#"ip link set lo up && exec "$@""#, "sh"])
         .arg(std::env::current_exe().expect("the test binary should have a path"));
@@ -71,7 +71,7 @@ impl Servers {
             std::fs::create_dir(&home)
                 .and_then(|()| std::fs::write(&file, format!("{config:#}")))
                 .expect("the file should be writable");
-            let mut command = Command::new(&program);
+            let mut command = clean_command(&program);
             command.env_clear().env("HOME", home).env("CHECKPOINT_DISABLE", "1").args(arguments.split(' ')).arg(file);
             servers.members.push(Some(ChildGuard(
                 command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the process should start"),

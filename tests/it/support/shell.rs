@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use super::command::{CommandOutput, finish};
+use super::command::{CommandOutput, clean_command, finish};
 use super::nodes::PROGRAM;
 
 pub struct Shell(TempDir);
@@ -34,7 +34,7 @@ impl Shell {
 
     pub fn command(&self, script: &str) -> Command {
         let programs = Path::new(PROGRAM).parent().expect("the path should have a parent").display();
-        let mut command = Command::new("bash");
+        let mut command = clean_command("bash");
         command.args(["-o", "pipefail", "-ec", script]).current_dir(self.0.path()).stdin(Stdio::null()).env_clear();
         command
             .env("HOME", self.0.path())

@@ -2,16 +2,23 @@
 //!
 //! All output is checked against an allow list, and any forbidden byte fails the test.
 
+use std::ffi::OsStr;
 use std::io::{Read, Write};
 use std::num::NonZeroU16;
+use std::process::{Child, ExitStatus};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use portable_pty::{Child, CommandBuilder, ExitStatus, MasterPty, PtySize, native_pty_system};
+use pty_process::Size;
+use pty_process::blocking::{Command, Pty};
+use rustix::process::{Pid, Signal, kill_process};
+use tempfile::TempDir;
 
 use super::allow_list::{AllowList, Source};
+use super::command::{clean_environment, stop_ignoring_hangup};
+use super::nodes::PROGRAM;
 use super::wait::{eventually, retry};
 
 /// The time limit for reading the remaining output after the program exits. A limit is needed
@@ -20,13 +27,14 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A program that runs on a pseudo-terminal, and is killed on drop.
 pub struct Terminal {
-    child: Box<dyn Child + Send + Sync>,
-    master: Option<Box<dyn MasterPty + Send>>,
-    keys: Option<Box<dyn Write + Send>>,
+    child: Child,
+    master: Option<Arc<Pty>>,
     /// Stops the reader thread, which would otherwise keep the terminal open.
     closed: Arc<AtomicBool>,
     parsers: Arc<Mutex<Parsers>>,
     reader: JoinHandle<()>,
+    /// The home and working directory of the program.
+    _home: TempDir,
 }
 
 /// The parsers that consume the program's output.
@@ -35,8 +43,10 @@ struct Parsers {
     allow_list: AllowList,
 }
 
-const fn size(columns: u16, rows: u16) -> PtySize {
-    PtySize { rows, cols: columns, pixel_width: 0, pixel_height: 0 }
+/// Returns a command with the environment variables of a typical terminal.
+fn command(program: impl AsRef<OsStr>, arguments: &[&str]) -> Command {
+    let command = Command::new(program).args(arguments).env_clear().envs(clean_environment());
+    command.env("TERM", "xterm-256color").env("LANG", "C.UTF-8")
 }
 
 impl Terminal {
@@ -47,67 +57,49 @@ impl Terminal {
 
     /// Like [`Self::start`], but sets additional environment variables.
     pub fn start_with_env(columns: u16, rows: u16, arguments: &[&str], environment: &[(&str, &str)]) -> Self {
-        let mut command = CommandBuilder::new(env!("CARGO_BIN_EXE_raft-tui"));
-        command.args(arguments);
-        Self::set_default_env(&mut command);
-        for (name, value) in environment {
-            command.env(name, value);
-        }
-        Self::run(columns, rows, command, Source::Program)
-    }
-
-    /// Sets the environment variables of a typical terminal.
-    fn set_default_env(command: &mut CommandBuilder) {
-        command.env("TERM", "xterm-256color");
-        // Ignore the settings of the user who runs the tests.
-        command.env("XDG_CONFIG_HOME", "/dev/null");
-        command.env("LANG", "C.UTF-8");
-        for name in ["NO_COLOR", "LC_ALL", "LC_CTYPE"] {
-            command.env_remove(name);
-        }
+        Self::run(columns, rows, command(PROGRAM, arguments).envs(environment.iter().copied()), Source::Program)
     }
 
     /// Starts an arbitrary program on a terminal of the given size.
     pub fn start_program(columns: u16, rows: u16, program: &str, arguments: &[&str]) -> Self {
-        let mut command = CommandBuilder::new(program);
-        command.args(arguments);
-        Self::set_default_env(&mut command);
-        Self::run(columns, rows, command, Source::Program)
+        Self::run(columns, rows, command(program, arguments), Source::Program)
     }
 
     /// Runs one test of the current binary on a terminal, with `variable` set in its environment.
     pub fn start_test(columns: u16, rows: u16, test: &str, variable: &str, value: &str) -> Self {
-        let mut command = CommandBuilder::new(std::env::current_exe().expect("the test binary should have a path"));
-        command.args(["--exact", test, "--nocapture"]);
-        Self::set_default_env(&mut command);
-        command.env(variable, value);
-        Self::run(columns, rows, command, Source::Program)
+        let tests = std::env::current_exe().expect("the test binary should have a path");
+        Self::run(
+            columns,
+            rows,
+            command(tests, &["--exact", test, "--nocapture"]).env(variable, value),
+            Source::Program,
+        )
     }
 
     /// Starts an interactive shell with job control.
     pub fn shell(columns: u16, rows: u16) -> Self {
-        let mut command = CommandBuilder::new("bash");
-        command.args(["--norc", "--noprofile", "-i"]);
-        Self::set_default_env(&mut command);
-        command.env("PS1", "shell> ");
-        Self::run(columns, rows, command, Source::Shell)
+        Self::run(columns, rows, command("bash", &["--norc", "--noprofile", "-i"]).env("PS1", "shell> "), Source::Shell)
     }
 
-    fn run(columns: u16, rows: u16, command: CommandBuilder, source: Source) -> Self {
-        let pair = native_pty_system().openpty(size(columns, rows)).expect("a pseudo-terminal should open");
-        let child = pair.slave.spawn_command(command).expect("the process should start");
-        drop(pair.slave);
+    fn run(columns: u16, rows: u16, command: Command, source: Source) -> Self {
+        stop_ignoring_hangup();
+        let home = tempfile::tempdir().expect("the temp dir should be created");
+        let (master, device) = pty_process::blocking::open().expect("a pseudo-terminal should open");
+        master.resize(Size::new(rows, columns)).expect("the resize should succeed");
+        let master = Arc::new(master);
+        let child =
+            command.env("HOME", home.path()).current_dir(&home).spawn(device).expect("the process should start");
         let non_zero = |length| NonZeroU16::new(length).expect("the size should not be zero");
         let screen = vt100::Parser::new(non_zero(rows), non_zero(columns), 0);
         let parsers = Arc::new(Mutex::new(Parsers { screen, allow_list: AllowList::new(source) }));
-        let mut output = pair.master.try_clone_reader().expect("the output should be readable");
+        let output = Arc::clone(&master);
         let closed = Arc::new(AtomicBool::new(false));
         let reader = std::thread::spawn({
             let parsers = Arc::clone(&parsers);
             let closed = Arc::clone(&closed);
             move || {
                 let mut bytes = [0; 4096];
-                while let Ok(count) = output.read(&mut bytes) {
+                while let Ok(count) = output.as_ref().read(&mut bytes) {
                     if count == 0 || closed.load(Ordering::SeqCst) {
                         return;
                     }
@@ -117,12 +109,15 @@ impl Terminal {
                 }
             }
         });
-        let keys = pair.master.take_writer().expect("the terminal should be writable");
-        Self { child, master: Some(pair.master), keys: Some(keys), closed, parsers, reader }
+        Self { child, master: Some(master), closed, parsers, reader, _home: home }
     }
 
     pub fn id(&self) -> u32 {
-        self.child.process_id().expect("the pid should be valid")
+        self.child.id()
+    }
+
+    fn master(&self) -> &Pty {
+        self.master.as_ref().expect("the terminal should be open")
     }
 
     fn parsers(&self) -> MutexGuard<'_, Parsers> {
@@ -187,16 +182,11 @@ impl Terminal {
     }
 
     pub fn press(&mut self, keys: &str) {
-        let terminal = self.keys.as_mut().expect("the terminal should be open");
-        terminal.write_all(keys.as_bytes()).and_then(|()| terminal.flush()).expect("the terminal should be writable");
+        self.master().write_all(keys.as_bytes()).expect("the terminal should be writable");
     }
 
     pub fn resize(&mut self, columns: u16, rows: u16) {
-        self.master
-            .as_ref()
-            .expect("the terminal should be open")
-            .resize(size(columns, rows))
-            .expect("the resize should succeed");
+        self.master().resize(Size::new(rows, columns)).expect("the resize should succeed");
         let non_zero = |length| NonZeroU16::new(length).expect("the size should not be zero");
         self.parsers().screen.screen_mut().set_size(non_zero(rows), non_zero(columns));
     }
@@ -224,7 +214,8 @@ impl Terminal {
     /// Closes the terminal while the program is still running.
     pub fn close(&mut self) {
         self.closed.store(true, Ordering::SeqCst);
-        self.keys = None;
+        // The reader lets go of the terminal at the next output, which a new size provokes.
+        self.resize(81, 25);
         self.master = None;
     }
 
@@ -236,14 +227,18 @@ impl Terminal {
 
 impl Drop for Terminal {
     fn drop(&mut self) {
-        // The process may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        // A hangup lets the program stop its children and remove its temporary files.
+        if self.try_wait().is_none() {
+            let _ = kill_process(Pid::from_child(&self.child), Signal::HUP);
+        }
         let ended = Instant::now();
         let closed = self.closed.load(Ordering::SeqCst);
         while !closed && !self.reader.is_finished() && ended.elapsed() < DRAIN_TIMEOUT {
             std::thread::sleep(Duration::from_millis(5));
         }
+        // The process may have exited already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
         if !std::thread::panicking() {
             assert_eq!(self.take_violation(), None, "the program wrote forbidden bytes to the terminal");
         }

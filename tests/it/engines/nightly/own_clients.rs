@@ -15,7 +15,7 @@ use raft_tui::engine::{EngineDescriptor, consul, nomad, vault};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::support::command::{ChildGuard, CommandOutput, finish, run_with};
+use crate::support::command::{ChildGuard, CommandOutput, clean_command, finish, run_with};
 use crate::support::etcd;
 use crate::support::require::{Need, require};
 use crate::support::servers::{is_isolated, program};
@@ -47,7 +47,7 @@ impl Bench {
 
     fn command(&self, program: &Path, arguments: &str) -> Command {
         // Run without root's user ID, so that a Nomad client leaves the machine's cgroups alone.
-        let mut command = Command::new("unshare");
+        let mut command = clean_command("unshare");
         command
             .args(["--map-user=1000", "--map-group=1000"])
             .arg(program)

@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
+use crate::support::command::clean_command;
 use crate::support::members::{Member, NodeProcess, three_members};
+use crate::support::nodes::PROGRAM;
 use crate::support::program::{Program, leader_and_term};
 use crate::support::require::skip;
 
@@ -91,7 +93,7 @@ fn briefly_paused_leader_stays_leader() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let members = three_members(root.path(), &[]);
     let running: Vec<_> = members.values().map(Member::start).collect();
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    let mut command = clean_command(PROGRAM);
     command.args(["attach", "--json", &format!("127.0.0.1:{}", members[&1].control)]);
     let mut console = Program::spawn(&mut command);
     let mut now = leader_and_term(&mut console);

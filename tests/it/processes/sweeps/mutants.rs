@@ -1,9 +1,9 @@
 //! Tests that deliberately injected bugs (mutants) are detected by the integration tests and by
 //! drills. Each mutant runs in a child process.
 
-use std::process::Command;
-
+use crate::support::command::clean_command;
 use crate::support::mutants::{DETECTED_BY_INTEGRATION_TESTS, VARIANT, assert_detected};
+use crate::support::nodes::PROGRAM;
 
 #[test]
 #[ignore = "slow"]
@@ -26,7 +26,7 @@ const DETECTED_BY_DRILLS: [(&str, &str); 5] = [
 fn drills_report_mutants_as_safety_violations() {
     for (name, drill) in DETECTED_BY_DRILLS {
         for seed in ["1", "2", "3"] {
-            let mut run = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+            let mut run = clean_command(PROGRAM);
             run.args(["drill", "run", drill, "--simulated", "--seed", seed]).env(VARIANT, name);
             let output = run.output().expect("the command should run");
             let stdout = String::from_utf8_lossy(&output.stdout);
