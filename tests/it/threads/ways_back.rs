@@ -5,9 +5,11 @@ use std::time::{Duration, Instant};
 
 use raft_tui::storage::faults::Survival;
 use raft_tui::storage::memory::MemoryDisk;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::embedded_server::{TestResult, assert_value, builder, set, start};
 use crate::support::command::run;
+use crate::support::own_process::in_own_process;
 use crate::support::ports::free_ports;
 use crate::support::shell::Shell;
 use crate::support::wait::{retry_async, until_async, with_timeout};
@@ -110,9 +112,17 @@ async fn writes_do_not_wait_for_a_successor_that_dies_during_the_transfer() -> T
 
 #[test]
 fn certs_can_be_run_again_after_it_failed_to_write() {
-    // The second limit is enough for a key, but not for its certificate.
-    for blocks in [0, 1] {
-        let failing = format!("sh -c \"trap '' XFSZ; ulimit -f {blocks}; raft-tui certs -o pki -n 3 >/dev/null 2>&1\"");
-        Shell::new().ok(&format!("! {failing} && raft-tui certs -o pki -n 3 && test -s pki/n3.pem"));
-    }
+    // The limit applies to the whole process. Shells can set it too, but disagree about its unit.
+    in_own_process(|| {
+        let usual = getrlimit(Resource::Fsize);
+        // The second limit is enough for a key, but not for its certificate.
+        for bytes in [0, 512] {
+            let shell = Shell::new();
+            setrlimit(Resource::Fsize, Rlimit { current: Some(bytes), ..usual }).unwrap();
+            let limited = shell.run("trap '' XFSZ; raft-tui certs -o pki -n 3");
+            setrlimit(Resource::Fsize, usual).unwrap();
+            assert!(limited.code != 0 && limited.text.contains("too large"), "{limited:?}");
+            shell.ok("raft-tui certs -o pki -n 3 && test -s pki/n3.pem");
+        }
+    });
 }
