@@ -14,6 +14,8 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::outputs::diagnose;
+use super::table::Diagnosis;
+use crate::support::own_process::in_own_process;
 
 /// The field numbers of `Status` and `MemberList` in etcd's `rpc.proto`.
 const FIELDS: [(&str, u32); 16] = [
@@ -132,24 +134,33 @@ impl Interceptor for Members {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn recorded_etcd_3_6_replies_get_expected_diagnosis() {
-    for (situation, exit, finding) in [
-        ("healthy", 0, "writes idle\n"),
-        ("follower-down", 1, "m2 does not respond"),
-        ("quorum-lost", 2, "m2 m3 do not respond"),
-    ] {
-        let diagnosis = diagnose(&etcd::ENGINE, Members::load(situation).options(), 3).await;
-        assert!(diagnosis.exit == exit && diagnosis.why.contains(finding), "{diagnosis}");
-        assert!(diagnosis.check.contains(";2147483648") && !diagnosis.check.contains("unexpected"), "{diagnosis}");
-    }
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn replay(options: EngineOptions) -> Diagnosis {
+    diagnose(&etcd::ENGINE, options, 3).await
 }
 
-#[tokio::test(start_paused = true)]
-async fn etcd_login_refused_by_a_learner_still_yields_healthy_check() {
-    let members = Members { login: Some(std::sync::OnceLock::new()), ..Members::load("healthy") };
-    let credentials =
-        Some(Credentials { user: "root".into(), password: Secret::new("secret".into()), password_file: None });
-    let diagnosis = diagnose(&etcd::ENGINE, EngineOptions { credentials, ..members.options() }, 3).await;
-    assert!(diagnosis.exit == 0 && !diagnosis.check.contains("is missing"), "{diagnosis}");
+#[test]
+fn recorded_etcd_3_6_replies_get_expected_diagnosis() {
+    in_own_process(|| {
+        for (situation, exit, finding) in [
+            ("healthy", 0, "writes idle\n"),
+            ("follower-down", 1, "m2 does not respond"),
+            ("quorum-lost", 2, "m2 m3 do not respond"),
+        ] {
+            let diagnosis = replay(Members::load(situation).options());
+            assert!(diagnosis.exit == exit && diagnosis.why.contains(finding), "{diagnosis}");
+            assert!(diagnosis.check.contains(";2147483648") && !diagnosis.check.contains("unexpected"), "{diagnosis}");
+        }
+    });
+}
+
+#[test]
+fn etcd_login_refused_by_a_learner_still_yields_healthy_check() {
+    in_own_process(|| {
+        let members = Members { login: Some(std::sync::OnceLock::new()), ..Members::load("healthy") };
+        let credentials =
+            Some(Credentials { user: "root".into(), password: Secret::new("secret".into()), password_file: None });
+        let diagnosis = replay(EngineOptions { credentials, ..members.options() });
+        assert!(diagnosis.exit == 0 && !diagnosis.check.contains("is missing"), "{diagnosis}");
+    });
 }

@@ -102,6 +102,7 @@ impl Commands {
     }
 }
 
+/// Member names are registered process-wide, so the calling test needs a process of its own.
 pub async fn diagnose(engine: &'static EngineDescriptor, options: EngineOptions, members: u64) -> Diagnosis {
     diagnose_with(engine, options, members, None).await
 }
@@ -112,10 +113,6 @@ pub async fn diagnose_with(
     members: u64,
     tape: Option<Arc<Tape>>,
 ) -> Diagnosis {
-    // Run one session at a time. Member names are registered process-wide, so concurrent sessions
-    // would interfere.
-    static ONE_SESSION: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
-    let _turn = ONE_SESSION.lock().await;
     let session = match attach(engine.attach_spec(options.clone())).await {
         Ok((session, _)) => session,
         Err(error) => {

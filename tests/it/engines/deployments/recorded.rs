@@ -12,6 +12,7 @@ use super::agreement;
 use super::replies::Replies;
 use super::table::{Diagnosis, Row, rows};
 use crate::support::golden::assert_golden;
+use crate::support::own_process::in_own_process;
 use crate::support::wait::until_async;
 
 /// In this row, a login hangs while others queue behind it. Tokio wakes them in a random order,
@@ -56,44 +57,46 @@ fn check_rows(engine: &'static EngineDescriptor) {
 
 #[test]
 fn recorded_etcd_incidents_get_expected_diagnosis() {
-    check_rows(&etcd::ENGINE);
+    in_own_process(|| check_rows(&etcd::ENGINE));
 }
 
 #[test]
 fn recorded_nats_incidents_get_expected_diagnosis() {
-    check_rows(&nats::ENGINE);
+    in_own_process(|| check_rows(&nats::ENGINE));
 }
 
 #[test]
 fn recorded_vault_incidents_get_expected_diagnosis() {
-    check_rows(&vault::ENGINE);
+    in_own_process(|| check_rows(&vault::ENGINE));
 }
 
 #[test]
 fn recorded_nomad_incidents_get_expected_diagnosis() {
-    check_rows(&nomad::ENGINE);
+    in_own_process(|| check_rows(&nomad::ENGINE));
 }
 
 #[test]
 fn recorded_consul_incidents_get_expected_diagnosis() {
-    check_rows(&consul::ENGINE);
+    in_own_process(|| check_rows(&consul::ENGINE));
 }
 
 #[test]
 fn dashboard_has_only_the_figures_and_charts_that_an_engine_can_fill() {
-    for (engine, shown, absent) in [
-        ("etcd", ["memory", "read time", "database"], ["contact", "match"]),
-        ("nats", ["subscriptions", "response time", "commits"], ["sync p99", "reads"]),
-        ("vault", ["clock skew", "commits", "response time"], ["term", "database"]),
-        ("nomad", ["apply queue", "gossip members", "response time"], ["sync p99", "received"]),
-        ("consul", ["apply queue", "gossip members", "goroutines"], ["sync p99", "received"]),
-    ] {
-        let screen = &replay_edited(&format!("{engine}/default/healthy"), &[]).screens[1];
-        assert!(
-            shown.iter().all(|text| screen.contains(text)) && !absent.iter().any(|text| screen.contains(text)),
-            "{screen}"
-        );
-    }
+    in_own_process(|| {
+        for (engine, shown, absent) in [
+            ("etcd", ["memory", "read time", "database"], ["contact", "match"]),
+            ("nats", ["subscriptions", "response time", "commits"], ["sync p99", "reads"]),
+            ("vault", ["clock skew", "commits", "response time"], ["term", "database"]),
+            ("nomad", ["apply queue", "gossip members", "response time"], ["sync p99", "received"]),
+            ("consul", ["apply queue", "gossip members", "goroutines"], ["sync p99", "received"]),
+        ] {
+            let screen = &replay_edited(&format!("{engine}/default/healthy"), &[]).screens[1];
+            assert!(
+                shown.iter().all(|text| screen.contains(text)) && !absent.iter().any(|text| screen.contains(text)),
+                "{screen}"
+            );
+        }
+    });
 }
 
 #[test]
@@ -140,34 +143,40 @@ fn replay_edited(name: &str, edits: &[(&str, &str)]) -> Diagnosis {
 
 #[test]
 fn vault_without_heartbeat_fields_still_shows_a_lost_majority() {
-    let edits = [("ha_connection_healthy", "a"), ("last_request_forwarding_heartbeat_ms", "b")];
-    for (row, exit) in [("vault/default/healthy", 0), ("vault/default/majority-killed", 2)] {
-        let diagnosis = replay_edited(row, &edits);
-        assert_eq!(diagnosis.exit, exit, "{diagnosis}");
-    }
+    in_own_process(|| {
+        let edits = [("ha_connection_healthy", "a"), ("last_request_forwarding_heartbeat_ms", "b")];
+        for (row, exit) in [("vault/default/healthy", 0), ("vault/default/majority-killed", 2)] {
+            let diagnosis = replay_edited(row, &edits);
+            assert_eq!(diagnosis.exit, exit, "{diagnosis}");
+        }
+    });
 }
 
 #[test]
 fn warning_about_old_server_names_oldest_supported_release() {
-    for (engine, field, oldest) in [
-        ("nats", r#""version": ""#, "2.10.17"),
-        ("vault", r#""version":""#, "1.19"),
-        ("nomad", r#""build":""#, "1.7"),
-        ("consul", r#""build":""#, "1.7"),
-    ] {
-        let diagnosis = replay_edited(&format!("{engine}/default/healthy"), &[(field, &format!("{field}0."))]);
-        assert!(diagnosis.check.contains(&format!("is older than {oldest}")), "{diagnosis}");
-    }
+    in_own_process(|| {
+        for (engine, field, oldest) in [
+            ("nats", r#""version": ""#, "2.10.17"),
+            ("vault", r#""version":""#, "1.19"),
+            ("nomad", r#""build":""#, "1.7"),
+            ("consul", r#""build":""#, "1.7"),
+        ] {
+            let diagnosis = replay_edited(&format!("{engine}/default/healthy"), &[(field, &format!("{field}0."))]);
+            assert!(diagnosis.check.contains(&format!("is older than {oldest}")), "{diagnosis}");
+        }
+    });
 }
 
 #[test]
 fn servers_without_a_report_are_unknown_and_not_down() {
-    let diagnosis = replay_edited("consul/default/healthy", &[(r#""Servers":"#, r#""Other":"#)]);
-    assert!(
-        diagnosis.exit == 1 && diagnosis.check.contains("is unknown") && !diagnosis.check.contains("1/3"),
-        "{diagnosis}"
-    );
-    assert!(diagnosis.why.contains("client_addr") && !diagnosis.why.contains("start"), "{diagnosis}");
+    in_own_process(|| {
+        let diagnosis = replay_edited("consul/default/healthy", &[(r#""Servers":"#, r#""Other":"#)]);
+        assert!(
+            diagnosis.exit == 1 && diagnosis.check.contains("is unknown") && !diagnosis.check.contains("1/3"),
+            "{diagnosis}"
+        );
+        assert!(diagnosis.why.contains("client_addr") && !diagnosis.why.contains("start"), "{diagnosis}");
+    });
 }
 
 #[tokio::test(start_paused = true)]
@@ -188,17 +197,21 @@ async fn vault_standbys_seen_only_by_peers_still_count_as_up_in_recording() {
 
 #[test]
 fn commit_index_drop_after_restart_behind_proxy_is_not_a_violation() {
-    let row = Row::named("nomad/default/leader-killed");
-    let mut replies = Replies::load(&row.name).unwrap();
-    let first_replies = replies.calls.values_mut().filter_map(|calls| calls[0].outcome.as_mut()?.1.as_mut().ok());
-    for reply in first_replies {
-        reply.body = reply.body.replace(r#""commit_index":""#, r#""commit_index":"9"#);
-    }
-    assert_eq!(row.check_forbidden(&replies.replay(row.engine)), Ok(()));
+    in_own_process(|| {
+        let row = Row::named("nomad/default/leader-killed");
+        let mut replies = Replies::load(&row.name).unwrap();
+        let first_replies = replies.calls.values_mut().filter_map(|calls| calls[0].outcome.as_mut()?.1.as_mut().ok());
+        for reply in first_replies {
+            reply.body = reply.body.replace(r#""commit_index":""#, r#""commit_index":"9"#);
+        }
+        assert_eq!(row.check_forbidden(&replies.replay(row.engine)), Ok(()));
+    });
 }
 
 #[test]
 fn two_leaders_of_one_term_in_one_group_are_a_safety_violation() {
-    let diagnosis = replay_edited("nomad/default/healthy", &[(r#""state":"Follower""#, r#""state":"Leader""#)]);
-    assert!(diagnosis.exit == 2 && diagnosis.check.contains("both lead term"), "{diagnosis}");
+    in_own_process(|| {
+        let diagnosis = replay_edited("nomad/default/healthy", &[(r#""state":"Follower""#, r#""state":"Leader""#)]);
+        assert!(diagnosis.exit == 2 && diagnosis.check.contains("both lead term"), "{diagnosis}");
+    });
 }

@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use super::outputs::diagnose_with;
 use super::table::Diagnosis;
+use crate::support::own_process::is_own_process;
 
 /// The recorded server replies and the settings needed to replay one test case.
 #[derive(Serialize, Deserialize)]
@@ -201,6 +202,7 @@ impl Replies {
 
     #[tokio::main(flavor = "current_thread", start_paused = true)]
     pub async fn replay(&self, engine: &'static EngineDescriptor) -> Diagnosis {
+        assert!(is_own_process(), "use `in_own_process`, or concurrent tests will mix up the names of their members");
         let tape = Tape::new(self.calls.clone());
         let options = EngineOptions { interceptor: Some(tape.clone()), ..self.options() };
         diagnose_with(engine, options, self.members, Some(tape)).await

@@ -5,6 +5,7 @@ use raft_tui::engine::ENGINES;
 use super::case::Case;
 use super::score::{Score, score};
 use crate::engines::deployments::replies::Replies;
+use crate::support::own_process::in_own_process;
 
 /// The seeds of the faulty cases that were recorded.
 const FAULTY: &[u64] = &[2001, 2005, 2007, 2008, 2010, 2011, 2012];
@@ -21,17 +22,21 @@ fn replay(case: &Case) -> (Score, String) {
 
 #[test]
 fn recorded_incidents_get_their_member_and_resource_named() {
-    for case in FAULTY.iter().copied().map(Case::faulty) {
-        let (score, text) = replay(&case);
-        assert_eq!(score, Score::Right, "{case}\n{text}");
-    }
+    in_own_process(|| {
+        for case in FAULTY.iter().copied().map(Case::faulty) {
+            let (score, text) = replay(&case);
+            assert_eq!(score, Score::Right, "{case}\n{text}");
+        }
+    });
 }
 
 #[test]
 fn recorded_healthy_clusters_get_no_finding_and_an_account_of_what_was_checked() {
-    for case in HEALTHY.iter().copied().map(Case::healthy) {
-        let (score, text) = replay(&case);
-        assert_eq!(score, Score::Silent, "{case}\n{text}");
-        assert!(text.contains("watched processes") && text.contains("not checked: "), "{text}");
-    }
+    in_own_process(|| {
+        for case in HEALTHY.iter().copied().map(Case::healthy) {
+            let (score, text) = replay(&case);
+            assert_eq!(score, Score::Silent, "{case}\n{text}");
+            assert!(text.contains("watched processes") && text.contains("not checked: "), "{text}");
+        }
+    });
 }
