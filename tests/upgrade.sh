@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Upgrades a cluster of an earlier release to this checkout, node by node, while clients write.
 #
-#   tests/upgrade.sh [COMMIT]      default: 89f5bcb1 (release 0.3.0)
+#   tests/upgrade.sh [COMMIT]      default: 72dbb8d3 (release 0.4.0)
 #
 # The earlier release is built from the git history, into target/releases/.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=${1:-89f5bcb1}
+commit=${1:-72dbb8d3}
 checkout=$PWD/target/releases/$commit
 if [ ! -x "$checkout/raft-tui" ]; then
   git rev-parse --quiet --verify "$commit^{commit}" >/dev/null || {

@@ -11,6 +11,9 @@ use super::{RELEASES, fixture, run};
 use crate::support::nodes::{Nodes, PROGRAM};
 use crate::support::terminal::Terminal;
 
+/// The releases that have a recorder and routes.
+const SINCE_0_3: &[&str] = RELEASES.split_at(2).1;
+
 fn path(name: &str) -> String {
     fixture(name).to_str().expect("the path should be UTF-8").to_owned()
 }
@@ -86,26 +89,35 @@ fn documents(text: &str) -> Value {
 }
 
 #[test]
-fn recorder_directory_from_0_3_0_replays_with_same_events_and_status() {
-    let directory = tempfile::tempdir().expect("the temp dir should be created");
-    for (file, flags) in [("recorder-events.jsonl", "--output=jsonl"), ("recorder-at-5s.json", "--output=json --at=5s")]
-    {
-        let recorder = path("89f5bcb1/recorder");
-        let arguments: Vec<_> = ["replay", &recorder].into_iter().chain(flags.split(' ')).collect();
-        let expected = fs::read_to_string(fixture("89f5bcb1").join(file)).expect("the fixture should exist");
-        assert_contains(file, &documents(&expected), &documents(&run_ok(directory.path(), &arguments)));
+fn recorder_directory_from_old_releases_replays_with_same_events_and_status() {
+    for release in SINCE_0_3 {
+        println!("release {release}");
+        let directory = tempfile::tempdir().expect("the temp dir should be created");
+        for (file, flags) in
+            [("recorder-events.jsonl", "--output=jsonl"), ("recorder-at-5s.json", "--output=json --at=5s")]
+        {
+            let recorder = path(&format!("{release}/recorder"));
+            let arguments: Vec<_> = ["replay", &recorder].into_iter().chain(flags.split(' ')).collect();
+            let expected = fs::read_to_string(fixture(release).join(file)).expect("the fixture should exist");
+            assert_contains(file, &documents(&expected), &documents(&run_ok(directory.path(), &arguments)));
+        }
     }
 }
 
 #[test]
-fn routes_in_contexts_from_0_3_0_are_kept() {
-    let home = tempfile::tempdir().expect("the temp dir should be created");
-    fs::create_dir(home.path().join("raft-tui")).expect("the directory should be created");
-    fs::copy(fixture("89f5bcb1/contexts-with-routes.toml"), home.path().join("raft-tui/contexts.toml"))
-        .expect("the fixture should exist");
-    run_ok(home.path(), &["config", "check"]);
-    assert!(run_ok(home.path(), &["context", "show", "staging"]).contains("etcd/app=etcd"));
-    assert!(run_ok(home.path(), &["context", "show", "bastion"]).contains("socks5://ann@127.0.0.1:1080"));
+fn routes_in_contexts_from_old_releases_are_kept() {
+    for release in SINCE_0_3 {
+        println!("release {release}");
+        let home = tempfile::tempdir().expect("the temp dir should be created");
+        fs::create_dir(home.path().join("raft-tui")).expect("the directory should be created");
+        fs::copy(fixture(&format!("{release}/contexts-with-routes.toml")), home.path().join("raft-tui/contexts.toml"))
+            .expect("the fixture should exist");
+        run_ok(home.path(), &["config", "check"]);
+        assert!(run_ok(home.path(), &["context", "show", "staging"]).contains("etcd/app=etcd"));
+        assert!(run_ok(home.path(), &["context", "show", "bastion"]).contains("socks5://ann@127.0.0.1:1080"));
+        // Release 0.3.0 did not store the Kubernetes context.
+        assert_eq!(run_ok(home.path(), &["context", "show", "staging"]).contains("north"), *release != "89f5bcb1");
+    }
 }
 
 #[test]

@@ -15,6 +15,9 @@ mod library_api_0_2;
 #[rustfmt::skip]
 #[path = "../../frozen/api_89f5bcb1.rs"]
 mod library_api_0_3;
+#[rustfmt::skip]
+#[path = "../../frozen/api_72dbb8d3.rs"]
+mod library_api_0_4;
 mod nightly;
 
 use std::path::{Path, PathBuf};
@@ -22,9 +25,9 @@ use std::process::{Output, Stdio};
 
 use crate::support::command::clean_command;
 
-/// The commit hashes of releases 0.1.1, 0.2.0 and 0.3.0, which name their fixtures. Release 0.1.0
+/// The commit hashes of releases 0.1.1 to 0.4.0, which name their fixtures. Release 0.1.0
 /// is omitted, because it did not write every kind of file.
-const RELEASES: [&str; 3] = ["8ee281b", "ea9f5ac8", "89f5bcb1"];
+const RELEASES: [&str; 4] = ["8ee281b", "ea9f5ac8", "89f5bcb1", "72dbb8d3"];
 
 /// Returns the path of a file in `tests/fixtures`.
 fn fixture(name: &str) -> PathBuf {
