@@ -1,4 +1,4 @@
-//! Tests `client`, `submit`, `read` and `ctl` on in-process clusters.
+//! Tests `client`, `submit`, `read` and `ctl` on simulated clusters.
 
 use std::future::ready;
 use std::path::Path;
@@ -22,7 +22,7 @@ fn words(line: &str) -> Vec<String> {
     line.split(' ').map(str::to_owned).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn client_responses_match_golden_file() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/client");
     let requests = std::fs::read_to_string(dir.join("session.jsonl")).expect("the file should exist");
@@ -56,7 +56,7 @@ async fn client_responses_match_golden_file() {
     guard.join().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn client_finishes_pending_requests_after_input_ends() {
     let (session, guard) = started(3, &["wait leader"]).await;
     let lines: Vec<String> =
@@ -96,7 +96,7 @@ fn joining_command_words_quotes_only_those_that_need_it() {
     assert_eq!(line(&["SET", "a", "say \"hi\" now"]), "SET a \"say \\\"hi\\\" now\"");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn read_prints_raw_bytes_and_submit_prints_json() {
     let (session, guard) = started(1, &["wait leader", "submit SET city \"New\\nYork\""]).await;
     let mut out = Vec::new();
@@ -117,7 +117,7 @@ async fn read_prints_raw_bytes_and_submit_prints_json() {
     guard.join().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn only_local_reads_succeed_without_quorum() {
     for (level, via, answered) in [
         (ReadLevel::Local, Some(NodeId(2)), true),
@@ -138,7 +138,7 @@ async fn only_local_reads_succeed_without_quorum() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn submit_distinguishes_failure_from_unknown_outcome() {
     // The state machine rejects this command, so it certainly has no effect.
     let (session, guard) = started(1, &["wait leader", "submit SET a text"]).await;
@@ -170,7 +170,7 @@ fn plan(script: &str) -> anyhow::Result<Script> {
     Script::read(&CtlArguments { script: arguments.script.as_ref().map(|_| file.path().to_owned()), ..arguments })
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn script_runs_in_order_and_stops_at_first_failure() {
     let (session, guard) = started(3, &["wait leader"]).await;
     let mut out = Vec::new();
@@ -189,7 +189,7 @@ async fn script_runs_in_order_and_stops_at_first_failure() {
     guard.join().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn script_that_crashes_leader_requires_yes() {
     let (session, guard) = started(3, &["wait leader"]).await;
     let view = session.view.clone();
@@ -208,7 +208,7 @@ async fn script_that_crashes_leader_requires_yes() {
     guard.join().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn forced_member_removal_requires_cluster_name() {
     let (session, guard) = started(3, &["wait leader", "crash n3", "wait leader"]).await;
     let name = session.view.borrow().name.clone();
@@ -230,7 +230,7 @@ fn invalid_script_is_rejected_with_line_number() {
     assert_eq!(Exit::from_error(&error), Exit::Usage);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn dry_run_refuses_what_a_real_run_refuses() {
     let (session, guard) = started(3, &["wait leader", "crash n3", "wait leader"]).await;
     let run = async |script: &str, dry_run: bool| {

@@ -152,7 +152,7 @@ fn load_json_matches_golden_files() {
     compare("load.json", &shown(&tally, false));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn watch_json_matches_golden_file() {
     let (session, mock_cluster) = mock_cluster(healthy(3));
     let (call, end) = ShutdownSignal::new();
@@ -192,7 +192,7 @@ fn ctl_arguments(line: &[&str]) -> CtlArguments {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn ctl_json_matches_golden_file() {
     let (session, mock_cluster) = mock_cluster(healthy(3));
     let arguments = ctl_arguments(&["--script", "-", "-o", "json"]);
@@ -217,7 +217,7 @@ async fn ctl_json_matches_golden_file() {
     compare("ctl.jsonl", &String::from_utf8(out).expect("the output should be UTF-8"));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn plain_json_matches_golden_file() {
     let (session, mock_cluster) = mock_cluster(healthy(3));
     let script = "wait leader\nsubmit SET city Oslo\nread city\nstatus\nsubmit SET a b\nsubmit SET c d\nisolate n1\n\

@@ -1,4 +1,4 @@
-//! Tests `status`, `check` and `watch` on constructed views and on in-process clusters.
+//! Tests `status`, `check` and `watch` on constructed views and on simulated clusters.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -145,7 +145,7 @@ fn status_shows_which_nodes_have_fault_injection_enabled() {
     let [yes, no, unknown] = [Some(true), Some(false), None];
     let reports = |on, allowed| fault_summary(&with(on, allowed));
     assert_eq!(reports([no, no, no], false), None);
-    assert_eq!(fault_summary(&healthy(3)), None, "in-process clusters always allow faults");
+    assert_eq!(fault_summary(&healthy(3)), None, "simulated clusters always allow faults");
     assert_eq!(reports([yes, yes, yes], true), Some("enabled on n1 n2 n3; no faults".into()));
     assert_eq!(
         reports([no, yes, unknown], true),
@@ -260,8 +260,8 @@ fn check_is_critical_when_stalled_and_unknown_when_unreachable() {
     assert!(verdict.line.starts_with("UNKNOWN - "), "{}", verdict.line);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn status_reports_every_in_process_node() {
+#[tokio::test(start_paused = true)]
+async fn status_reports_every_node() {
     let (session, guard) = started(3, &["wait leader", "submit SET a 1", "crash n2"]).await;
     let output = OutputArguments { output: Output::Jsonl };
     let arguments = StatusArguments { output, ..StatusArguments::default() };
@@ -278,7 +278,7 @@ async fn status_reports_every_in_process_node() {
     guard.join().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn watch_prints_leader_change_and_stops_on_shutdown() {
     let (session, guard) = started(3, &["wait leader"]).await;
     let operator = session.clone();
@@ -329,7 +329,7 @@ async fn watch_prints_leader_change_and_stops_on_shutdown() {
     guard.join().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn watch_stops_after_given_duration() {
     let (session, guard) = started(1, &["wait leader", "wait converged"]).await;
     let arguments = WatchArguments { span: Some(Duration::from_millis(50)), ..WatchArguments::default() };

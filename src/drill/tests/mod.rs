@@ -7,6 +7,7 @@ mod ledger;
 mod proof;
 mod real_time;
 mod reports;
+mod runner;
 mod scenes;
 mod simulated;
 mod spec;

@@ -1,13 +1,10 @@
-//! Tests membership changes on a running in-process cluster.
+//! Tests membership changes on a running cluster.
 
 use crate::engine::native::{Disks, Spec};
 use crate::model::{Answer, RefusalCode};
 use crate::raft::NodeId;
-use crate::support::session::TestSession;
-
-fn fast(nodes: u64) -> Spec {
-    Spec { seed: 7, ..Spec::new(nodes).real_time().in_memory() }
-}
+use crate::support::headless::started;
+use crate::support::session::{TestSession, calm_cluster};
 
 fn voters(cluster: &TestSession) -> Vec<u64> {
     cluster.view().members.voters().iter().map(|voter| voter.0).collect()
@@ -22,7 +19,7 @@ async fn refusal(cluster: &mut TestSession, line: &str) -> (RefusalCode, String)
 
 #[tokio::test(flavor = "multi_thread")]
 async fn added_and_replacement_nodes_receive_the_data() {
-    let mut cluster = TestSession::start(fast(3));
+    let mut cluster = TestSession::start(calm_cluster(3));
     cluster.request_all_ok(&["wait leader", "submit SET a 1"]).await;
     let Answer::Done(message) = cluster.request_ok("member add n4").await else { panic!("expected a success message") };
     assert_eq!(message, "n4 is a voter now; 4 voters tolerate 1 failure, as 3 did");
@@ -40,9 +37,9 @@ async fn added_and_replacement_nodes_receive_the_data() {
     cluster.finish().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn learner_replicates_without_voting() {
-    let mut cluster = TestSession::start(fast(3));
+    let mut cluster = TestSession::new(started(3, &[]).await);
     cluster.request_all_ok(&["wait leader", "submit SET a 1", "member add n4 learner", "wait converged"]).await;
     assert_eq!(cluster.value("read local via n4 a").await, "1");
     assert_eq!((voters(&cluster), cluster.view().quorum()), (vec![1, 2, 3], 2));
@@ -51,9 +48,9 @@ async fn learner_replicates_without_voting() {
     cluster.finish().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn leader_can_remove_itself() {
-    let mut cluster = TestSession::start(fast(3));
+    let mut cluster = TestSession::new(started(3, &[]).await);
     cluster.request_all_ok(&["wait leader", "submit SET a 1"]).await;
     let leader = cluster.view().leader().expect("there should be a leader").id;
     cluster.request_all_ok(&[&format!("member remove {leader}"), "wait leader", "submit SET a 2"]).await;
@@ -62,9 +59,9 @@ async fn leader_can_remove_itself() {
     cluster.finish().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn removal_that_loses_quorum_is_refused() {
-    let mut cluster = TestSession::start(fast(3));
+    let mut cluster = TestSession::new(started(3, &[]).await);
     cluster.request_all_ok(&["wait leader", "crash n3", "wait leader"]).await;
     let (code, reason) = refusal(&mut cluster, "member remove n2").await;
     assert_eq!(code, RefusalCode::NotReady);
@@ -83,7 +80,7 @@ async fn removal_that_loses_quorum_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn membership_changes_survive_cluster_restart() {
     let dir = tempfile::tempdir().unwrap();
-    let spec = Spec { disks: Disks::Directory(dir.path().join("data")), ..fast(3) };
+    let spec = Spec { disks: Disks::Directory(dir.path().join("data")), ..calm_cluster(3) };
     let mut cluster = TestSession::start(spec.clone());
     cluster
         .request_all_ok(&["wait leader", "member add n4", "member remove n1", "submit SET a 1", "wait converged"])

@@ -11,6 +11,15 @@ use tokio::sync::mpsc;
 
 use super::wait::TIMEOUT;
 
+/// Returns a real-time cluster in memory, with an election timeout of a second, so that a busy
+/// machine does not cause elections.
+pub fn calm_cluster(nodes: u64) -> Spec {
+    let mut spec = Spec { seed: 7, ..Spec::new(nodes).real_time().in_memory() };
+    spec.timing.election_timeout_ticks = 100;
+    spec.timing.heartbeat_ticks = 5;
+    spec
+}
+
 pub struct TestSession {
     pub session: Session,
     pub channels: Channels,

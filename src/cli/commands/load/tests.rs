@@ -1,4 +1,4 @@
-//! Tests `raft-tui load` against in-process clusters.
+//! Tests `raft-tui load` against simulated clusters.
 
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use crate::cli::commands::{Headless, ShutdownSignal};
 use crate::cli::{Arguments, Command, Exit};
 use crate::model::{Operation, Target};
 use crate::support::headless::started;
+use crate::support::wait::with_timeout;
 
 fn arguments(line: &[&str]) -> LoadArguments {
     let line = ["raft-tui", "load"].iter().chain(line);
@@ -25,29 +26,25 @@ fn json(out: &[u8]) -> serde_json::Value {
     serde_json::from_slice(out).unwrap_or_else(|error| panic!("{}: {error}", String::from_utf8_lossy(out)))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn history_is_linearizable_across_leader_crash() {
     let dir = tempfile::tempdir().expect("creating a temporary directory");
     let file = dir.path().join("history.jsonl");
     let path = file.to_str().expect("the text should be UTF-8");
     let (session, guard) = started(3, &["wait leader"]).await;
     let operator = session.clone();
-    let line = ["--clients", "8", "--duration", "3s", "--keys", "5", "--value-size", "9", "--json", "--history", path];
+    let line =
+        ["--clients", "8", "--duration", "1200ms", "--keys", "2", "--value-size", "9", "--json", "--history", path];
     let arguments = arguments(&line);
     let mut out = Vec::new();
     let mut err = Vec::new();
-    let view = session.view.clone();
+    let mut view = session.view.clone();
     let crashing = async {
         for operation in [Operation::Crash(Target::Leader), Operation::Restart(Target::All)] {
             let before = view.borrow().clients.applied;
-            let applied = async {
-                while view.borrow().clients.applied < before + 20 {
-                    tokio::time::sleep(Duration::from_millis(5)).await;
-                }
-            };
-            // Ignore a timeout. On a slow machine, the load may end before 20 more commands are
-            // applied.
-            let _ = tokio::time::timeout(Duration::from_secs(2), applied).await;
+            with_timeout(view.wait_for(|view| view.clients.applied >= before + 20))
+                .await
+                .expect("the session should be open");
             operator.request(operation, None).await.expect("the session should be open");
         }
         drop(operator);
@@ -78,7 +75,7 @@ async fn history_is_linearizable_across_leader_crash() {
     assert!(uses.values().all(|uses| *uses <= 400), "{uses:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn fixed_rate_sends_expected_number_of_operations() {
     let (session, guard) = started(1, &["wait leader"]).await;
     let arguments =
@@ -106,7 +103,7 @@ async fn fixed_rate_sends_expected_number_of_operations() {
     guard.join().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn latency_is_measured_from_scheduled_start() {
     // Stopping the cluster clock blocks the only client, so it sends its next operations behind
     // schedule. That delay must count toward their latency.
@@ -133,7 +130,7 @@ async fn latency_is_measured_from_scheduled_start() {
     guard.join().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn interrupted_load_prints_summary() {
     let (session, guard) = started(1, &["wait leader"]).await;
     let arguments = arguments(&["--clients", "2", "--duration", "10m"]);

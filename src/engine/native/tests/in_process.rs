@@ -11,15 +11,16 @@ use crate::model::{Answer, ClusterView, Observation, Request, grammar};
 use crate::node::ClientOutcome;
 use crate::raft::MessageKind;
 use crate::support::node_dirs::copy;
-use crate::support::session::TestSession;
+use crate::support::session::{TestSession, calm_cluster};
 
+/// Returns a cluster with the usual election timeout, for tests of failover.
 fn fast(nodes: u64) -> Spec {
     Spec { seed: 7, ..Spec::new(nodes).real_time().in_memory() }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_elects_leader_and_applies_writes() {
-    let mut cluster = TestSession::start(fast(5));
+    let mut cluster = TestSession::start(calm_cluster(5));
     cluster.request_all_ok(&["wait leader", "submit SET a 1", "submit INCR n 5"]).await;
     assert_eq!(cluster.value("read a").await, "1");
     assert_eq!(cluster.value("read n").await, "5");
@@ -39,7 +40,7 @@ async fn crashed_leader_is_replaced_and_catches_up() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn crash_request_reports_success_even_if_restart_follows_immediately() {
-    let mut cluster = TestSession::start(fast(3));
+    let mut cluster = TestSession::start(calm_cluster(3));
     cluster.request_all_ok(&["wait leader", "wait converged"]).await;
     for (id, line) in [(100, "crash n2"), (101, "restart n2")] {
         let request = Request::new(id, grammar::parse(line).expect("the operation should parse"));
@@ -59,7 +60,7 @@ async fn crash_request_reports_success_even_if_restart_follows_immediately() {
 #[tokio::test(flavor = "multi_thread")]
 async fn data_survives_restart_of_all_nodes() {
     let dir = tempfile::tempdir().unwrap();
-    let spec = Spec { disks: Disks::Directory(dir.path().join("data")), ..fast(3) };
+    let spec = Spec { disks: Disks::Directory(dir.path().join("data")), ..calm_cluster(3) };
     let mut cluster = TestSession::start(spec.clone());
     cluster.request_all_ok(&["wait leader", "submit SET a 1", "crash all", "restart all", "wait leader"]).await;
     assert_eq!(cluster.value("read a").await, "1");
@@ -167,7 +168,7 @@ async fn slow_state_machine_does_not_delay_heartbeats() {
 async fn wiped_or_rolled_back_node_refuses_to_start() {
     let root = tempfile::tempdir().unwrap();
     let data = root.path().join("data");
-    let spec = Spec { disks: Disks::Directory(data.clone()), ..fast(3) };
+    let spec = Spec { disks: Disks::Directory(data.clone()), ..calm_cluster(3) };
     let mut cluster = TestSession::start(spec.clone());
     cluster.request_all_ok(&["wait leader", "submit SET a 1", "wait converged"]).await;
     cluster.finish().await;
@@ -222,7 +223,7 @@ async fn wiped_or_rolled_back_node_refuses_to_start() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wait_for_unreachable_condition_is_refused_before_its_timeout() {
-    let mut cluster = TestSession::start(fast(3));
+    let mut cluster = TestSession::start(calm_cluster(3));
     // Waiting for a condition that is already true succeeds even while the clock is stopped.
     cluster.request_all_ok(&["wait leader", "wait converged", "stop", "wait applied n1 1", "resume"]).await;
     // Each `wait` gets a timeout longer than the test's own, so the test passes only if the `wait`
@@ -270,7 +271,7 @@ async fn operations_succeed_immediately_after_heal() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn status_includes_acknowledged_writes() {
-    let mut cluster = TestSession::start(fast(3));
+    let mut cluster = TestSession::start(calm_cluster(3));
     cluster.request_ok("wait leader").await;
     for value in 0..20 {
         let Answer::Client { outcome: ClientOutcome::Applied { position, .. }, .. } =
