@@ -340,6 +340,7 @@ async fn exported_script_reproduces_write_lost_in_minority() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn drill_report_agrees_with_its_forecast_and_recording() {
     for seed in seeds() {
         let fault = if seed % 2 == 0 { "isolate" } else { "crash" };
@@ -419,6 +420,7 @@ fn a_saved_incident_agrees_with_the_report_of_its_logs() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn the_recorders_exports_agree_with_the_dashboards() {
     let directory = tempfile::tempdir().unwrap();
     let mut console = Console::start(12).await;

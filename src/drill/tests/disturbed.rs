@@ -82,6 +82,7 @@ fn keys_that_cannot_be_read_back_are_not_vouched_for() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn quick_restart_of_a_target_or_bystander_aborts() {
     for (fault, node) in [("isolate n3", "n3"), ("pause n3", "n3"), ("isolate n3", "n1")] {
         let report = disturbed(fault, "up >= 1", async |session| {

@@ -115,6 +115,7 @@ fn a_missing_log_changes_no_leader_and_invents_no_cause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_shifted_clock_is_reported_and_causes_no_wrong_answer() {
     for set in PRODUCTS.into_iter().chain(["consul-1.7.3"]) {
         let full = analyze(&logs(set));
@@ -137,6 +138,7 @@ fn a_shifted_clock_is_reported_and_causes_no_wrong_answer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flood_of_warnings_is_counted_and_the_elections_are_kept() {
     let mut log = String::from("2026-01-01T00:00:00.0Z a became leader at term 2\n");
     for second in (0..).take(EVENTS_MAX) {

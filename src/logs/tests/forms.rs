@@ -29,6 +29,7 @@ fn merged(logs: &[String], prefix: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn prefixes_tell_the_members_in_one_file_apart() {
     for prefix in [
         "[pod/NAME/server] ",

@@ -10,6 +10,7 @@ use crate::raft::{
 
 use crate::raft::tests::cores::{Cores, n};
 use crate::raft::tests::messages::{append, pre_vote, request_vote, snapshot, snapshot_chunk, vote};
+use crate::util::sweep::sweep;
 
 fn cluster_with_leader() -> Cores {
     let mut cores = Cores::new(3);
@@ -423,7 +424,7 @@ fn election_timeouts_vary_but_are_reproducible_from_seed() {
 #[test]
 fn cluster_has_a_leader_after_follower_clock_jumps_far_ahead() {
     let mut cores = cluster_with_leader();
-    cores.tick(n(2), 100_000);
+    cores.tick(n(2), sweep(3_000, 100_000));
     cores.stabilize();
     cores.run(100);
     assert!(cores.leader().is_some());

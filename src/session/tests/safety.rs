@@ -99,7 +99,7 @@ async fn run_scenario(cluster: &mut TestSession, scenario: Scenario, number: u64
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow"]
+#[ignore = "real time"]
 async fn correct_nodes_pass_safety_checks_under_faults() {
     let mut cluster = start(1);
     for scenario in ALL {

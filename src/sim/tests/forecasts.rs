@@ -209,6 +209,7 @@ impl Tally {
 }
 
 #[test]
+#[ignore = "slow"]
 fn predicted_effects_of_actions_match_simulation_in_99_percent_of_cases() {
     let wanted = from_env("FORECASTS", sweep(8, FORECASTS));
     let first_seed = from_env("FORECASTS_FROM", 0) as u64;

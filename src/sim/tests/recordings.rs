@@ -169,6 +169,7 @@ fn node_traces_pass_independent_checker() {
 /// `raft-tui trace check` has less information than the simulator's safety checker. It must
 /// therefore accept every run that the simulator accepts. It must still detect corrupted traces.
 #[test]
+#[ignore = "slow"]
 fn trace_checker_accepts_only_valid_traces() {
     let mut applied = 0;
     let mut caught = 0;

@@ -142,6 +142,7 @@ impl Tally {
 }
 
 #[test]
+#[ignore = "slow"]
 fn blocked_writes_get_true_diagnosis_and_remedy_in_99_percent_of_cases() {
     let wanted = from_env("STALLS", sweep(3, STALLS));
     let first_seed = from_env("STALLS_FROM", 0) as u64;

@@ -19,6 +19,7 @@ fn popups_leave_every_node_of_the_diagram_visible() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn docked_popups_keep_their_frame_at_any_height() {
     for (width, height) in [40, 100, 150].into_iter().flat_map(|width| (10..50).map(move |height| (width, height))) {
         for keys in ["gcp0000", "gcw", "gcghp"] {

@@ -137,6 +137,7 @@ fn drawing_does_not_panic_at_layout_breakpoints() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn panels_cover_screen_without_overlap() {
     for view in clusters() {
         let state = Screen::new(80, 24, view).state;

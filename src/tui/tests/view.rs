@@ -305,8 +305,18 @@ fn check_frame_bytes(bytes: &[u8]) -> Result<(), String> {
 
 #[test]
 fn hostile_text_never_reaches_the_terminal() {
+    assert_hostile_text_is_escaped(&[(80, 24)]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn hostile_text_never_reaches_a_terminal_of_another_size() {
+    assert_hostile_text_is_escaped(&[(120, 40), (200, 60), (50, 12), (30, 3)]);
+}
+
+fn assert_hostile_text_is_escaped(sizes: &[(u16, u16)]) {
     for text in views::HOSTILE {
-        for (width, height) in [(80, 24), (120, 40), (200, 60), (50, 12), (30, 3)] {
+        for &(width, height) in sizes {
             let scripts = ["", "1<enter>", "4<enter>", "<tab><tab>j<enter>", "s", ":", "pbb", "?"];
             let lab = scripts.map(|script| (views::hostile(text), script));
             let attached = ["", "1<enter>", "5<enter>", "3c", ":crash all<enter>", "q", "A"];

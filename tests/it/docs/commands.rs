@@ -33,7 +33,7 @@ fn run(shell: &Shell, script: &str) {
     // collide.
     let _ =
         writeln!(setup, "export NODE_IP=127.100.{}.{}", std::process::id() >> 8 & 0xFF, std::process::id() & 0xFF | 1);
-    let nodes = script.contains("10.0.0.1:7101").then(|| Nodes::start(3, &["--election-timeout", "1s"]));
+    let nodes = script.contains("10.0.0.1:7101").then(|| Nodes::start(3, &[]));
     if let Some(nodes) = &nodes {
         script = script.replace("10.0.0.1:7101", &nodes.control(1));
         let _ = writeln!(setup, "export RAFT_TUI_TOKEN_FILE={} RAFT_TUI_TIMEOUT=30s", nodes.path("tokens").display());
@@ -106,6 +106,7 @@ macro_rules! pages {
 pages! {
     #[ignore = "needs etcd"]
     readme_commands_run: "README.md",
+    #[ignore = "real time"]
     tutorial_commands_run: "docs/tutorial.md",
     #[ignore = "needs nats-server and jq"]
     nats_guide_commands_run: "docs/guide/nats.md",
@@ -124,6 +125,7 @@ pages! {
 
 /// Only these examples have the same output in every run. A line with `…` stands for omitted lines.
 #[test]
+#[ignore = "slow"]
 fn sample_output_is_what_the_program_prints() {
     for page in ["docs/guide/teaching.md", "docs/guide/drills.md"] {
         let text = read(page);

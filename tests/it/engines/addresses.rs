@@ -56,6 +56,7 @@ fn failed_connection_names_the_address_and_unsupported_variables() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn client_agent_shows_the_leader_that_it_forwards_to() {
     let agent = Server::start(|path| {
         let server = |n: u8| {

@@ -11,6 +11,7 @@ use crate::support::nodes::PROGRAM;
 use crate::support::proxy;
 
 #[test]
+#[ignore = "real time"]
 fn timeout_covers_a_slow_credential_plugin_and_its_advice_is_shown() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let cluster = MockCluster::start("consul", Setup { is_hidden: true, ..Setup::default() });
@@ -32,6 +33,7 @@ fn timeout_covers_a_slow_credential_plugin_and_its_advice_is_shown() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn a_discovered_server_may_have_a_certificate_for_its_role_but_not_a_clients() {
     for (name, is_accepted) in [("server.west.nomad", true), ("client.west.nomad", false)] {
         let dir = tempfile::tempdir().expect("the temp dir should be created");

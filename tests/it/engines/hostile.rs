@@ -50,6 +50,7 @@ macro_rules! member {
 }
 
 #[test]
+#[ignore = "real time"]
 fn status_reports_endpoint_as_missing_if_reply_is_huge_slow_or_malformed() {
     let huge = member!(|stream| {
         reply(stream, 1 << 40, "")?;

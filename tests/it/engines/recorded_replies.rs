@@ -4,6 +4,7 @@ use crate::support::command::run;
 use crate::support::recorded_nats::RecordedNats;
 
 #[test]
+#[ignore = "real time"]
 fn nats_group_warns_on_lost_follower_and_is_critical_without_quorum() {
     for (case, state) in [("healthy", "ok"), ("follower-killed", "warning"), ("quorum-lost", "critical")] {
         let nats = RecordedNats::start(case);

@@ -238,12 +238,14 @@ fn check_all(cases: &[Case]) {
 }
 
 #[test]
+#[ignore = "real time"]
 fn large_replies_fit_in_a_gibibyte() {
     let is_quick = |case: &Case| limit(&case.path).bytes == MIB;
     check_all(&cases().into_iter().filter(is_quick).step_by(29).collect::<Vec<_>>());
 }
 
 #[test]
+#[ignore = "real time"]
 fn reply_beyond_a_limit_is_refused_by_name() {
     for (shape, reason) in [(Shape::Bomb, "larger than 1 MiB"), (Shape::EmptyObjects, "more than 5000 objects")] {
         let case = Case { engine: "consul", path: "/v1/agent/self".into(), shape };

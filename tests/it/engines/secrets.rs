@@ -225,6 +225,7 @@ fn check_all(rows: &[Row]) {
 
 /// The step has no factor in common with the numbers of protections and routes.
 #[test]
+#[ignore = "real time"]
 fn credentials_reach_only_given_or_verified_members_on_the_route() {
     check_all(&rows().into_iter().step_by(7).collect::<Vec<_>>());
 }

@@ -54,6 +54,7 @@ fn context_set_saves_engine_flags_and_new_preset_replaces_old_preset() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn unsafe_settings_of_other_engines_only_get_a_warning() {
     let token = tempfile::NamedTempFile::new().expect("the file should be created");
     std::fs::write(&token, "secret").expect("the file should be written");

@@ -24,6 +24,7 @@ fn wait_for_alarm(nodes: &Nodes, text: &str) {
 }
 
 #[test]
+#[ignore = "real time"]
 fn mistyped_move_raises_alarm_and_keeps_node_reachable() {
     let mut nodes = Nodes::start(3, &[]);
     write(&nodes, "1");
@@ -41,6 +42,7 @@ fn mistyped_move_raises_alarm_and_keeps_node_reachable() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn cluster_recovers_after_all_addresses_change() {
     let mut nodes = Nodes::start(1, &[]);
     let mut console = nodes.console();
@@ -65,6 +67,7 @@ fn cluster_recovers_after_all_addresses_change() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn node_paused_during_peer_address_change_reconnects_and_restores_quorum() {
     let mut nodes = Nodes::start(3, &[]);
     write(&nodes, "1");

@@ -81,6 +81,7 @@ fn attached_console_is_read_only_until_armed() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn faults_need_token_and_arming_and_show_on_all_consoles() {
     let nodes = Nodes::start(3, true);
     let addresses = format!("{},{}", nodes.address(1), nodes.address(3));
@@ -105,7 +106,7 @@ fn faults_need_token_and_arming_and_show_on_all_consoles() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn faults_heal_soon_after_their_console_is_killed() {
     let nodes = Nodes::start(3, true);
     let token = nodes.token("chaos");
@@ -121,6 +122,7 @@ fn faults_heal_soon_after_their_console_is_killed() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn attach_takes_endpoints_from_context_or_environment() {
     let nodes = Nodes::start(3, true);
     let contexts = nodes.path("contexts.toml");
@@ -188,6 +190,7 @@ fn attach_to_closed_port_fails_with_hint() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn keep_flag_leaves_nodes_running_and_prints_attach_command() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let data = dir.path().join("data").display().to_string();

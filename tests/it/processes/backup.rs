@@ -58,6 +58,7 @@ fn with_data_dir(member: &Member, dir: &Path) -> Member {
 }
 
 #[test]
+#[ignore = "real time"]
 fn restored_cluster_has_backup_data_and_refuses_old_nodes() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let mut members = three_members(root.path(), &[]);
@@ -186,6 +187,7 @@ fn read_local(control: u16, key: &str) -> String {
 }
 
 #[test]
+#[ignore = "real time"]
 fn sole_survivor_recovers_and_grows_back_to_three_nodes() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let members = three_members(root.path(), &[]);

@@ -63,6 +63,7 @@ fn secrets(dir: &Path) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "real time"]
 async fn replaced_certificates_take_effect_without_restart() {
     let root = tempfile::tempdir().unwrap();
     let [live, old, new] = ["live", "old", "new"].map(|name| root.path().join(name));

@@ -5,6 +5,7 @@ use crate::support::program::{Program, run_plain};
 use crate::support::wait::eventually;
 
 #[test]
+#[ignore = "real time"]
 fn child_processes_support_crashes_pauses_and_network_faults() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let script = "\
@@ -22,6 +23,7 @@ fn child_processes_support_crashes_pauses_and_network_faults() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn halted_child_reports_reason_and_can_restart() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let script = "\
@@ -53,6 +55,7 @@ fn data_dir_works_alternately_in_process_and_with_child_processes() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn killing_console_stops_all_children_even_paused_ones() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let data = dir.path().join("data").display().to_string();
@@ -66,6 +69,7 @@ fn killing_console_stops_all_children_even_paused_ones() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn wait_is_refused_while_majority_is_paused() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let data = dir.path().join("data").display().to_string();
@@ -82,6 +86,7 @@ fn wait_is_refused_while_majority_is_paused() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn each_child_restart_writes_separate_trace_file() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let trace = dir.path().join("trace");

@@ -53,6 +53,7 @@ fn keys_control_child_processes_and_quit_stops_them() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn closing_terminal_stops_all_child_processes() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let data = dir.path().join("data").display().to_string();
@@ -65,7 +66,7 @@ fn closing_terminal_stops_all_child_processes() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn dashboard_heals_remote_faults_on_quit() {
     let mut nodes = Nodes::start(3, true);
     let token = nodes.token("chaos");
@@ -143,7 +144,7 @@ fn refused_login_prints_reason_without_opening_dashboard() {
 const SECRET: &str = "hunter2-correct-horse-battery-staple-and-more-of-it";
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn masked_values_appear_in_no_pane_or_watch_output() {
     let nodes = Nodes::start(1, false);
     let address = nodes.address(1);

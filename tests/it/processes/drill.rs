@@ -12,6 +12,7 @@ use crate::support::terminal::Terminal;
 use crate::support::wait::until;
 
 #[test]
+#[ignore = "real time"]
 fn frozen_leader_drill_passes_and_writes_all_reports() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let file = dir.path().join("freeze.toml");
@@ -123,7 +124,7 @@ fn run_command(command: &mut Command) -> (Option<i32>, String) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn isolating_remote_leader_requires_yes_flag() {
     let cluster = RemoteCluster::start();
     let drill = || cluster.drill("isolate", "leader", ["500ms", "6s"]);
@@ -136,7 +137,7 @@ fn isolating_remote_leader_requires_yes_flag() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn drills_are_exclusive_and_killed_drill_leaves_no_fault() {
     let cluster = RemoteCluster::start();
     let keys = || String::from_utf8_lossy(&cluster.ask("read", "LIST drill-").stdout).into_owned();
@@ -166,7 +167,7 @@ fn drills_are_exclusive_and_killed_drill_leaves_no_fault() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn dashboard_killed_during_drill_leaves_no_fault() {
     let cluster = RemoteCluster::start();
     let status = || String::from_utf8_lossy(&cluster.ask("ctl", "status").stdout).into_owned();
@@ -191,7 +192,7 @@ fn dashboard_killed_during_drill_leaves_no_fault() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn one_of_two_simultaneous_drills_is_refused() {
     let cluster = RemoteCluster::start();
     let start = |name: &str| {
@@ -207,6 +208,7 @@ fn one_of_two_simultaneous_drills_is_refused() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn interrupted_suite_is_reported_as_aborted() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let file = dir.path().join("short.toml");

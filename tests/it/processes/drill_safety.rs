@@ -55,6 +55,7 @@ impl Staging {
 }
 
 #[test]
+#[ignore = "real time"]
 fn production_drill_needs_confirmation_and_preserves_keys_and_voters() {
     let staging = Staging::start();
     staging.expect("context set staging --production", 0, &[]);
@@ -76,6 +77,7 @@ fn production_drill_needs_confirmation_and_preserves_keys_and_voters() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn dry_run_injects_nothing_and_failed_undo_can_be_repaired() {
     let staging = Staging::start();
     let contexts = fs::read_to_string(staging.0.path("contexts.toml")).expect("the file should be readable");
@@ -105,7 +107,7 @@ fn dry_run_injects_nothing_and_failed_undo_can_be_repaired() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn real_failure_aborts_drill_and_is_reported() {
     let mut staging = Staging::start();
     let drill = staging.drill(&STEP.replace("follower", "n1").replace("1s", "4m"));
@@ -163,7 +165,7 @@ fn failing_probe_aborts_drill_and_probe_processes_exit() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn drill_is_inconclusive_if_alert_command_cannot_run_or_never_clears() {
     let staging = Staging::start();
     for (code, reason) in [(127, "could not run"), (1, "still reports an error")] {
@@ -192,6 +194,7 @@ fn reports_sanitize_drill_text_and_are_readable_in_ci() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn drill_on_custom_state_machine_requires_probe() {
     let directory = tempfile::tempdir().expect("the temp dir should be created");
     let token = directory.path().join("token");

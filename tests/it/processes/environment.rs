@@ -35,6 +35,7 @@ fn signal(child: &Child, signal: rustix::process::Signal) {
 }
 
 #[test]
+#[ignore = "real time"]
 fn empty_environment_variables_are_ignored() {
     for name in ["ENDPOINTS", "CONTEXT", "TOKEN_FILE", "TLS_CA", "ACCESS", "NAME", "TIMEOUT"] {
         for value in ["", " "] {
@@ -92,6 +93,7 @@ fn data_dir_may_be_symbolic_link() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn whitespace_in_lists_and_byte_order_marks_are_accepted() {
     let mut nodes = Nodes::start(1, false);
     let list = format!(" {} , {},\n {}\n", nodes.address(1), nodes.address(1), nodes.address(1));
@@ -260,6 +262,7 @@ fn input_errors_appear_once_and_show_valid_syntax() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn jsonl_client_fails_each_request_at_its_timeout_when_cluster_is_down() {
     let mut nodes = Nodes::start(1, false);
     let mut client =

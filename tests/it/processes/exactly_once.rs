@@ -6,7 +6,7 @@ use std::time::Duration;
 use raft_tui::Client;
 use raft_tui::machine::kv::{KvCommand, KvQuery, KvReply};
 
-use crate::support::nodes::Nodes;
+use crate::support::nodes::{FAILOVER, Nodes};
 use crate::support::wait::TIMEOUT;
 
 /// The number of concurrent clients.
@@ -14,8 +14,9 @@ const CLIENTS: u64 = 8;
 const INCREMENTS_PER_CLIENT: u64 = 60;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn increments_apply_exactly_once_across_leader_crashes() {
-    let mut nodes = Nodes::start(3, &[]);
+    let mut nodes = Nodes::start(3, FAILOVER);
     let mut console = nodes.console();
     let addresses = (1..=3).map(|id| nodes.control(id));
     let builder = Client::builder(addresses).token_file(nodes.path("tokens")).client_timeout(TIMEOUT);

@@ -56,7 +56,7 @@ fn core_subcommand_reports_non_utf8_and_oversized_lines_and_continues() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn trace_with_crashes_and_partitions_satisfies_raft_invariants() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let trace = dir.path().join("trace.jsonl");

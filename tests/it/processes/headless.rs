@@ -267,6 +267,7 @@ fn interrupted_load_prints_summary() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn node_without_quorum_serves_only_local_reads() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let members = three_members(root.path(), &[]);

@@ -516,7 +516,7 @@ async fn refused_handshake(port: u16, hello: PeerHello) -> HandshakeError {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "real time"]
 async fn impostor_peer_is_refused_with_alarm_despite_correct_cluster_id() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let members = three_members(root.path(), &PACE);

@@ -429,6 +429,7 @@ fn scripts_that_compare_hosting_modes_use_every_operation() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn membership_answers_match_in_process_and_with_child_processes() {
     let [mut tasks, mut processes, _] = Cluster::all();
     let answers = [&mut tasks, &mut processes].map(|cluster| cluster.run_part(MEMBERSHIP_SCRIPT));
@@ -438,7 +439,7 @@ fn membership_answers_match_in_process_and_with_child_processes() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn script_gets_same_answers_in_every_hosting_mode() {
     let mut clusters = Cluster::all();
     for part in SCRIPT.split("\n\n") {

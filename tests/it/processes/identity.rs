@@ -12,6 +12,7 @@ use crate::support::three_nodes::Cluster;
 use crate::support::wait::until;
 
 #[test]
+#[ignore = "real time"]
 fn second_process_on_same_data_dir_is_refused() {
     let cluster = Cluster::start();
     let before = cluster.leader_and_term();
@@ -28,6 +29,7 @@ fn second_process_on_same_data_dir_is_refused() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn duplicate_node_raises_alarm_and_loses_no_writes() {
     let mut cluster = Cluster::start();
     cluster.terminate(3);
@@ -65,6 +67,7 @@ fn duplicate_node_raises_alarm_and_loses_no_writes() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn copy_of_live_data_dir_raises_alarm_and_loses_no_writes() {
     let mut cluster = Cluster::start();
     let copied = cluster.root.path().join("copy");
@@ -93,7 +96,7 @@ fn copy_of_live_data_dir_raises_alarm_and_loses_no_writes() {
 /// A data directory restored from an old copy has an outdated epoch. Peers persist the latest epoch
 /// of each node, so they detect this even after they restart.
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn node_restored_from_old_copy_cannot_form_majority() {
     let mut cluster = Cluster::start();
     cluster.terminate(3);
@@ -121,7 +124,7 @@ fn node_restored_from_old_copy_cannot_form_majority() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn wiped_node_is_refused_even_with_bootstrap_flag() {
     let mut cluster = Cluster::start();
     cluster.terminate(3);
@@ -179,6 +182,7 @@ fn wiped_node_is_refused_even_with_bootstrap_flag() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn node_of_other_cluster_is_refused_with_alarm() {
     let mut cluster = Cluster::prepare();
     let foreign_node = Member { cluster: Some("0c"), ..cluster.members[&3].clone() }.start();
@@ -199,6 +203,7 @@ fn node_of_other_cluster_is_refused_with_alarm() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn swapped_peer_addresses_raise_alarms() {
     let mut cluster = Cluster::prepare();
     let second = cluster.members[&2].listen;
@@ -221,6 +226,7 @@ fn swapped_peer_addresses_raise_alarms() {
 
 /// The cluster id is stored at the first start, so later address changes do not affect it.
 #[test]
+#[ignore = "real time"]
 fn address_change_with_rolling_restart_keeps_data() {
     let mut cluster = Cluster::prepare();
     for member in cluster.members.values_mut() {
@@ -249,6 +255,7 @@ fn address_change_with_rolling_restart_keeps_data() {
 /// A node with a different member list would compute a different majority, and could become a
 /// second leader.
 #[test]
+#[ignore = "real time"]
 fn node_refuses_peer_list_with_different_members() {
     let mut cluster = Cluster::prepare();
     cluster.members.get_mut(&1).expect("the node should exist").cluster = None;

@@ -28,7 +28,7 @@ async fn until_idle(cluster: &mut TestSession) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow"]
+#[ignore = "real time"]
 async fn idle_cluster_accepts_writes_and_replaces_hung_leader() {
     let nodes = Nodes::start(3, &["--election-timeout", "1s"]);
     let tokens = Tokens::read(&nodes.path("tokens")).expect("the file should be readable");

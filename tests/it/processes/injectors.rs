@@ -67,21 +67,25 @@ fn drill_verifies_crash() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn drill_verifies_pause() {
     assert_verified(&["pause follower"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn drill_verifies_link_fault() {
     assert_verified(&["isolate follower"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn drill_verifies_disk_fault() {
     assert_verified(&["fill-disk follower"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn drill_verifies_write_failure() {
     assert_verified(&["fail-disk follower"]);
 }

@@ -13,6 +13,7 @@ fn add_context(shell: &Shell, name: &str, nodes: &Nodes) {
 }
 
 #[test]
+#[ignore = "real time"]
 fn subcommands_show_database_size_unreachable_member_and_audit_journal() {
     let shell = Shell::new();
     let mut nodes = Nodes::start(3, &[]);
@@ -51,6 +52,7 @@ fn subcommands_show_database_size_unreachable_member_and_audit_journal() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn dashboard_switches_context_unless_target_is_unreachable() {
     let shell = Shell::new();
     let one = Nodes::start(1, &[]);

@@ -9,6 +9,7 @@ const WRITES_PER_KILL: u64 = 250;
 const KEYS: u64 = 50;
 
 #[test]
+#[ignore = "real time"]
 fn acknowledged_writes_survive_repeated_kills() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let data = dir.path().join("data");

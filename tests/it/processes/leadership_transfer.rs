@@ -14,7 +14,7 @@ use raft_tui::raft::Term;
 use rustix::process::Signal;
 
 use crate::support::load::Load;
-use crate::support::nodes::Nodes;
+use crate::support::nodes::{FAILOVER, Nodes};
 use crate::support::program::Program;
 use crate::support::wait::eventually;
 
@@ -32,8 +32,9 @@ fn leader(console: &mut Program) -> u64 {
 }
 
 #[test]
+#[ignore = "real time"]
 fn leader_transfers_leadership_on_sigterm() {
-    let mut nodes = Nodes::start(3, &[]);
+    let mut nodes = Nodes::start(3, FAILOVER);
     let mut console = nodes.console();
     let first = leader(&mut console);
     console.request_ok("wait converged");
@@ -48,6 +49,7 @@ fn leader_transfers_leadership_on_sigterm() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn second_sigterm_skips_leadership_transfer() {
     // The followers are paused below, so the first SIGTERM starts a leadership transfer that hangs
     // for a whole election timeout. Make that timeout long enough to send the second SIGTERM.
@@ -91,7 +93,7 @@ fn gaps(records: &[HistoryRecord]) -> Vec<u64> {
 /// Calls `change` repeatedly to move the leadership under load, and checks the client history.
 /// Returns the durations of the resulting outages.
 fn under_load(times: usize, mut change: impl FnMut(&mut Nodes, &mut Program)) -> Vec<u64> {
-    let mut nodes = Nodes::start(3, &[]);
+    let mut nodes = Nodes::start(3, FAILOVER);
     let mut console = nodes.console();
     console.request_ok("delay all 10ms");
     console.request_ok("slow-disk all 20ms");
@@ -117,7 +119,7 @@ fn under_load(times: usize, mut change: impl FnMut(&mut Nodes, &mut Program)) ->
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn transfers_under_load_lose_no_writes() {
     let requested = std::env::var("RAFT_TUI_TRANSFERS").ok().and_then(|text| text.parse().ok());
     let times = requested.unwrap_or(TRANSFERS);

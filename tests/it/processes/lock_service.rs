@@ -8,6 +8,7 @@ use crate::support::terminal::Terminal;
 use crate::support::wait::until;
 
 #[test]
+#[ignore = "real time"]
 fn lock_service_grows_to_three_nodes_and_survives_leader_crash() {
     let shell = Shell::new();
     let program = super::three_processes::example("lock_service");

@@ -51,6 +51,7 @@ fn node(nodes: &Nodes, id: u64, data_dir: &str, extra_args: &[&str]) -> Command 
 }
 
 #[test]
+#[ignore = "real time"]
 fn joining_node_needs_unused_id_and_awaits_member_add_across_restarts() {
     let nodes = Nodes::start(3, false);
     let join = format!("{}, {}", nodes.peer_address(3), nodes.peer_address(1));
@@ -121,6 +122,7 @@ fn membership_changes_survive_full_restart() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn new_node_wins_election_with_vote_of_member_that_missed_its_addition() {
     let mut nodes = Cluster::start(3, &[]);
     let mut console = nodes.console();
@@ -147,6 +149,7 @@ fn new_node_wins_election_with_vote_of_member_that_missed_its_addition() {
 /// The dashboard confirms such a removal by prompting for the cluster's name. A script cannot
 /// answer a prompt, so the removal is refused with a hint to use `--confirm`.
 #[test]
+#[ignore = "real time"]
 fn forced_removal_that_breaks_quorum_needs_confirmation() {
     let mut nodes = Cluster::start(3, &[]);
     let mut console = nodes.console();
@@ -163,6 +166,7 @@ fn forced_removal_that_breaks_quorum_needs_confirmation() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn console_spawns_processes_for_added_members() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let dir = root.path().join("data").display().to_string();

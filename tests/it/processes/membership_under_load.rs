@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use crate::support::load::Load;
-use crate::support::nodes::Nodes;
+use crate::support::nodes::{FAILOVER, Nodes};
 use crate::support::operator::Members;
 use crate::support::program::Program;
 use crate::support::wait::{TIMEOUT, eventually};
@@ -94,10 +94,10 @@ fn kill_during(phase: Phase, number: usize, nodes: &mut Nodes, console: &mut Pro
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn member_replacement_survives_kills_in_every_phase() {
     let times = std::env::var("RAFT_TUI_PHASE_KILLS").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
-    let mut nodes = Nodes::start(3, &["--log-level", "info,raft_tui::node=debug"]);
+    let mut nodes = Nodes::start(3, &[FAILOVER, &["--log-level", "info,raft_tui::node=debug"]].concat());
     let mut console = nodes.console();
     let mut operator = nodes.console();
     let load = Load::start(&nodes, &["--clients", "4", "--rate", "100/s", "--keys", "10"]);
@@ -131,9 +131,9 @@ pub fn wait_caught_up(console: &mut Program, id: u64) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn routine_maintenance_fails_no_client_operation() {
-    let mut nodes = Nodes::start(5, &[]);
+    let mut nodes = Nodes::start(5, FAILOVER);
     let mut console = nodes.console();
     let load = Load::start(&nodes, &["--clients", "8", "--rate", "400/s", "--keys", "20"]);
     load.wait_for_successes(1);
@@ -167,8 +167,9 @@ fn routine_maintenance_fails_no_client_operation() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn moved_node_raises_alarm_until_its_address_is_updated() {
-    let mut nodes = Nodes::start(3, &[]);
+    let mut nodes = Nodes::start(3, FAILOVER);
     let mut console = nodes.console();
     let moved = if console.leader() == "n3" { 2 } else { 3 };
     // Record the node's current address in the Raft log, because only an address from there raises

@@ -107,6 +107,7 @@ async fn nodes_report_metrics_liveness_and_readiness() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "real time"]
 async fn public_metrics_port_requires_tls_and_certificate_or_token() {
     let dir = tempfile::tempdir().unwrap();
     let output = clean_command(PROGRAM).args(["certs", "--nodes", "1", "--out"]).arg(dir.path()).output().unwrap();

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::membership_under_load::wait_caught_up;
 use crate::support::load::Load;
-use crate::support::nodes::Nodes;
+use crate::support::nodes::{FAILOVER, Nodes};
 use crate::support::operator::Operator;
 use crate::support::program::Program;
 use crate::support::wait::{eventually, retry};
@@ -135,12 +135,12 @@ fn inject_random_fault(nodes: &mut Nodes, console: &mut Program, rng: &mut Rng, 
 const OPERATIONS_PER_UNKNOWN: u64 = 1_000;
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn history_is_linearizable_under_faults_and_membership_changes() {
     let seconds = env_number("RAFT_TUI_NEMESIS_SECONDS").unwrap_or(SECONDS);
     let seed = env_number("RAFT_TUI_NEMESIS_SEED").unwrap_or(1);
     let mut rng = Rng::new(seed);
-    let mut nodes = Nodes::start(NODES, &["--snapshot-entries", "2000"]);
+    let mut nodes = Nodes::start(NODES, &[FAILOVER, &["--snapshot-entries", "2000"]].concat());
     let mut console = nodes.console();
     let mut operator = Operator::new(&nodes);
     let clients = CLIENTS.to_string();
@@ -199,9 +199,9 @@ fn assert_states_agree(console: &mut Program, members: usize) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn rolling_restart_under_load_loses_no_writes() {
-    let mut nodes = Nodes::start(NODES, &[]);
+    let mut nodes = Nodes::start(NODES, FAILOVER);
     let mut console = nodes.console();
     let load = Load::start(&nodes, &["--clients", "8", "--rate", "500/s", "--keys", "20"]);
     for id in 1..=NODES {

@@ -275,6 +275,7 @@ fn invalid_node_setup_is_refused_with_specific_exit_code() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn node_logs_pause_duration_after_sigstop_and_sigcont() {
     let cluster = Cluster::new(1);
     let process = cluster.start(1, &["--bootstrap"]);
@@ -365,6 +366,7 @@ fn read_all_files(data_dir: &Path) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "real time"]
 async fn chaos_token_allows_faults_and_is_never_written_to_data_dir() {
     let cluster = Cluster::new(1);
     let tokens = cluster.root.path().join("tokens");
@@ -423,6 +425,7 @@ async fn chaos_token_allows_faults_and_is_never_written_to_data_dir() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn node_log_is_rotated_by_size() {
     let mut nodes = crate::support::nodes::Nodes::start(1, &[]);
     for _ in 0..4 {

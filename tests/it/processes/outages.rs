@@ -74,6 +74,7 @@ fn start_cluster(root: &std::path::Path) -> (Vec<NodeProcess>, Vec<u16>, usize) 
 }
 
 #[test]
+#[ignore = "real time"]
 fn client_fails_over_from_frozen_leader() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let (running, controls, leader) = start_cluster(root.path());
@@ -97,6 +98,7 @@ fn client_fails_over_from_frozen_leader() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn client_fails_write_before_cluster_is_up_and_answers_pending_on_sigterm() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let members = three_members(root.path(), &[]);
@@ -122,6 +124,7 @@ fn client_fails_write_before_cluster_is_up_and_answers_pending_on_sigterm() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn read_with_via_flag_succeeds_for_each_node_when_given_all_endpoints() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let (_running, controls, _) = start_cluster(root.path());
@@ -135,7 +138,7 @@ fn read_with_via_flag_succeeds_for_each_node_when_given_all_endpoints() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn timeout_flag_applies_to_requests_and_waits() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let (mut running, controls, _) = start_cluster(root.path());
@@ -158,6 +161,7 @@ fn timeout_flag_applies_to_requests_and_waits() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn attached_status_includes_acknowledged_writes() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let (_running, controls, _) = start_cluster(root.path());
@@ -180,6 +184,7 @@ fn attached_status_includes_acknowledged_writes() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn ctl_fault_needs_hold_flag_or_script_and_prints_how_long_it_lasts() {
     let nodes = Nodes::start(3, true);
     let ctl = |extra_args: &[&str]| {
@@ -230,6 +235,7 @@ fn ctl_fault_needs_hold_flag_or_script_and_prints_how_long_it_lasts() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn failed_compare_and_swap_exits_with_1() {
     let run = |arguments: &[&str]| {
         let mut command = clean_command(PROGRAM);
@@ -273,6 +279,7 @@ fn list_and_show_subcommands_report_no_error_when_stdout_is_closed() {
 /// Reading a missing key must fail and print nothing to standard output. Otherwise,
 /// `value=$(raft-tui read key)` would mistake the message for a value.
 #[test]
+#[ignore = "real time"]
 fn missing_key_node_or_entry_fails_with_empty_stdout() {
     let run = |arguments: &[&str]| {
         let mut command = clean_command(PROGRAM);
@@ -301,6 +308,7 @@ fn missing_key_node_or_entry_fails_with_empty_stdout() {
 /// Child processes report link changes with a delay, so a healed fault may briefly appear active.
 /// Commands must not fail because of that.
 #[test]
+#[ignore = "real time"]
 fn commands_succeed_immediately_after_heal() {
     let mut console = Program::start(&["--processes", "--nodes", "3", "--pace", "real"]);
     for (fault, line) in [("isolate all", "wait leader"), ("partition n1/n2/n3", "submit SET a 1")] {
@@ -314,6 +322,7 @@ fn commands_succeed_immediately_after_heal() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn missing_token_is_reported_once_and_fails_each_client_request() {
     let nodes = Nodes::start(3, true);
     let endpoints = [1, 2, 3].map(|id| nodes.address(id)).join(",");

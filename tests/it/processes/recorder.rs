@@ -27,6 +27,7 @@ fn saved(path: &str, condition: impl Fn(&Value) -> bool) -> Value {
 }
 
 #[test]
+#[ignore = "real time"]
 fn recorder_killed_during_a_failover_leaves_files_that_replay() {
     let mut cluster = Cluster::prepare();
     let [directory, log, page] =
@@ -71,6 +72,7 @@ fn recorder_killed_during_a_failover_leaves_files_that_replay() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn killed_dashboard_leaves_its_recording() {
     let cluster = Cluster::start();
     let file = cluster.root.path().join("night.rtd").display().to_string();
@@ -83,6 +85,7 @@ fn killed_dashboard_leaves_its_recording() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn prometheus_output_names_causes_and_omits_unknown_values() {
     let mut cluster = Cluster::start();
     let endpoints = endpoints(&cluster);

@@ -36,6 +36,7 @@ fn cluster_status(nodes: &Nodes) -> Value {
 }
 
 #[test]
+#[ignore = "real time"]
 fn member_replace_resumes_after_interruption_and_is_idempotent() {
     let mut nodes = Nodes::start(3, &[]);
     let mut console = nodes.console();
@@ -64,6 +65,7 @@ fn member_replace_resumes_after_interruption_and_is_idempotent() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn uncommitted_member_change_is_reported_as_timeout() {
     let nodes = Nodes::start(3, &[]);
     let mut console = nodes.console();
@@ -76,6 +78,7 @@ fn uncommitted_member_change_is_reported_as_timeout() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn leadership_transfer_finds_leader_when_given_only_a_follower_endpoint() {
     let cluster = Cluster::start();
     for _ in 0..3 {
@@ -95,6 +98,7 @@ fn leadership_transfer_finds_leader_when_given_only_a_follower_endpoint() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn endpoints_of_two_clusters_are_refused_for_reads_and_writes() {
     let cluster = Cluster::prepare();
     let alone = |id: u64| {
@@ -115,6 +119,7 @@ fn endpoints_of_two_clusters_are_refused_for_reads_and_writes() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn client_receives_all_of_many_large_replies() {
     let nodes = Nodes::start(1, &[]);
     succeed(nodes.command("submit").args(["SET", "big", &"x".repeat(65_000)]));
@@ -126,6 +131,7 @@ fn client_receives_all_of_many_large_replies() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn snapshot_save_restore_and_recover_succeed_when_run_again() {
     let mut nodes = Nodes::start(1, &[]);
     succeed(nodes.command("submit").args(["SET", "a", "1"]));

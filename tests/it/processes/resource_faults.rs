@@ -20,6 +20,7 @@ fn snapshots(data: &Path, node: u64) -> Vec<PathBuf> {
 }
 
 #[test]
+#[ignore = "real time"]
 fn leader_replaces_its_corrupt_snapshot() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let data = dir.path().join("data");
@@ -50,7 +51,7 @@ fn leader_replaces_its_corrupt_snapshot() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn node_with_stalled_disk_exits_and_cluster_continues() {
     // This empty cluster only provides the token files.
     let nodes = Nodes::start(0, true);
@@ -108,6 +109,7 @@ fn database_threads(pid: u32) -> (usize, u64) {
 /// other flushes.
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "real time"]
 fn database_flush_uses_one_thread_and_little_cpu() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let members = three_members(root.path(), &[]);

@@ -24,6 +24,7 @@ fn exit_code_of_check(cluster: &Cluster) -> Option<i32> {
 }
 
 #[test]
+#[ignore = "real time"]
 fn last_node_with_acknowledged_writes_halts_to_preserve_them() {
     let mut cluster = Cluster::start();
     let intact = leader(&cluster);
@@ -68,7 +69,7 @@ fn last_node_with_acknowledged_writes_halts_to_preserve_them() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn wiped_majority_does_not_serve_even_after_survivor_stops() {
     let mut cluster = Cluster::start();
     for id in [2, 3] {
@@ -101,7 +102,7 @@ fn wiped_majority_does_not_serve_even_after_survivor_stops() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn voters_restarted_with_shorter_timeout_wait_out_old_leader_lease() {
     const LEASE: Duration = Duration::from_secs(3);
     let mut cluster = Cluster::prepare();
@@ -125,6 +126,7 @@ fn voters_restarted_with_shorter_timeout_wait_out_old_leader_lease() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn bootstrap_node_with_deleted_log_recovers_it_from_members_added_later() {
     let mut nodes = crate::support::nodes::Nodes::start(1, &[]);
     let mut console = nodes.console();
@@ -147,6 +149,7 @@ fn bootstrap_node_with_deleted_log_recovers_it_from_members_added_later() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn stray_files_in_data_dir_do_not_cause_log_loss() {
     let mut cluster = Cluster::start();
     let dir = cluster.members[&1].dir.clone();

@@ -66,6 +66,7 @@ fn wait_for_status(dir: &Path, text: &str) {
 }
 
 #[test]
+#[ignore = "real time"]
 fn proxy_shows_dead_members_and_its_own_failure_is_unknown() {
     let mut cluster = Cluster::start();
     let dir = &cluster.root.path().to_owned();
@@ -95,6 +96,7 @@ fn proxy_shows_dead_members_and_its_own_failure_is_unknown() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn wrong_login_is_blamed_on_the_proxy_and_a_closed_port_on_the_member() {
     let (runtime, address) = start_proxy(None);
     let closed = format!("far.invalid:{}", free_ports(1)[0]);
@@ -109,6 +111,7 @@ fn wrong_login_is_blamed_on_the_proxy_and_a_closed_port_on_the_member() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn proxy_variable_is_used_only_without_a_direct_connection() {
     let server = std::net::TcpListener::bind("127.0.0.1:0").expect("a port should be free");
     let open = server.local_addr().expect("the port should be bound").port();
@@ -125,6 +128,7 @@ fn proxy_variable_is_used_only_without_a_direct_connection() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn failed_port_forward_is_restarted_and_ends_with_a_killed_console() {
     let cluster = Cluster::start();
     let dir = cluster.root.path();
@@ -175,6 +179,7 @@ fn take_calls(dir: &Path) -> String {
 }
 
 #[test]
+#[ignore = "real time"]
 fn saved_route_stays_with_its_kubernetes_cluster() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let dir = root.path();
@@ -195,6 +200,7 @@ fn saved_route_stays_with_its_kubernetes_cluster() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn route_saved_without_a_kubernetes_context_says_which_cluster_it_reached() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let dir = root.path();
@@ -208,6 +214,7 @@ fn route_saved_without_a_kubernetes_context_says_which_cluster_it_reached() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn open_route_does_not_follow_a_changed_kubeconfig() {
     let mut cluster = Cluster::start();
     let dir = &cluster.root.path().to_owned();

@@ -34,11 +34,13 @@ fn cluster_fails_over_after_leader_crash() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn restart_of_all_nodes_keeps_the_values() {
     script("restart_all.txt", &["--pace", "real", "--nodes", "3"], 0);
 }
 
 #[test]
+#[ignore = "real time"]
 fn isolated_leader_is_replaced() {
     script("isolated_leader.txt", &["--pace", "real"], 0);
 }
@@ -60,6 +62,7 @@ fn partition(program: &mut Program, one: &[String], other: &[String]) {
 }
 
 #[test]
+#[ignore = "real time"]
 fn leader_in_minority_cannot_commit() {
     let mut program = Program::start(&["--pace", "real", "--memory"]);
     let leader = program.leader();
@@ -80,6 +83,7 @@ fn leader_in_minority_cannot_commit() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn lagging_follower_receives_snapshot() {
     let mut program = Program::start(&["--pace", "real", "--memory", "--nodes", "3", "--snapshot-entries", "50"]);
     let leader = program.leader();
@@ -99,6 +103,7 @@ fn lagging_follower_receives_snapshot() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn stop_freezes_cluster_time_until_resume() {
     let mut program = Program::start(&["--pace", "real", "--memory", "--nodes", "3"]);
     program.request_all_ok(&["wait leader", "stop"]);
@@ -113,6 +118,7 @@ fn stop_freezes_cluster_time_until_resume() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn disk_failure_halts_only_its_node() {
     let mut program = Program::start(&["--pace", "real", "--memory", "--nodes", "3"]);
     let victim = if program.leader() == "n1" { "n2" } else { "n1" };

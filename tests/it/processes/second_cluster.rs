@@ -62,7 +62,7 @@ impl GrownCluster {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn wiped_bootstrap_node_stops_serving_once_its_former_peers_connect() {
     let mut cluster = GrownCluster::new();
     cluster.expect(&[1], "ctl wait converged", 0, "");
@@ -83,7 +83,7 @@ fn wiped_bootstrap_node_stops_serving_once_its_former_peers_connect() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn clients_of_the_members_ignore_a_second_cluster_with_a_higher_term() {
     let mut cluster = GrownCluster::new();
     cluster.nodes[1] = None;
@@ -110,7 +110,7 @@ fn clients_of_the_members_ignore_a_second_cluster_with_a_higher_term() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn first_start_hears_members_that_have_just_refused_the_node() {
     let mut cluster = GrownCluster::new();
     cluster.expect(&[1], "ctl wait converged", 0, "");
@@ -127,7 +127,7 @@ fn first_start_hears_members_that_have_just_refused_the_node() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn node_with_rolled_back_disk_serves_reads_once_no_member_rejects_it() {
     let mut cluster = GrownCluster::new();
     cluster.nodes[3] = None;
@@ -151,7 +151,7 @@ fn node_with_rolled_back_disk_serves_reads_once_no_member_rejects_it() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn why_command_finds_past_outage_in_journals() {
     let mut cluster = GrownCluster::new();
     cluster.expect(&[1], "ctl transfer n2 --arm test --yes", 0, "");

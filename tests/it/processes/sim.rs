@@ -122,6 +122,15 @@ fn unknown_mutant_names_are_refused() {
     assert!(code == Some(64) && err.contains("at most one mutant"), "{code:?} {out} {err}");
 }
 
+/// The history is one that the next test found. A default build has no mutants to produce it.
+#[test]
+fn history_check_detects_recorded_stale_read() {
+    let file = flate2::read::GzDecoder::new(&include_bytes!("../../fixtures/stale-read.jsonl.gz")[..]);
+    let text = std::io::read_to_string(file).expect("the fixture should be readable");
+    let violation = check_history(&history::read(&text).expect("the history should parse")).unwrap_err();
+    assert_eq!(violation.property, raft_tui::check::Property::Linearizability, "{violation}");
+}
+
 /// The linearizability check must detect stale reads without help from the simulator's own checks.
 /// The simulator stops at the first stale read, when the history may still be linearizable, so the
 /// test tries several seeds.

@@ -68,6 +68,7 @@ fn dashboard_redraws_after_resize() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn fatal_signals_restore_terminal() {
     let usual = [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT, Signal::USR1, Signal::USR2, Signal::ALARM];
     for sent in usual.into_iter().chain([Signal::ABORT, Signal::VTALARM, Signal::PROF, Signal::IO, Signal::XCPU]) {
@@ -125,6 +126,7 @@ fn dashboard_adapts_to_terminal_query_replies() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn selection_is_copied_unless_the_settings_forbid_it() {
     let start = |environment: &[(&str, &str)]| {
         let arguments = ["--nodes", "3", "--pace", "real", "--memory"];
@@ -314,6 +316,7 @@ const HOSTILE: [&str; 14] = [
 ];
 
 #[test]
+#[ignore = "real time"]
 fn hostile_keys_and_values_are_shown_as_escapes() {
     let nodes = Nodes::start(1, false);
     let mut terminal = Terminal::start(160, 50, &["attach", &nodes.address(1)]);

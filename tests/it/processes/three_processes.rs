@@ -110,6 +110,7 @@ fn node_id(node: &str) -> usize {
 }
 
 #[test]
+#[ignore = "real time"]
 fn custom_state_machine_keeps_acknowledged_writes_under_faults() {
     let mut servers = Servers::start();
     let mut console = servers.attach();

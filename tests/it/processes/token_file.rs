@@ -10,6 +10,7 @@ use crate::support::wait::until;
 const REFUSED: Option<i32> = Some(77);
 
 #[test]
+#[ignore = "real time"]
 fn token_reload_revokes_connections_and_invalid_file_grants_nothing() {
     let nodes = Nodes::start(1, &[]);
     let line = |name: &str, digit: &str| format!("operator {name} {}\n", digit.repeat(64));

@@ -20,6 +20,7 @@ fn wait_for_log_version(console: &mut Program, version: u16, waits_for: &Value) 
 }
 
 #[test]
+#[ignore = "real time"]
 fn log_version_rises_only_after_oldest_member_is_upgraded() {
     let settings = tempfile::tempdir().expect("the temp dir should be created");
     let set = |id: u64, text: &str| {

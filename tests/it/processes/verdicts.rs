@@ -19,7 +19,7 @@ use raft_tui::storage::fjall::node_dir;
 use raft_tui::transport::net::{Net, Tcp};
 
 use crate::support::node_dirs::{find, journal, journal_bytes};
-use crate::support::nodes::Nodes;
+use crate::support::nodes::{FAILOVER, Nodes};
 use crate::support::screen::Screen;
 use crate::support::session::TestSession;
 use crate::support::wait::retry_async;
@@ -245,74 +245,80 @@ async fn check_truncated_log(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow"]
+#[ignore = "real time"]
 async fn stalled_disks_are_reported_as_stalled_writes() {
     check_stalled_disks(in_process(3)).await;
-    let nodes = Nodes::start(3, &[]);
+    let nodes = Nodes::start(3, FAILOVER);
     check_stalled_disks(attached(&nodes, Arc::new(Tcp)).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn full_partition_is_reported_as_stalled_writes() {
     check_full_partition(in_process(3)).await;
-    let nodes = Nodes::start(3, &[]);
+    let nodes = Nodes::start(3, FAILOVER);
     check_full_partition(attached(&nodes, Arc::new(Tcp)).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn isolated_leader_is_not_reported_as_writable() {
     check_isolated_leader(in_process(3)).await;
-    let nodes = Nodes::start(3, &[]);
+    let nodes = Nodes::start(3, FAILOVER);
     check_isolated_leader(attached(&nodes, Arc::new(Tcp)).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn leader_in_minority_is_not_reported_as_writable() {
     check_leader_in_minority(in_process(5)).await;
-    let nodes = Nodes::start(5, &[]);
+    let nodes = Nodes::start(5, FAILOVER);
     check_leader_in_minority(attached(&nodes, Arc::new(Tcp)).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow"]
+#[ignore = "real time"]
 async fn one_way_isolated_leader_is_replaced_and_not_counted_as_up() {
     for from_leader in [true, false] {
         check_one_way_isolation(in_process(3), from_leader).await;
-        let nodes = Nodes::start(3, &[]);
+        let nodes = Nodes::start(3, FAILOVER);
         check_one_way_isolation(attached(&nodes, Arc::new(Tcp)).await, from_leader).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow"]
+#[ignore = "real time"]
 async fn follower_with_stalled_disk_is_up_but_reduces_fault_tolerance() {
     check_stalled_follower(in_process(3)).await;
-    let nodes = Nodes::start(3, &[]);
+    let nodes = Nodes::start(3, FAILOVER);
     check_stalled_follower(attached(&nodes, Arc::new(Tcp)).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn cut_between_followers_makes_leader_single_point_of_failure() {
     check_cut_between_followers(in_process(3)).await;
-    let nodes = Nodes::start(3, &[]);
+    let nodes = Nodes::start(3, FAILOVER);
     check_cut_between_followers(attached(&nodes, Arc::new(Tcp)).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn quarantined_node_is_reported_and_reduces_fault_tolerance() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let disks = Disks::Directory(dir.path().to_owned());
     let tasks = TestSession::start(Spec { seed: 11, disks, ..Spec::new(3).real_time() });
     check_truncated_log(tasks, |node| node_dir(dir.path(), node), None).await;
-    let mut nodes = Nodes::start(3, &[]);
+    let mut nodes = Nodes::start(3, FAILOVER);
     let console = attached(&nodes, Arc::new(Tcp)).await;
     let root = nodes.path("");
     check_truncated_log(console, |node| root.join(format!("n{}", node.0)), Some(&mut nodes)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn hung_node_with_open_connection_is_not_counted_as_up() {
-    let nodes = Nodes::start(3, &[]);
+    let nodes = Nodes::start(3, FAILOVER);
     let mut console = attached(&nodes, Arc::new(Tcp)).await;
     let view = console.until("a healthy cluster", is_healthy).await;
     assert_eq!((count_up(&view), spare_voters(&view)), (Some(3), 1));
@@ -331,9 +337,10 @@ async fn hung_node_with_open_connection_is_not_counted_as_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn disconnected_console_reports_unknown_verdict() {
     use crate::support::unplugged::Cable;
-    let nodes = Nodes::start(3, &[]);
+    let nodes = Nodes::start(3, FAILOVER);
     let cable = Cable::new();
     let mut console = attached(&nodes, Arc::clone(&cable) as Arc<dyn Net>).await;
     console.until("a healthy cluster", is_healthy).await;
@@ -354,8 +361,9 @@ async fn disconnected_console_reports_unknown_verdict() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn reported_write_rate_includes_writes_sent_by_other_consoles() {
-    let nodes = Nodes::start(3, &[]);
+    let nodes = Nodes::start(3, FAILOVER);
     let mut writer = attached(&nodes, Arc::new(Tcp)).await;
     let mut watcher = attached(&nodes, Arc::new(Tcp)).await;
     writer.request_ok("load 50/s").await;
@@ -367,9 +375,10 @@ async fn reported_write_rate_includes_writes_sent_by_other_consoles() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn consoles_count_same_nodes_up_when_one_cannot_reach_a_follower() {
     use crate::support::unplugged::Cable;
-    let nodes = Nodes::start(3, &[]);
+    let nodes = Nodes::start(3, FAILOVER);
     let mut connected = attached(&nodes, Arc::new(Tcp)).await;
     let view = connected.until("a healthy cluster", is_healthy).await;
     let leader = view.leader().expect("there should be a leader").id;

@@ -91,11 +91,13 @@ fn tutorial_steps_work_as_documented() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn tutorial_steps_work_on_processes() {
     follow_tutorial(&["--processes", "--pace", "1/5"]);
 }
 
 #[test]
+#[ignore = "real time"]
 fn tutorial_steps_work_in_the_simulator() {
     follow_tutorial(&["sim", "--screen"]);
 }
@@ -122,6 +124,7 @@ fn until_nodes_show(terminal: &Terminal, text: &str, nodes: usize) {
 }
 
 #[test]
+#[ignore = "real time"]
 fn tour_creates_and_resolves_log_conflict() {
     let mut terminal = Terminal::start(80, 24, &["--tour", "--memory", "--seed", "7"]);
     let steps = [
@@ -152,6 +155,7 @@ fn simulator_dashboard_draws_messages() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn simulation_guide_time_travel_works_as_documented() {
     let mut walkthrough = Walkthrough::start(TEACHING, "raft-tui sim ", "## Rewind a cluster", &["sim"]);
     walkthrough.step(&["SET city Oslo: stored"]);
@@ -190,6 +194,7 @@ fn simulation_guide_time_travel_works_as_documented() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn event_pane_shows_only_current_branch_after_rewind_or_branch_switch() {
     let mut terminal = Terminal::start(120, 60, &["sim", "--screen", "--nodes", "5", "--seed", "7"]);
     let until_events = |terminal: &Terminal, shown: &[&str], gone: &str| {

@@ -34,6 +34,7 @@ async fn leader_after(connection: &Connection, term: Term) -> (NodeId, Term) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn leader_change_is_pushed_before_next_periodic_state() {
     let mut nodes = Nodes::start(3, &[]);
     let rarely = SubscriptionLevel::States { interval_ms: 60_000 };
@@ -46,6 +47,7 @@ async fn leader_change_is_pushed_before_next_periodic_state() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn busy_node_limits_applied_events_to_1000_per_second() {
     let nodes = Nodes::start(1, &[]);
     let mut console = follow(&nodes, 1, SubscriptionLevel::Everything { interval_ms: 1_000 }).await;

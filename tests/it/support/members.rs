@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use super::command::clean_command;
-use super::nodes::PROGRAM;
+use super::nodes::{PROGRAM, calm_unless_set};
 use super::ports::free_ports;
 use super::wait::{retry, until};
 
@@ -56,6 +56,7 @@ impl Member {
             .arg("--data-dir")
             .arg(&self.dir)
             .args(&self.extra_args)
+            .args(calm_unless_set(&self.extra_args))
             .stdin(Stdio::null())
             .stdout(Stdio::null());
         command

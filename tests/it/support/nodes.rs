@@ -18,6 +18,17 @@ pub const PROGRAM: &str = env!("CARGO_BIN_EXE_raft-tui");
 /// Exit code of a node that was removed from its cluster.
 pub const EXIT_REMOVED: i32 = 76;
 
+/// The election timeout of most tests. It is long enough that a busy machine causes no elections.
+pub const CALM: &[&str] = &["--election-timeout", "1s"];
+
+/// The default election timeout of a node, for tests of failover.
+pub const FAILOVER: &[&str] = &["--election-timeout", "300ms"];
+
+/// Returns [`CALM`], unless the test has chosen an election timeout in `arguments`.
+pub fn calm_unless_set(arguments: &[String]) -> &'static [&'static str] {
+    if arguments.iter().any(|argument| argument == "--election-timeout") { &[] } else { CALM }
+}
+
 /// A cluster of node processes, which are killed on drop.
 pub struct Nodes {
     root: tempfile::TempDir,
@@ -157,6 +168,7 @@ impl Nodes {
             .arg("--token-file")
             .arg(self.path("tokens"))
             .args(self.extra.iter().map(|argument| argument.replace("{id}", &id.to_string())))
+            .args(calm_unless_set(&self.extra))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log.expect("the file should be created"))

@@ -5,7 +5,7 @@ use std::process::{Child, Stdio};
 
 use super::capture;
 use super::command::clean_command;
-use super::nodes::PROGRAM;
+use super::nodes::{CALM, PROGRAM};
 use super::ports::free_ports;
 use super::wait::{eventually, until};
 
@@ -83,6 +83,7 @@ impl Nodes {
             .arg(self.path(&format!("n{id}")))
             .arg("--ready-file")
             .arg(ready)
+            .args(CALM)
             .stdin(Stdio::null())
             .stdout(Stdio::null());
         if self.chaos {

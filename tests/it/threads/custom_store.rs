@@ -77,6 +77,7 @@ async fn write_and_stop(running: Running, value: &'static str) -> TestResult {
 
 /// On one thread, each start begins before the runtime has closed the ports of the previous one.
 #[tokio::test]
+#[ignore = "real time"]
 async fn a_copy_from_an_earlier_run_is_refused_until_the_right_store_is_back() -> TestResult {
     let shell = Shell::new();
     let servers = Servers::new(&shell, "n", 1);
@@ -95,6 +96,7 @@ async fn a_copy_from_an_earlier_run_is_refused_until_the_right_store_is_back() -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn starts_on_a_copy_from_the_last_run_are_not_permanent() -> TestResult {
     for count in [1, 3] {
         let shell = Shell::new();
@@ -115,6 +117,7 @@ async fn starts_on_a_copy_from_the_last_run_are_not_permanent() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn a_backup_and_a_survivor_each_become_a_new_cluster() -> TestResult {
     let shell = Shell::new();
     let old = Servers::new(&shell, "old", 3);

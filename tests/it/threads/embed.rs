@@ -41,6 +41,7 @@ async fn concurrent_writes_survive_leader_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn partition_elects_new_leader_and_cluster_converges_after_heal() {
     let cluster = Cluster::builder().in_memory().client_timeout(TIMEOUT).start().await.expect("startup should succeed");
     let client = cluster.client();

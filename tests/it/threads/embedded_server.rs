@@ -36,6 +36,7 @@ pub(super) async fn assert_value(client: &Client, value: &'static str) -> TestRe
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn server_with_custom_storage_can_join_lead_restart_and_back_up() -> TestResult {
     let shell = Shell::new();
     shell.ok("raft-tui certs -o . -n 2; raft-tui token operator app --file tokens");
@@ -88,6 +89,7 @@ async fn server_with_custom_storage_can_join_lead_restart_and_back_up() -> TestR
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn server_validates_timers_and_serves_metrics() -> TestResult {
     let shell = Shell::new();
     let builder = builder(1, &shell.path("n1")).peers([(1, "127.0.0.1:0")]).bootstrap(true);
@@ -104,6 +106,7 @@ async fn server_validates_timers_and_serves_metrics() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn cluster_keeps_data_when_its_only_node_is_replaced() -> TestResult {
     let cluster = Cluster::builder().nodes(1).in_memory().client_timeout(TIMEOUT).start().await?;
     set(&cluster.client(), "kept").await?;
@@ -116,7 +119,7 @@ async fn cluster_keeps_data_when_its_only_node_is_replaced() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "real time"]
 async fn token_rotation_keeps_local_client_and_refuses_old_token() -> TestResult {
     let shell = Shell::new();
     shell

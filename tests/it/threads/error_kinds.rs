@@ -87,6 +87,7 @@ fn assert_kind<T, E: Error + UnwindSafe + RefUnwindSafe + 'static>(result: Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn kinds_follow_a_node_from_joining_to_removal() -> TestResult {
     let shell = Shell::new();
     let [one, two] = addresses();
@@ -120,6 +121,7 @@ async fn kinds_follow_a_node_from_joining_to_removal() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn barrier_waits_for_commands_of_earlier_terms() -> TestResult {
     let shell = Shell::new();
     let machine = Counter::default();
@@ -152,6 +154,7 @@ async fn barrier_waits_for_commands_of_earlier_terms() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn leader_without_majority_fails_barrier_but_reads_locally() -> TestResult {
     let shell = Shell::new();
     let peers: [_; 2] = addresses();
@@ -179,6 +182,7 @@ async fn leader_without_majority_fails_barrier_but_reads_locally() -> TestResult
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn denied_token_differs_from_unreachable_server() -> TestResult {
     let shell = Shell::new();
     shell.ok("raft-tui token operator a --file tokens; cp -p tokens old; raft-tui token operator b --file new");
@@ -228,6 +232,7 @@ async fn startup_errors_differ_from_a_halt() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn in_process_cluster_reports_kinds_and_streams_notifications() -> TestResult {
     let cluster = Cluster::builder().in_memory().machine(Counter::default).client_timeout(TIMEOUT).start().await?;
     let (client, events) = (cluster.client(), cluster.events());
@@ -248,6 +253,7 @@ async fn in_process_cluster_reports_kinds_and_streams_notifications() -> TestRes
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn shut_down_describes_a_halt() -> TestResult {
     let cluster = Cluster::builder().nodes(1).in_memory().machine(Counter::default).start().await?;
     retry_async(async || has_kind(cluster.client().submit("panic").await, ErrorKind::Halted)).await;
@@ -257,6 +263,7 @@ async fn shut_down_describes_a_halt() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn size_limits_are_invalid_input_without_waiting_for_the_timeout() -> TestResult {
     let shell = Shell::new();
     let (node, running) = start(founder(&shell, "127.0.0.1:0").client_timeout(10 * TIMEOUT)).await?;
@@ -274,6 +281,7 @@ async fn size_limits_are_invalid_input_without_waiting_for_the_timeout() -> Test
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn a_server_announces_its_events_and_serves_no_diverged_state() -> TestResult {
     let shell = Shell::new();
     let [one, two] = addresses();

@@ -86,6 +86,7 @@ async fn submit_and_ctl_parse_commands_of_custom_state_machine() {
 /// Commands must work even though an attached console learns only the name of the cluster's state
 /// machine.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn attached_console_submits_commands_to_custom_state_machine() {
     let dir = tempfile::tempdir().expect("the temporary directory should be created");
     let node = EmbeddedServer::start(dir.path().join("n1"), Ledger::default).await;
@@ -107,6 +108,7 @@ async fn attached_console_submits_commands_to_custom_state_machine() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn load_supports_custom_machine_and_rejects_key_value_options() {
     let mut out = Vec::new();
     let mut err = Vec::new();

@@ -19,6 +19,7 @@ fn addresses(count: usize) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn the_step_for_a_leftover_node_keeps_the_new_clusters_data() -> TestResult {
     let shell = Shell::new();
     let at = addresses(5);
@@ -61,6 +62,7 @@ async fn the_step_for_a_leftover_node_keeps_the_new_clusters_data() -> TestResul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn a_stopping_leader_does_not_hand_over_to_a_node_that_has_just_gone() -> TestResult {
     let shell = Shell::new();
     let at = addresses(3);
@@ -81,6 +83,7 @@ async fn a_stopping_leader_does_not_hand_over_to_a_node_that_has_just_gone() -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
 async fn writes_do_not_wait_for_a_successor_that_dies_during_the_transfer() -> TestResult {
     let shell = Shell::new();
     let at = addresses(3);

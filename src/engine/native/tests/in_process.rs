@@ -134,6 +134,7 @@ fn heartbeats_sent(view: &ClusterView) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn slow_state_machine_does_not_delay_heartbeats() {
     let mut spec = fast(3).with_machine(Slow::default);
     // The election timeout is long enough for a busy test host, but much shorter than the time

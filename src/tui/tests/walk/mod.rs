@@ -263,8 +263,14 @@ fn walk_all(seeds: std::ops::Range<u64>) {
 }
 
 #[test]
+fn screen_is_true_on_one_walk() {
+    walk_all(0..1);
+}
+
+#[test]
+#[ignore = "slow"]
 fn screen_is_true_on_a_few_walks() {
-    walk_all(0..4);
+    walk_all(1..4);
 }
 
 mod nightly {

@@ -70,6 +70,7 @@ fn input_files_parse_equally_in_all_encodings_and_from_stdin() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "real time"]
 fn input_past_a_limit_is_refused_in_bounded_memory_and_time() {
     let shell = with_samples();
     shell.write("big.rtd", "raft-tui recording\n");

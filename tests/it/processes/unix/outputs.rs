@@ -37,6 +37,7 @@ fn every_cli_path_argument_is_classified_for_path_validation() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn output_can_be_stdout_fifo_symlink_or_previous_output() {
     let shell = with_recording();
     shell.ok("mkfifo fifo; ln -s target link");

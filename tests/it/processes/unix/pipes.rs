@@ -11,7 +11,7 @@ use crate::support::wait::until;
 const BROKEN_DRILL: &str = "[drill]\nname = \"x\"\nhypothesis = \"y\"\n[[step]]\nfault = \"crash follower\"\nttl = \"1s\"\nexpect = [\"leaders == 0\"]\n";
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn closed_stdout_preserves_exit_code_and_output_files() {
     let shell = with_recording();
     shell.write("broken.toml", BROKEN_DRILL);
@@ -72,7 +72,7 @@ fn idle_streaming_command_exits_when_reader_closes() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn messages_are_ascii_without_a_utf8_locale() {
     let shell = with_recording();
     for command in [

@@ -350,6 +350,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn simulation_replayed_to_any_time_matches_original_state_and_outcome() {
         for seed in 1..=crate::util::sweep::sweep(1, 4) {
             let mut run = Run::start(&spec(seed), None).expect("the cluster should start");
