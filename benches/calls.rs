@@ -10,6 +10,7 @@
 #[allow(unused, reason = "the bench needs only some of the helpers")]
 mod support {
     pub mod capture;
+    pub mod command;
     pub mod nodes;
     pub mod ports;
     pub mod program;

@@ -9,6 +9,7 @@
 #[allow(unused, reason = "the bench needs only some of the helpers")]
 mod support {
     pub mod capture;
+    pub mod command;
     pub mod nodes;
     pub mod ports;
     pub mod program;
@@ -41,7 +42,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use support::nodes::Nodes;
+use support::nodes::{FAILOVER, Nodes};
 use support::wait::TIMEOUT;
 
 /// The default cluster size.
@@ -225,7 +226,7 @@ fn throughput(runtime: &Runtime, size: &Size) {
     let title =
         ["clients", "cluster", "acknowledged/s", "p50 ms", "p99 ms", "CPU s/s of nodes", "not acknowledged", "ratio"];
     head(&title);
-    let nodes = Nodes::start(NODES, &[]);
+    let nodes = Nodes::start(NODES, FAILOVER);
     for clients in size.clients.iter().copied() {
         let mut wire = Load::default();
         let mut disk = Load::default();
@@ -304,7 +305,7 @@ async fn wait_for_catch_up(session: &Session, node: NodeId, before: raft_tui::ra
 }
 
 async fn fail_over(count: u64, kills: u64) -> Spread {
-    let mut nodes = Nodes::start(count, &[]);
+    let mut nodes = Nodes::start(count, FAILOVER);
     let (session, guard) = connect_when_up(&endpoints(&nodes)).await;
     session.settled(TIMEOUT).await;
     session.arm(Access::Operator, "bench", TIMEOUT).await.expect("armed");
@@ -422,7 +423,7 @@ fn consoles(runtime: &Runtime, size: &Size) {
     println!("\n## What attached consoles cost: three nodes, {WATCHED_RATE} writes per second");
     println!("\nThe load is a console too: its traffic is included in the first row.");
     head(&["consoles", "CPU s/s of nodes", "KiB/s of consoles", "CPU s/s a console", "KiB/s a console"]);
-    let nodes = Nodes::start(NODES, &[]);
+    let nodes = Nodes::start(NODES, FAILOVER);
     load_processes(&nodes, 4, size.warm_up);
     let mut measured = [0, 1, 4].map(|count| (count, Spread::default(), Spread::default()));
     for _ in 0..size.rounds {

@@ -11,7 +11,7 @@ use crate::support::golden::assert_generated_file;
 use crate::support::shell::Shell;
 
 const GENERATED: &str =
-    "<!-- Generated from here on. To update it, run: BLESS=1 cargo test --all-features docs::references -->\n";
+    "<!-- Generated from here on. To update it, run: BLESS=1 cargo test --test it docs::references -->\n";
 /// The help sections that many subcommands share. The reference page prints each of them only once.
 const SHARED: [&str; 4] = ["Connection", "Other engines", "Thresholds", "Dashboard"];
 

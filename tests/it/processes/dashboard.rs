@@ -149,7 +149,8 @@ fn masked_values_appear_in_no_pane_or_watch_output() {
     let nodes = Nodes::start(1, false);
     let address = nodes.address(1);
     let program = |arguments: &[&str]| {
-        let output = clean_command(PROGRAM).args(arguments).output().expect("the command should run");
+        let output =
+            clean_command(PROGRAM).env("LANG", "C.UTF-8").args(arguments).output().expect("the command should run");
         assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).expect("the output should be UTF-8")
     };

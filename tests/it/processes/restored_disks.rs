@@ -7,6 +7,7 @@ use rustix::process::Signal;
 
 use crate::support::command::clean_command;
 use crate::support::members::{Member, copy_dir, node, read, run_subcommand, status, wait_for_alarm};
+use crate::support::nodes::FAILOVER;
 use crate::support::three_nodes::Cluster;
 use crate::support::wait::until;
 
@@ -116,7 +117,8 @@ fn voters_restarted_with_shorter_timeout_wait_out_old_leader_lease() {
     cluster.running.clear();
     let restarted = Instant::now();
     for id in [1, 2] {
-        cluster.members.get_mut(&id).expect("the node should exist").extra_args.clear();
+        cluster.members.get_mut(&id).expect("the node should exist").extra_args =
+            FAILOVER.iter().map(ToString::to_string).collect();
         cluster.start_node(id);
     }
     cluster.write("second");

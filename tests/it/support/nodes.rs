@@ -24,9 +24,9 @@ pub const CALM: &[&str] = &["--election-timeout", "1s"];
 /// The default election timeout of a node, for tests of failover.
 pub const FAILOVER: &[&str] = &["--election-timeout", "300ms"];
 
-/// Returns [`CALM`], unless the test has chosen an election timeout in `arguments`.
+/// Returns [`CALM`], unless the test has chosen an election timeout or a pace in `arguments`.
 pub fn calm_unless_set(arguments: &[String]) -> &'static [&'static str] {
-    if arguments.iter().any(|argument| argument == "--election-timeout") { &[] } else { CALM }
+    if arguments.iter().any(|argument| argument == "--election-timeout" || argument == "--pace") { &[] } else { CALM }
 }
 
 /// A cluster of node processes, which are killed on drop.

@@ -9,7 +9,7 @@ use rustix::process::Signal;
 
 use crate::support::command::clean_command;
 use crate::support::members::{Member, NodeProcess, three_members};
-use crate::support::nodes::PROGRAM;
+use crate::support::nodes::{FAILOVER, PROGRAM};
 use crate::support::program::{Program, leader_and_term};
 use crate::support::require::skip;
 
@@ -91,7 +91,7 @@ impl Drop for SchedulerMonitor {
 #[ignore = "needs an idle machine; runs nightly"]
 fn briefly_paused_leader_stays_leader() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
-    let members = three_members(root.path(), &[]);
+    let members = three_members(root.path(), FAILOVER);
     let running: Vec<_> = members.values().map(Member::start).collect();
     let mut command = clean_command(PROGRAM);
     command.args(["attach", "--json", &format!("127.0.0.1:{}", members[&1].control)]);
