@@ -148,15 +148,18 @@ fn history_is_linearizable_under_faults_and_membership_changes() {
     let load = Load::start(&nodes, &["--clients", &clients, "--keys", "40", "--mix", mix]);
     let started = Instant::now();
     let minimum = FaultCounts::minimum(seconds);
+    let operations_min = 40 * seconds;
     let mut faults = FaultCounts::default();
     while started.elapsed() < Duration::from_secs(seconds)
         || !faults.reaches(&minimum)
         || operator.changes.succeeded() < seconds / 12
+        || load.successes() < operations_min
     {
         let all = (faults, operator.changes);
         assert!(
             started.elapsed() < Duration::from_secs(10 * seconds),
-            "seed {seed}: too few faults or changes: {all:?}"
+            "seed {seed}: too few faults, changes or operations: {all:?}, {}",
+            load.successes()
         );
         operator.step(&mut nodes, &mut rng);
         inject_random_fault(&mut nodes, &mut console, &mut rng, &mut faults);
@@ -174,7 +177,7 @@ fn history_is_linearizable_under_faults_and_membership_changes() {
     let (_, summary) = load.finish();
     console.request_ok("wait converged timeout 60s");
     let _ = writeln!(std::io::stderr(), "nemesis, seed {seed}, {elapsed_s} s: {faults:?}, {changed:?}, {summary:?}");
-    assert!(summary.ok >= 20 * elapsed_s, "only {} operations in {elapsed_s} s", summary.ok);
+    assert!(summary.ok >= operations_min, "only {} operations in {elapsed_s} s", summary.ok);
     assert!(
         summary.info <= summary.operations / OPERATIONS_PER_UNKNOWN + CLIENTS,
         "too many unknown outcomes: {summary:?}"

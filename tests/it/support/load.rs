@@ -25,10 +25,15 @@ impl Load {
         Self { child: load.spawn().expect("the process should start"), file }
     }
 
+    /// Returns how many operations have succeeded since the start.
+    pub fn successes(&self) -> u64 {
+        std::fs::read_to_string(&self.file).unwrap_or_default().matches(r#""e":"ok""#).count() as u64
+    }
+
     /// Waits until at least `count` operations have succeeded since the start.
     pub fn wait_for_successes(&self, count: u64) {
         retry(|| {
-            let seen = std::fs::read_to_string(&self.file).unwrap_or_default().matches(r#""e":"ok""#).count() as u64;
+            let seen = self.successes();
             if seen >= count { Ok(()) } else { Err(format!("only {seen} of {count} operations have succeeded")) }
         });
     }
