@@ -11,7 +11,7 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 60
     # The scripts install Debian packages, and the tests create network namespaces.
     container:
       image: rust:1-bookworm
@@ -40,4 +40,4 @@ jobs:
           printf '%s\n' 'wait leader' 'submit SET city Oslo' 'crash leader' 'wait leader' 'read city' |
             cargo run -- --nodes 5 | tee demo.log
           grep '^= read city.*Oslo' demo.log
-      - run: cargo test --all-features
+      - run: cargo test

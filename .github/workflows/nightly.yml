@@ -4,6 +4,10 @@ on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
+    inputs:
+      release:
+        description: Run the stages that only a release needs
+        type: boolean
 
 permissions:
   contents: read
@@ -16,7 +20,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
       - id: list
-        run: echo "names=$(.ci/nightly --list | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
+        run: echo "names=$(.ci/nightly ${{ inputs.release && '--release' || '' }} --list | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
 
   nightly:
     needs: stages
