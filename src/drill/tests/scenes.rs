@@ -90,16 +90,6 @@ fn seeds() -> u64 {
 
 #[test]
 #[ignore = "slow"]
-fn built_in_scenes_complete_for_all_seeds() {
-    let scenes = Arc::new(find(&[]).expect("the built-in scenes should parse"));
-    for seed in 1..=seeds() {
-        let played = play(&scenes, seed).expect("the simulation should start");
-        assert_eq!(played, Ok(()), "raft-tui scene check --seed {seed} --seeds 1");
-    }
-}
-
-#[test]
-#[ignore = "slow"]
 fn stuck_scene_reports_step_and_cause() {
     let scene = |run: &str, until: &str| {
         let text = format!(
@@ -143,4 +133,18 @@ fn documented_example_scene_completes() {
         include_str!("../../../docs/guide/teaching.md").split("```").find_map(|block| block.strip_prefix("toml"));
     let scene = file::parse(example.expect("the page has an example")).expect("the scene should parse");
     assert_eq!(play(&Arc::new(vec![scene]), 1).expect("the simulation should start"), Ok(()));
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow"]
+    fn built_in_scenes_complete_for_all_seeds() {
+        let scenes = Arc::new(find(&[]).expect("the built-in scenes should parse"));
+        for seed in 1..=seeds() {
+            let played = play(&scenes, seed).expect("the simulation should start");
+            assert_eq!(played, Ok(()), "raft-tui scene check --seed {seed} --seeds 1");
+        }
+    }
 }

@@ -78,85 +78,6 @@ fn for_each_parallel<T: Sync>(all: &[T], run: impl Fn(&T) + Sync) {
 
 #[test]
 #[ignore = "slow"]
-fn ineffective_fault_makes_drill_inconclusive() {
-    let faults = [
-        "crash follower",
-        "pause follower",
-        "isolate follower",
-        "partition follower",
-        "cut follower>leader",
-        "slow-disk leader 400ms",
-        "fail-disk follower",
-        "fill-disk follower",
-        "delay leader 80ms",
-        "loss all 10%",
-        "duplicate all 10%",
-        "reorder all 10%",
-        "corrupt all 5%",
-        "bandwidth all 4kB/s",
-        "skew-clock follower 2",
-        "flip-byte follower log",
-    ];
-    let runs: Vec<_> = (1..=seeds()).flat_map(|seed| faults.map(|fault| (fault, seed))).collect();
-    for_each_parallel(&runs, |(fault, seed)| {
-        let report = in_virtual_time(async {
-            let (session, _guard) =
-                native::start_simulated(&Spec { nodes: 3, ..spec(*seed) }).expect("the simulation should start");
-            run_over(without_injectors(session), &one_step("", fault), *seed).await
-        });
-        assert_eq!(report.verdict, DrillVerdict::Inconclusive, "{fault}, seed {seed}: {report:#?}");
-        assert!(report.reason.contains("could not be verified"), "{fault}, seed {seed}: {report:#?}");
-    });
-}
-
-#[test]
-#[ignore = "slow"]
-fn unhealed_fault_makes_step_inconclusive() {
-    let faults =
-        ["isolate follower", "delay leader 80ms", "loss all 10%", "slow-disk leader 400ms", "skew-clock follower 2"];
-    let heals = |operation: &Operation| match operation {
-        Operation::Heal | Operation::HealLinks(_) => true,
-        Operation::SlowDisk { delay_us, .. } => *delay_us == 0,
-        Operation::SkewClock { rate, .. } => *rate == ClockRate::NORMAL,
-        _ => false,
-    };
-    for_each_parallel(&faults, |fault| {
-        let report = in_virtual_time(async {
-            let (session, _guard) =
-                native::start_simulated(&Spec { nodes: 3, ..spec(1) }).expect("the simulation should start");
-            run_over(skipping(session, heals, Some("done")), &one_step("", fault), 1).await
-        });
-        assert_ne!(report.verdict, DrillVerdict::Held, "{fault}: {report:#?}");
-        let [step] = report.steps.as_slice() else { panic!("{fault}: {report:#?}") };
-        assert_eq!(step.verdict, DrillVerdict::Inconclusive, "{fault}: {step:#?}");
-        assert!(step.reason.contains("persisted after it was undone"), "{fault}: {step:#?}");
-    });
-}
-
-#[test]
-#[ignore = "slow"]
-fn aborted_drill_still_verifies_healing() {
-    let heals = |operation: &Operation| matches!(operation, Operation::Heal | Operation::HealLinks(_));
-    let aborted = |is_healed: bool| {
-        in_virtual_time(async {
-            let (session, _guard) =
-                native::start_simulated(&Spec { nodes: 3, ..spec(1) }).expect("the simulation should start");
-            let session = if is_healed { session } else { skipping(session, heals, Some("done")) };
-            run_over(session, &one_step("abort_if = [\"up < 3 for 1s\"]", "isolate follower"), 1).await
-        })
-    };
-    let report = aborted(true);
-    assert_eq!(report.verdict, DrillVerdict::Aborted, "{report:#?}");
-    let over = report.timeline.iter().any(|moment| moment.text.starts_with("healed: isolate n"));
-    assert!(over && report.notes.is_empty(), "{report:#?}");
-    // The cluster cannot recover from a fault that remains, which is not held against it.
-    let report = aborted(false);
-    assert_eq!((report.verdict, report.steps[0].healed), (DrillVerdict::Aborted, false), "{report:#?}");
-    assert!(report.warning.as_ref().is_some_and(|text| text.contains("may still be active: no probe")), "{report:#?}");
-}
-
-#[test]
-#[ignore = "slow"]
 fn time_limit_aborts_hanging_preparation() {
     let transfers = |operation: &Operation| matches!(operation, Operation::Transfer(_));
     let drill = read(
@@ -261,6 +182,93 @@ fn wrong_user_guess_is_marked_failed_but_drill_still_passes() {
 
 mod sweeps {
     use super::*;
+
+    #[test]
+    #[ignore = "slow"]
+    fn ineffective_fault_makes_drill_inconclusive() {
+        let faults = [
+            "crash follower",
+            "pause follower",
+            "isolate follower",
+            "partition follower",
+            "cut follower>leader",
+            "slow-disk leader 400ms",
+            "fail-disk follower",
+            "fill-disk follower",
+            "delay leader 80ms",
+            "loss all 10%",
+            "duplicate all 10%",
+            "reorder all 10%",
+            "corrupt all 5%",
+            "bandwidth all 4kB/s",
+            "skew-clock follower 2",
+            "flip-byte follower log",
+        ];
+        let runs: Vec<_> = (1..=seeds()).flat_map(|seed| faults.map(|fault| (fault, seed))).collect();
+        for_each_parallel(&runs, |(fault, seed)| {
+            let report = in_virtual_time(async {
+                let (session, _guard) =
+                    native::start_simulated(&Spec { nodes: 3, ..spec(*seed) }).expect("the simulation should start");
+                run_over(without_injectors(session), &one_step("", fault), *seed).await
+            });
+            assert_eq!(report.verdict, DrillVerdict::Inconclusive, "{fault}, seed {seed}: {report:#?}");
+            assert!(report.reason.contains("could not be verified"), "{fault}, seed {seed}: {report:#?}");
+        });
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn unhealed_fault_makes_step_inconclusive() {
+        let faults = [
+            "isolate follower",
+            "delay leader 80ms",
+            "loss all 10%",
+            "slow-disk leader 400ms",
+            "skew-clock follower 2",
+        ];
+        let heals = |operation: &Operation| match operation {
+            Operation::Heal | Operation::HealLinks(_) => true,
+            Operation::SlowDisk { delay_us, .. } => *delay_us == 0,
+            Operation::SkewClock { rate, .. } => *rate == ClockRate::NORMAL,
+            _ => false,
+        };
+        for_each_parallel(&faults, |fault| {
+            let report = in_virtual_time(async {
+                let (session, _guard) =
+                    native::start_simulated(&Spec { nodes: 3, ..spec(1) }).expect("the simulation should start");
+                run_over(skipping(session, heals, Some("done")), &one_step("", fault), 1).await
+            });
+            assert_ne!(report.verdict, DrillVerdict::Held, "{fault}: {report:#?}");
+            let [step] = report.steps.as_slice() else { panic!("{fault}: {report:#?}") };
+            assert_eq!(step.verdict, DrillVerdict::Inconclusive, "{fault}: {step:#?}");
+            assert!(step.reason.contains("persisted after it was undone"), "{fault}: {step:#?}");
+        });
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn aborted_drill_still_verifies_healing() {
+        let heals = |operation: &Operation| matches!(operation, Operation::Heal | Operation::HealLinks(_));
+        let aborted = |is_healed: bool| {
+            in_virtual_time(async {
+                let (session, _guard) =
+                    native::start_simulated(&Spec { nodes: 3, ..spec(1) }).expect("the simulation should start");
+                let session = if is_healed { session } else { skipping(session, heals, Some("done")) };
+                run_over(session, &one_step("abort_if = [\"up < 3 for 1s\"]", "isolate follower"), 1).await
+            })
+        };
+        let report = aborted(true);
+        assert_eq!(report.verdict, DrillVerdict::Aborted, "{report:#?}");
+        let over = report.timeline.iter().any(|moment| moment.text.starts_with("healed: isolate n"));
+        assert!(over && report.notes.is_empty(), "{report:#?}");
+        // The cluster cannot recover from a fault that remains, which is not held against it.
+        let report = aborted(false);
+        assert_eq!((report.verdict, report.steps[0].healed), (DrillVerdict::Aborted, false), "{report:#?}");
+        assert!(
+            report.warning.as_ref().is_some_and(|text| text.contains("may still be active: no probe")),
+            "{report:#?}"
+        );
+    }
 
     #[test]
     #[ignore = "slow"]

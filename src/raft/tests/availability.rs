@@ -90,45 +90,6 @@ fn links(count: u64) -> impl Iterator<Item = Cut> {
     (1..=count).flat_map(move |from| (1..=count).filter(move |to| *to != from).map(move |to| (from, to)))
 }
 
-/// The leader is partitioned into the minority. A split vote costs one more timeout, which may
-/// happen in at most 2 % of the runs.
-#[test]
-#[ignore = "slow"]
-fn majority_recovers_within_two_timeouts_of_partition() {
-    let mut runs = 0;
-    let mut split = 0;
-    let mut worst = 0;
-    for count in [3, 4, 5, 7] {
-        for seed in 0..60 {
-            let mut cores = led_by_n1(count, seed);
-            let minority = (count - 1) / 2;
-            let cuts: Vec<Cut> = links(count).filter(|(from, to)| (*from <= minority) != (*to <= minority)).collect();
-            measure(&mut cores, cuts.clone(), timeout());
-            assert!(
-                !cores.raft(n(1)).is_leader(),
-                "{count} nodes, seed {seed}: the old leader should have stepped down"
-            );
-            let ticket = cores.propose(n(1), "late");
-            assert!(
-                matches!(cores.answer(n(1), ticket), Some(Outcome::NotLeader { .. })),
-                "{count} nodes, seed {seed}"
-            );
-            let mut cores = led_by_n1(count, seed);
-            let availability = measure(&mut cores, cuts, 8 * timeout());
-            let max_timeouts = if availability.campaigns > 1 { 3 } else { 2 };
-            assert!(
-                availability.longest_gap <= max_timeouts * timeout(),
-                "{count} nodes, seed {seed}: {availability:?}"
-            );
-            runs += 1;
-            split += u64::from(availability.longest_gap > 2 * timeout());
-            worst = worst.max(availability.longest_gap);
-        }
-    }
-    assert!(split * 50 <= runs, "{split} of {runs} took longer than two timeouts");
-    assert!(worst > timeout() / 2, "losing the leader should cause a noticeable gap: {worst}");
-}
-
 /// Shows that availability depends on CheckQuorum. Without it, a leader that can send but not
 /// receive never steps down, and its heartbeats prevent a new election.
 #[test]
@@ -194,6 +155,46 @@ fn node_emits_nothing_during_the_ticks_it_reports_as_idle() {
 
 mod sweeps {
     use super::*;
+
+    /// The leader is partitioned into the minority. A split vote costs one more timeout, which may
+    /// happen in at most 2 % of the runs.
+    #[test]
+    #[ignore = "slow"]
+    fn majority_recovers_within_two_timeouts_of_partition() {
+        let mut runs = 0;
+        let mut split = 0;
+        let mut worst = 0;
+        for count in [3, 4, 5, 7] {
+            for seed in 0..60 {
+                let mut cores = led_by_n1(count, seed);
+                let minority = (count - 1) / 2;
+                let cuts: Vec<Cut> =
+                    links(count).filter(|(from, to)| (*from <= minority) != (*to <= minority)).collect();
+                measure(&mut cores, cuts.clone(), timeout());
+                assert!(
+                    !cores.raft(n(1)).is_leader(),
+                    "{count} nodes, seed {seed}: the old leader should have stepped down"
+                );
+                let ticket = cores.propose(n(1), "late");
+                assert!(
+                    matches!(cores.answer(n(1), ticket), Some(Outcome::NotLeader { .. })),
+                    "{count} nodes, seed {seed}"
+                );
+                let mut cores = led_by_n1(count, seed);
+                let availability = measure(&mut cores, cuts, 8 * timeout());
+                let max_timeouts = if availability.campaigns > 1 { 3 } else { 2 };
+                assert!(
+                    availability.longest_gap <= max_timeouts * timeout(),
+                    "{count} nodes, seed {seed}: {availability:?}"
+                );
+                runs += 1;
+                split += u64::from(availability.longest_gap > 2 * timeout());
+                worst = worst.max(availability.longest_gap);
+            }
+        }
+        assert!(split * 50 <= runs, "{split} of {runs} took longer than two timeouts");
+        assert!(worst > timeout() / 2, "losing the leader should cause a noticeable gap: {worst}");
+    }
 
     /// Each case cuts one link, or all of a node's incoming or outgoing links. One case separates the
     /// leader from a single follower, as in Cloudflare's 2020 etcd outage. A split vote may add a

@@ -168,43 +168,6 @@ impl Latency {
 /// The maximum number of terms that an election may take.
 const TERMS_MAX: u64 = 8;
 
-/// Measures how long a new leader takes to commit its first entry, after startup or a leader crash.
-///
-/// Run with `--nocapture` to see a table. Rows are disk latencies and columns are round-trip times.
-/// Each cell shows the worst time and the worst number of terms.
-#[test]
-#[expect(clippy::print_stdout, reason = "prints a table for `--nocapture`")]
-#[ignore = "slow"]
-fn leader_is_elected_with_slow_disks_and_links() {
-    for pace in [(1, 5), (1, 1), (2, 1)] {
-        let mut table = format!("pace {}/{}; write | round trip: 0, 100, 250, 400 ms\n", pace.0, pace.1);
-        for write_ms in [0, 100, 250, 400] {
-            let _ = write!(table, "{write_ms:>4} ms |");
-            for round_trip_ms in [0, 100, 250, 400] {
-                let latency = Latency { write_ms, round_trip_ms, pace };
-                let mut longest = 0;
-                let mut terms = 0;
-                for (count, seed) in [(3, 1), (3, 2), (3, 3), (3, 4), (5, 1), (5, 2)] {
-                    let mut slow = latency.cluster(count, seed);
-                    for after in ["its start", "a crash of its leader"] {
-                        let elected = slow.elect(latency.bound());
-                        let Some((ticks, used)) = elected.filter(|(_, used)| *used <= TERMS_MAX) else {
-                            panic!("{latency:?}, {count} nodes, seed {seed}: after {after}, {elected:?}\n{table}");
-                        };
-                        longest = longest.max(ticks);
-                        terms = terms.max(used);
-                        slow.assert_stable_leader(100 + latency.bound() / 4);
-                        slow.crash_leader();
-                    }
-                }
-                let _ = write!(table, " {:>5.1} s {terms} |", longest as f64 / 100.0);
-            }
-            table.push('\n');
-        }
-        println!("{table}");
-    }
-}
-
 /// Simulates a leader that is starved of CPU. The equivalent test with real processes depends on
 /// the host's load, whereas this one is deterministic.
 #[test]
@@ -264,5 +227,46 @@ fn leader_stays_in_office_when_entries_saturate_slow_link() {
         let carried = (slow.cores.status(leader).commit.0 - committed.0) * size as u64;
         let possible = 2_000 * bytes_per_tick;
         assert!(carried > possible / 2, "{carried} of {possible} bytes were committed: the link is not used");
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    /// Measures how long a new leader takes to commit its first entry, after startup or a leader crash.
+    ///
+    /// Run with `--nocapture` to see a table. Rows are disk latencies and columns are round-trip times.
+    /// Each cell shows the worst time and the worst number of terms.
+    #[test]
+    #[expect(clippy::print_stdout, reason = "prints a table for `--nocapture`")]
+    #[ignore = "slow"]
+    fn leader_is_elected_with_slow_disks_and_links() {
+        for pace in [(1, 5), (1, 1), (2, 1)] {
+            let mut table = format!("pace {}/{}; write | round trip: 0, 100, 250, 400 ms\n", pace.0, pace.1);
+            for write_ms in [0, 100, 250, 400] {
+                let _ = write!(table, "{write_ms:>4} ms |");
+                for round_trip_ms in [0, 100, 250, 400] {
+                    let latency = Latency { write_ms, round_trip_ms, pace };
+                    let mut longest = 0;
+                    let mut terms = 0;
+                    for (count, seed) in [(3, 1), (3, 2), (3, 3), (3, 4), (5, 1), (5, 2)] {
+                        let mut slow = latency.cluster(count, seed);
+                        for after in ["its start", "a crash of its leader"] {
+                            let elected = slow.elect(latency.bound());
+                            let Some((ticks, used)) = elected.filter(|(_, used)| *used <= TERMS_MAX) else {
+                                panic!("{latency:?}, {count} nodes, seed {seed}: after {after}, {elected:?}\n{table}");
+                            };
+                            longest = longest.max(ticks);
+                            terms = terms.max(used);
+                            slow.assert_stable_leader(100 + latency.bound() / 4);
+                            slow.crash_leader();
+                        }
+                    }
+                    let _ = write!(table, " {:>5.1} s {terms} |", longest as f64 / 100.0);
+                }
+                table.push('\n');
+            }
+            println!("{table}");
+        }
     }
 }

@@ -38,14 +38,6 @@ fn enabling_text_trace_does_not_change_run() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn different_seeds_give_different_simulation_runs() {
-    let fingerprints: std::collections::BTreeSet<u64> =
-        (0..20).map(|seed| run(seed, Profile::Crash, &Limits::default()).fingerprint).collect();
-    assert_eq!(fingerprints.len(), 20);
-}
-
-#[test]
 fn removing_faults_from_plan_leaves_other_faults_unchanged() {
     let all = RunPlan::draw(3, Profile::Everything, &Limits::default()).faults;
     let keep: Vec<usize> = all.iter().map(|fault| fault.number).filter(|number| number % 3 == 0).collect();
@@ -57,4 +49,16 @@ fn removing_faults_from_plan_leaves_other_faults_unchanged() {
 #[test]
 fn shrinking_returns_nothing_for_seed_without_violation() {
     assert!(shrink(1, Profile::Quiet, &Limits::default(), 10).is_none());
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow"]
+    fn different_seeds_give_different_simulation_runs() {
+        let fingerprints: std::collections::BTreeSet<u64> =
+            (0..20).map(|seed| run(seed, Profile::Crash, &Limits::default()).fingerprint).collect();
+        assert_eq!(fingerprints.len(), 20);
+    }
 }

@@ -142,30 +142,6 @@ fn list_operations_are_omitted_from_client_history() {
     assert!(records.iter().any(reads));
 }
 
-#[test]
-#[ignore = "slow"]
-fn node_traces_pass_independent_checker() {
-    let mut all = Checker::default();
-    for seed in 0..30 {
-        // Leave out disk faults, because a damaged disk may legitimately lose durable entries.
-        let profile = [Profile::Quiet, Profile::Network, Profile::Crash][seed as usize % 3];
-        let plan = RunPlan::draw(seed, profile, &Limits::default());
-        let mut checker = Checker::new(plan.nodes as usize);
-        for line in traces(plan).before_damage {
-            checker.check_line(&line);
-        }
-        assert!(!checker.counts.contains_key("gap"), "seed {seed}: the trace should have no gaps");
-        for (ev, count) in checker.counts {
-            *all.counts.entry(ev).or_default() += count;
-        }
-    }
-    for ev in
-        ["boot", "vote", "term", "leader", "append", "truncate", "durable", "commit", "apply", "snapshot", "crash"]
-    {
-        assert!(all.counts.get(ev).is_some_and(|count| *count > 5), "{ev}: {:?}", all.counts);
-    }
-}
-
 /// `raft-tui trace check` has less information than the simulator's safety checker. It must
 /// therefore accept every run that the simulator accepts. It must still detect corrupted traces.
 #[test]
@@ -215,5 +191,33 @@ fn recording_traces_and_history_leaves_simulated_events_unchanged() {
         let unrecorded = run(seed, PROFILES[seed as usize % PROFILES.len()], &Limits::default());
         assert_eq!((recorded.fingerprint, recorded.events), (unrecorded.fingerprint, unrecorded.events), "seed {seed}");
         assert!(lines > 0 && records > 0);
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow"]
+    fn node_traces_pass_independent_checker() {
+        let mut all = Checker::default();
+        for seed in 0..30 {
+            // Leave out disk faults, because a damaged disk may legitimately lose durable entries.
+            let profile = [Profile::Quiet, Profile::Network, Profile::Crash][seed as usize % 3];
+            let plan = RunPlan::draw(seed, profile, &Limits::default());
+            let mut checker = Checker::new(plan.nodes as usize);
+            for line in traces(plan).before_damage {
+                checker.check_line(&line);
+            }
+            assert!(!checker.counts.contains_key("gap"), "seed {seed}: the trace should have no gaps");
+            for (ev, count) in checker.counts {
+                *all.counts.entry(ev).or_default() += count;
+            }
+        }
+        for ev in
+            ["boot", "vote", "term", "leader", "append", "truncate", "durable", "commit", "apply", "snapshot", "crash"]
+        {
+            assert!(all.counts.get(ev).is_some_and(|count| *count > 5), "{ev}: {:?}", all.counts);
+        }
     }
 }

@@ -62,24 +62,6 @@ fn assert_table(screen: &Screen, rows: &[[String; 7]]) {
 }
 
 #[test]
-#[ignore = "slow"]
-fn main_columns_are_visible_from_80x24_with_3_to_9_nodes() {
-    // Test both sides of each width at which the layout changes. Test every height up to the last
-    // one at which it changes.
-    let widths = [80, 99, 100, 120, 132, 149, 150, 200];
-    let heights = (24..=38).chain([40, 43, 48, 60]);
-    let sizes = heights.flat_map(|height| widths.map(|width| (width, height)));
-    for count in 3..=9 {
-        let clusters = [cluster(count, Pace::INTERACTIVE, 1), cluster(count, Pace::REAL, 1_000)];
-        for (width, height) in sizes.clone() {
-            for (view, rows) in &clusters {
-                assert_table(&first_screen(width, height, view), rows);
-            }
-        }
-    }
-}
-
-#[test]
 fn large_numbers_fit_beside_the_log() {
     let (view, rows) = cluster(5, Pace::INTERACTIVE, 1_000);
     let screen = first_screen(100, 32, &view);
@@ -96,4 +78,26 @@ fn small_terminal_hides_diagram_unless_user_chose_it() {
     assert_table(&screen, &rows);
     screen.keys("gc").event(UiEvent::Resize { width: 80, height: 25 });
     assert!(screen.shows(&["Cluster"]));
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow"]
+    fn main_columns_are_visible_from_80x24_with_3_to_9_nodes() {
+        // Test both sides of each width at which the layout changes. Test every height up to the last
+        // one at which it changes.
+        let widths = [80, 99, 100, 120, 132, 149, 150, 200];
+        let heights = (24..=38).chain([40, 43, 48, 60]);
+        let sizes = heights.flat_map(|height| widths.map(|width| (width, height)));
+        for count in 3..=9 {
+            let clusters = [cluster(count, Pace::INTERACTIVE, 1), cluster(count, Pace::REAL, 1_000)];
+            for (width, height) in sizes.clone() {
+                for (view, rows) in &clusters {
+                    assert_table(&first_screen(width, height, view), rows);
+                }
+            }
+        }
+    }
 }

@@ -67,75 +67,6 @@ fn clusters() -> Vec<ClusterView> {
     ]
 }
 
-/// Rotates through the modes and clusters, so that each is drawn at many different sizes.
-#[test]
-#[ignore = "slow"]
-fn drawing_does_not_panic_at_any_size() {
-    let mut screens: Vec<Screen> = Vec::new();
-    for view in clusters() {
-        for mode in MODES {
-            let mut screen = Screen::new(80, 24, view.clone()).with_sample_events();
-            screen.keys(mode);
-            screens.push(screen);
-        }
-    }
-    screens.extend(attached());
-    let count = screens.len();
-    let mut turn = 0;
-    for width in (1..=300).filter(|width| (*width <= 100 && width % 2 == 1) || width % 13 == 0) {
-        for height in (1..=100).filter(|height| *height <= 36 || height % 9 == 0) {
-            // Draw only one of `screens` at each size. Advance the index by a prime, so that no
-            // screen is always drawn at the same heights.
-            turn = (turn + 31) % count;
-            let screen = &mut screens[turn];
-            screen.state.display.resize(width, height);
-            let _ = screen.buffer();
-        }
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn drawing_does_not_panic_at_layout_breakpoints() {
-    let mut screens = attached();
-    for view in clusters() {
-        for mode in MODES {
-            let mut screen = Screen::new(80, 24, view.clone()).with_sample_events();
-            screen.keys(mode);
-            screens.push(screen);
-        }
-    }
-    {
-        for screen in &mut screens {
-            for (width, height) in [
-                (1, 1),
-                (2, 1),
-                (1, 60),
-                (300, 1),
-                (300, 2),
-                (39, 10),
-                (40, 9),
-                (40, 10),
-                (59, 16),
-                (60, 15),
-                (60, 16),
-                (79, 23),
-                (80, 24),
-                (99, 31),
-                (100, 30),
-                (100, 32),
-                (149, 36),
-                (150, 36),
-                (200, 60),
-                (300, 100),
-            ] {
-                screen.state.display.resize(width, height);
-                let _ = screen.buffer();
-            }
-        }
-    }
-}
-
 #[test]
 #[ignore = "slow"]
 fn panels_cover_screen_without_overlap() {
@@ -180,4 +111,77 @@ fn tiny_screens_show_leader_and_write_status() {
     assert!(wide.shows(&["raft-tui n3 leads, 4/5 up, writes work, enlarge to 60x16"]), "{}", wide.text());
     let single = Screen::new(45, 12, views::partitioned());
     assert!(single.shows(&["2 LEADERS"]) && single.shows(&["n1", "EX-LEADER"]), "{}", single.text());
+}
+
+mod sweeps {
+    use super::*;
+
+    /// Rotates through the modes and clusters, so that each is drawn at many different sizes.
+    #[test]
+    #[ignore = "slow"]
+    fn drawing_does_not_panic_at_any_size() {
+        let mut screens: Vec<Screen> = Vec::new();
+        for view in clusters() {
+            for mode in MODES {
+                let mut screen = Screen::new(80, 24, view.clone()).with_sample_events();
+                screen.keys(mode);
+                screens.push(screen);
+            }
+        }
+        screens.extend(attached());
+        let count = screens.len();
+        let mut turn = 0;
+        for width in (1..=300).filter(|width| (*width <= 100 && width % 2 == 1) || width % 13 == 0) {
+            for height in (1..=100).filter(|height| *height <= 36 || height % 9 == 0) {
+                // Draw only one of `screens` at each size. Advance the index by a prime, so that no
+                // screen is always drawn at the same heights.
+                turn = (turn + 31) % count;
+                let screen = &mut screens[turn];
+                screen.state.display.resize(width, height);
+                let _ = screen.buffer();
+            }
+        }
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn drawing_does_not_panic_at_layout_breakpoints() {
+        let mut screens = attached();
+        for view in clusters() {
+            for mode in MODES {
+                let mut screen = Screen::new(80, 24, view.clone()).with_sample_events();
+                screen.keys(mode);
+                screens.push(screen);
+            }
+        }
+        {
+            for screen in &mut screens {
+                for (width, height) in [
+                    (1, 1),
+                    (2, 1),
+                    (1, 60),
+                    (300, 1),
+                    (300, 2),
+                    (39, 10),
+                    (40, 9),
+                    (40, 10),
+                    (59, 16),
+                    (60, 15),
+                    (60, 16),
+                    (79, 23),
+                    (80, 24),
+                    (99, 31),
+                    (100, 30),
+                    (100, 32),
+                    (149, 36),
+                    (150, 36),
+                    (200, 60),
+                    (300, 100),
+                ] {
+                    screen.state.display.resize(width, height);
+                    let _ = screen.buffer();
+                }
+            }
+        }
+    }
 }

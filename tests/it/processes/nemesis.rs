@@ -135,7 +135,7 @@ fn inject_random_fault(nodes: &mut Nodes, console: &mut Program, rng: &mut Rng, 
 const OPERATIONS_PER_UNKNOWN: u64 = 1_000;
 
 #[test]
-#[ignore = "real time"]
+#[ignore = "real time, alone"]
 fn history_is_linearizable_under_faults_and_membership_changes() {
     let seconds = env_number("RAFT_TUI_NEMESIS_SECONDS").unwrap_or(SECONDS);
     let seed = env_number("RAFT_TUI_NEMESIS_SEED").unwrap_or(1);

@@ -26,23 +26,6 @@ async fn operate(session: &mut Session, lines: &[(&str, &str)]) {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow"]
-async fn simulation_runs_faster_than_real_time() {
-    let began = std::time::Instant::now();
-    let (mut session, guard) = native::start_simulated(&spec(3, 1)).expect("the cluster should start");
-    let load = ("load 5/s 1m", "300 applied, 0 not applied, 0 unknown");
-    operate(&mut session, &[("wait leader", "leads term"), load]).await;
-    let before = session.view.borrow().leader().map(|leader| leader.id);
-    operate(&mut session, &[("crash leader", "crashed"), ("wait leader", "leads term")]).await;
-    let view = session.view.borrow().clone();
-    assert_ne!(view.leader().map(|leader| leader.id), before);
-    assert!(view.real_us > 60_000_000, "a minute has passed for the session");
-    assert!(began.elapsed().as_secs() < 60, "less than a minute of real time should pass");
-    drop(session);
-    assert_eq!(guard.join().await, None);
-}
-
-#[tokio::test(start_paused = true)]
 async fn simulated_cluster_stays_safe_through_member_changes_crashes_and_pauses() {
     let (mut session, guard) = native::start_simulated(&spec(3, 2)).expect("the cluster should start");
     let lines = [
@@ -174,16 +157,6 @@ async fn promotion_waits_for_slow_learner() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow"]
-async fn timed_out_promotion_reports_unknown_outcome() {
-    let (session, _guard) = with_a_slow_learner("stall-disk n4").await;
-    let answer =
-        session.request(grammar::parse("member promote n4").unwrap(), None).await.expect("the session should be open");
-    let text = narrate::describe_answer(&answer);
-    assert!(!answer.is_ok() && text.contains("the change may still complete"), "{text}");
-}
-
-#[tokio::test(start_paused = true)]
 async fn healing_removes_the_entry_that_only_a_minority_had() {
     let (mut session, guard) = native::start_simulated(&spec(5, 1)).expect("the cluster should start");
     operate(&mut session, &[("wait leader", "leads"), ("submit SET a before", ""), ("wait converged", "")]).await;
@@ -198,4 +171,37 @@ async fn healing_removes_the_entry_that_only_a_minority_had() {
     operate(&mut session, &[(&format!("read local via {old} GET a"), "before")]).await;
     drop(session);
     assert_eq!(guard.join().await, None);
+}
+
+mod sweeps {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    #[ignore = "slow"]
+    async fn timed_out_promotion_reports_unknown_outcome() {
+        let (session, _guard) = with_a_slow_learner("stall-disk n4").await;
+        let answer = session
+            .request(grammar::parse("member promote n4").unwrap(), None)
+            .await
+            .expect("the session should be open");
+        let text = narrate::describe_answer(&answer);
+        assert!(!answer.is_ok() && text.contains("the change may still complete"), "{text}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    #[ignore = "slow"]
+    async fn simulation_runs_faster_than_real_time() {
+        let began = std::time::Instant::now();
+        let (mut session, guard) = native::start_simulated(&spec(3, 1)).expect("the cluster should start");
+        let load = ("load 5/s 1m", "300 applied, 0 not applied, 0 unknown");
+        operate(&mut session, &[("wait leader", "leads term"), load]).await;
+        let before = session.view.borrow().leader().map(|leader| leader.id);
+        operate(&mut session, &[("crash leader", "crashed"), ("wait leader", "leads term")]).await;
+        let view = session.view.borrow().clone();
+        assert_ne!(view.leader().map(|leader| leader.id), before);
+        assert!(view.real_us > 60_000_000, "a minute has passed for the session");
+        assert!(began.elapsed().as_secs() < 60, "less than a minute of real time should pass");
+        drop(session);
+        assert_eq!(guard.join().await, None);
+    }
 }
