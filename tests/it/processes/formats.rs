@@ -161,7 +161,11 @@ fn trace_reports_write_errors_and_omits_messages_by_default() {
         let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = piped.spawn().expect("the process should start");
         // Ignore write errors, because the program may exit without reading its input.
-        let _ = child.stdin.take().expect("the stream should be piped").write_all(b"wait leader\nsubmit SET a 1\n");
+        let _ = child
+            .stdin
+            .take()
+            .expect("the stream should be piped")
+            .write_all(b"wait leader\nwait applied n1 1\nsubmit SET a 1\n");
         let output = child.wait_with_output().expect("the process should exit");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
