@@ -150,7 +150,8 @@ fn parse_signed(value: &Value) -> Option<i64> {
     value.as_i64().or_else(|| value.as_str()?.parse().ok())
 }
 
-fn parse_bytes(value: &Value) -> Option<Bytes> {
+/// The reverse of [`text`].
+pub(crate) fn parse_bytes(value: &Value) -> Option<Bytes> {
     match value {
         Value::String(text) => Some(Bytes::copy_from_slice(text.as_bytes())),
         Value::Object(fields) => from_base64(fields.get("b64")?.as_str()?).map(Bytes::from),

@@ -16,7 +16,7 @@ mod recorder;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use line::{HEADER, line, parse, text};
+pub(crate) use line::{HEADER, line, parse, parse_bytes, text};
 pub use line::{InvalidHistory, InvalidRecord, read};
 pub use recorder::Recorder;
 

@@ -10,6 +10,7 @@ use std::io::Write;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use clap::Args;
 use serde::Serialize;
 use serde_json::Value;
@@ -26,6 +27,7 @@ use crate::cli::errors::with_causes;
 use crate::cli::plain::{ReadLine, read_lines};
 use crate::insight::report::VERSION;
 use crate::machine;
+use crate::machine::kv::{KEY_MAX, KvPage, LIST_DEFAULT, LIST_MAX};
 use crate::model::{Access, Operation, ReadLevel, RefusalCode};
 use crate::raft::NodeId;
 use crate::session::Session;
@@ -37,8 +39,7 @@ pub(crate) const EXAMPLE: &str = "Example:
   echo '{\"op\":1,\"f\":\"set\",\"k\":\"x\",\"a\":\"v\"}' |
     raft-tui client --endpoints 10.0.0.1:7101
 
-Operations are set, get, del, cas and incr; the fields are op, f, k, a, via,
-level and timeout_ms. See docs/reference/formats.md.";
+Operations are set, get, del, cas, incr and list; the fields are op, f, k, a, after, limit, via, level and timeout_ms. See docs/reference/formats.md.";
 
 /// The maximum number of concurrent operations. Reading pauses at this limit.
 const IN_FLIGHT_MAX: usize = 1_024;
@@ -235,6 +236,7 @@ fn example(f: &str) -> &'static str {
         "set" => r#"{"op":1,"f":"set","k":"x","a":"v"}"#,
         "del" => r#"{"op":1,"f":"del","k":"x"}"#,
         "cas" => r#"{"op":1,"f":"cas","k":"x","a":["old","new"]}"#,
+        "list" => r#"{"op":1,"f":"list","k":"prefix","after":"last key","limit":1000}"#,
         "incr" => r#"{"op":1,"f":"incr","k":"x","a":1}"#,
         _ => r#"{"op":1,"f":"get","k":"x"}"#,
     }
@@ -282,8 +284,11 @@ fn read_fields(fields: &mut Value, default_timeout: Duration) -> Result<(Operati
             level.ok_or("the field `level` is not linearizable, lease or local")?
         }
     };
+    if fields["f"] == "list" {
+        return Ok((Operation::Read { query: read_page(fields)?.encode(), via, level: requested }, time_limit));
+    }
     if !fields["f"].as_str().is_some_and(|f| ["get", "set", "del", "cas", "incr"].contains(&f)) {
-        return Err("the field `f` must be get, set, del, cas or incr".into());
+        return Err("the field `f` must be get, set, del, cas, incr or list".into());
     }
     // Requests have the same fields as history records, so reuse the history parser.
     fields["e"] = "invoke".into();
@@ -296,7 +301,9 @@ fn read_fields(fields: &mut Value, default_timeout: Duration) -> Result<(Operati
             let mut operation = operation(key, call, via);
             match &mut operation {
                 Operation::Read { level, .. } => *level = requested,
-                _ if requested != ReadLevel::Linearizable => return Err("the field `level` is only for `get`".into()),
+                _ if requested != ReadLevel::Linearizable => {
+                    return Err("the field `level` is only for `get` and `list`".into());
+                }
                 _ => {}
             }
             Ok((operation, time_limit))
@@ -307,5 +314,30 @@ fn read_fields(fields: &mut Value, default_timeout: Duration) -> Result<(Operati
         }
         Ok(_) => Err("not a valid operation".into()),
         Err(error) => Err(sanitize_str(&error.to_string())),
+    }
+}
+
+/// Reads the fields of the operation `list`, all of which are optional.
+fn read_page(fields: &Value) -> Result<KvPage, String> {
+    let limit = match &fields["limit"] {
+        Value::Null => LIST_DEFAULT,
+        given => given
+            .as_u64()
+            .filter(|limit| (1..=LIST_MAX).contains(limit))
+            .ok_or_else(|| format!("the field `limit` is not a number from 1 to {LIST_MAX}"))?,
+    };
+    Ok(KvPage { prefix: read_key(fields, "k")?.unwrap_or_default(), limit, after: read_key(fields, "after")? })
+}
+
+fn read_key(fields: &Value, name: &str) -> Result<Option<Bytes>, String> {
+    if fields[name].is_null() {
+        return Ok(None);
+    }
+    match history::parse_bytes(&fields[name]) {
+        Some(key) if key.len() <= KEY_MAX => Ok(Some(key)),
+        _ => Err(format!(
+            "the field `{name}` is not a text of up to {KEY_MAX} bytes; write it as in {}",
+            example("list")
+        )),
     }
 }

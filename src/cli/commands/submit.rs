@@ -11,12 +11,13 @@ use super::outcome::OperationOutcome;
 use super::{Endpoints, Output, OutputArguments};
 use crate::cli::Exit;
 use crate::cli::errors::NotAllowed;
-use crate::machine::{CommandSet, ReplyValue};
+use crate::machine::kv::print_word;
+use crate::machine::{self, CommandSet, ReplyValue};
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::{Access, Answer, Operation, ReadLevel, RefusalCode, values};
 use crate::raft::NodeId;
 use crate::session::Session;
-use crate::util::text::is_safe;
+use crate::util::text::{is_safe, shell_word};
 
 /// The examples at the end of `--help`.
 pub(crate) const SUBMIT_EXAMPLE: &str = "Examples:
@@ -31,6 +32,7 @@ which); 5 no node responded.";
 pub(crate) const READ_EXAMPLE: &str = "Examples:
   raft-tui read city
   raft-tui read LIST user/ -o json
+  raft-tui read LIST user/ 1000 AFTER user/0999
   raft-tui read photo --raw > photo.png
   raft-tui read city --level local --via n3
 
@@ -59,7 +61,7 @@ pub struct SubmitArguments {
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct ReadArguments {
-    /// A key, or LIST and a prefix
+    /// A key, or LIST with a prefix, a limit, and AFTER and the last key of the previous page
     #[arg(required = true, value_name = "KEY")]
     pub query: Vec<String>,
 
@@ -163,6 +165,17 @@ fn print_outcome(
             // Report a missing key on standard error, so that `value=$(raft-tui read key)` does not
             // mistake the message for a value.
             ReplyValue::Missing if is_read => writeln!(err, "{}", commands.print_reply(reply))?,
+            ReplyValue::Entries { entries, more: true }
+                if machine::is_default(commands)
+                    && let Some((last, _)) = entries.last() =>
+            {
+                writeln!(out, "{}", commands.print_reply(reply))?;
+                let last = shell_word(&print_word(last, usize::MAX));
+                writeln!(
+                    err,
+                    "for the next page, put `AFTER {last}` behind the prefix ('' for all keys) and the limit"
+                )?;
+            }
             _ => writeln!(out, "{}", commands.print_reply(reply))?,
         },
         OperationOutcome::Ok { .. } => {}

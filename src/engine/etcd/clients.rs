@@ -13,7 +13,7 @@ use super::messages::{
     TxnResponse,
 };
 use crate::engine::polled::operable::EngineApi;
-use crate::machine::kv::{KvCommand, KvQuery, KvReply};
+use crate::machine::kv::{KvCommand, KvReply, Query};
 use crate::model::ReadLevel;
 use crate::model::exchange::RequestError;
 use crate::model::request::ControlRequest;
@@ -83,18 +83,17 @@ impl Api {
         })
     }
 
-    async fn query(self, query: KvQuery, level: ReadLevel) -> Result<ClientOutcome, RequestError> {
+    async fn query(self, query: Query, level: ReadLevel) -> Result<ClientOutcome, RequestError> {
         let range = KeyRange { serializable: level == ReadLevel::Local, ..KeyRange::default() };
         let range = match &query {
-            KvQuery::Get { key } => KeyRange { key: self.key(key), ..range },
-            KvQuery::List { prefix, limit } => {
-                let start = self.key(prefix);
+            Query::Get(key) => KeyRange { key: self.key(key), ..range },
+            Query::Page(page) => {
                 // etcd rejects an empty key, so start at `\0` or later. It treats a limit of 0 as
                 // unlimited, so use at least 1.
                 KeyRange {
-                    range_end: prefix_end(&start),
-                    key: start.max(Bytes::from_static(&[0])),
-                    limit: (*limit).max(1),
+                    range_end: prefix_end(&self.key(&page.prefix)),
+                    key: self.key(&page.start()).max(Bytes::from_static(&[0])),
+                    limit: page.limit.max(1),
                     ..range
                 }
             }
@@ -102,8 +101,8 @@ impl Api {
         let RangeResponse { mut kvs, more } = self.call("KV/Range", &range, REQUEST_TIMEOUT).await?;
         let prefix = self.key(&[]).len();
         let reply = match query {
-            KvQuery::Get { .. } => KvReply::Value(kvs.pop().map(|pair| pair.value)),
-            KvQuery::List { .. } => KvReply::Entries(
+            Query::Get(_) => KvReply::Value(kvs.pop().map(|pair| pair.value)),
+            Query::Page(_) => KvReply::Entries(
                 kvs.into_iter().map(|it| (it.key.slice(prefix.min(it.key.len())..), it.value)).collect(),
                 more,
             ),
@@ -118,7 +117,7 @@ impl Api {
     }
 
     fn read(&self, query: &[u8], level: ReadLevel) -> Box<dyn ReplyFuture> {
-        let Ok(query) = KvQuery::decode(query) else { return unsupported(COMMANDS) };
+        let Ok(query) = Query::decode(query) else { return unsupported(COMMANDS) };
         let read = self.clone().query(query, level);
         reply_with(async { Ok(read.await?.into()) })
     }

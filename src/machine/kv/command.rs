@@ -3,7 +3,7 @@
 //! | command | reply | query | reply |
 //! | --- | --- | --- | --- |
 //! | `SET key value` | stored | `GET key` | the value, or none |
-//! | `DELETE key` | whether it existed | `LIST [prefix] [limit]` | entries in the order of keys |
+//! | `DELETE key` | whether it existed | `LIST [prefix [limit] [AFTER key]]` | entries in the order of keys |
 //! | `CAS key expected new` | whether it was swapped | | |
 //! | `INCR key [delta]` | the new number | | |
 //!
@@ -21,6 +21,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::lexer::{ParseError, Word, print_word, split_words};
+use super::listing::{KvPage, Query, explain_refusal};
 use super::{KEY_MAX, VALUE_MAX};
 use crate::machine::command_set::redacted;
 use crate::util::codec;
@@ -35,8 +36,9 @@ pub const LIST_DEFAULT: u64 = 100;
 /// Maximum number of entries returned by `LIST`.
 pub const LIST_MAX: u64 = 1_000;
 
-/// Maximum total size of the keys and values in a `LIST` reply. The first entry is always returned.
-pub const LIST_BYTES_MAX: usize = 1 << 20;
+/// Maximum total size of the keys and values in a `LIST` reply. With its encoding, such a reply
+/// fits into a frame of 1 MiB.
+pub const LIST_BYTES_MAX: usize = 1_000_000;
 
 /// The maximum width of a key or value in a one-line preview, in terminal cells.
 const PREVIEW_CELLS: usize = 40;
@@ -155,7 +157,7 @@ fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, KvError> {
     }
 }
 
-fn check_sizes(key: &[u8], values: &[&[u8]]) -> Result<(), KvError> {
+pub(super) fn check_sizes(key: &[u8], values: &[&[u8]]) -> Result<(), KvError> {
     if key.len() > KEY_MAX {
         return Err(KvError::LongKey(key.len()));
     }
@@ -240,7 +242,12 @@ impl KvQuery {
     /// Decodes a query and checks its limits.
     pub fn decode(bytes: &[u8]) -> Result<Self, KvError> {
         let query: Self = decode(bytes)?;
-        match &query {
+        query.check_limits()?;
+        Ok(query)
+    }
+
+    pub(super) fn check_limits(&self) -> Result<(), KvError> {
+        match self {
             Self::Get { key } => check_sizes(key, &[])?,
             Self::List { prefix, limit } => {
                 check_sizes(prefix, &[])?;
@@ -249,10 +256,10 @@ impl KvQuery {
                 }
             }
         }
-        Ok(query)
+        Ok(())
     }
 
-    fn print(&self, cells: usize) -> String {
+    pub(super) fn print(&self, cells: usize) -> String {
         match self {
             Self::Get { key } => format!("GET {}", print_word(key, cells)),
             Self::List { prefix, limit } => match (prefix.is_empty(), *limit == LIST_DEFAULT) {
@@ -303,7 +310,7 @@ impl KvReply {
                 }
                 lines.join(separator)
             }
-            Self::Error(problem) => format!("error: {}", sanitize_str(problem)),
+            Self::Error(problem) => format!("error: {}", sanitize_str(&explain_refusal(problem))),
         }
     }
 }
@@ -341,7 +348,7 @@ pub fn describe_command(bytes: &[u8]) -> String {
 /// Formats a query as one terminal-safe line, truncating a long key with `…(+n)`.
 #[must_use]
 pub fn describe_query(bytes: &[u8]) -> String {
-    let query = KvQuery::decode(bytes).map(|query| query.print(PREVIEW_CELLS));
+    let query = Query::decode(bytes).map(|query| query.print(PREVIEW_CELLS));
     query.unwrap_or_else(|error| describe_undecodable("query", bytes, &error))
 }
 
@@ -461,9 +468,14 @@ impl<'a> ArgParser<'a> {
             "a delta" => "the delta",
             "a prefix" => "the prefix",
             "a limit" => "the limit",
+            "AFTER" => "the word AFTER",
             _ => "the value",
         });
         Some(word)
+    }
+
+    fn is_next(&self, keyword: &str) -> bool {
+        self.rest.as_slice().first().is_some_and(|word| word.is_keyword(keyword))
     }
 
     fn key(&mut self, what: &'static str) -> Result<Bytes, ParseError> {
@@ -504,7 +516,7 @@ fn usage(keyword: &str) -> &'static str {
         "CAS" => "CAS key expected|NONE new",
         "INCR" => "INCR key [delta]",
         "GET" => "GET key",
-        _ => "LIST [prefix] [limit]",
+        _ => "LIST [prefix [limit] [AFTER key]]",
     }
 }
 
@@ -569,22 +581,43 @@ impl FromStr for KvQuery {
     type Err = ParseError;
 
     fn from_str(line: &str) -> Result<Self, ParseError> {
+        match line.parse()? {
+            Query::Get(key) => Ok(Self::Get { key }),
+            Query::Page(KvPage { prefix, limit, after: None }) => Ok(Self::List { prefix, limit }),
+            Query::Page(_) => {
+                Err(ParseError { word: 1, message: "a KvQuery cannot hold AFTER: use KvPage".to_owned() })
+            }
+        }
+    }
+}
+
+impl FromStr for Query {
+    type Err = ParseError;
+
+    fn from_str(line: &str) -> Result<Self, ParseError> {
         let words = split_words(line)?;
         let mut args = parse_keyword(&words, ("query", &QUERIES), ("command", &COMMANDS))?;
         if args.keyword == "GET" {
             let key = args.key("a key")?;
             args.end()?;
-            return Ok(Self::Get { key });
+            return Ok(Self::Get(key));
         }
         let prefix = if args.rest.len() == 0 { Bytes::new() } else { args.key("a prefix")? };
         let mut limit = LIST_DEFAULT;
-        if let Some(word) = args.optional("a limit") {
+        if !args.is_next("AFTER")
+            && let Some(word) = args.optional("a limit")
+        {
             limit = args.number(word, "number of entries")?;
             if !(1..=LIST_MAX).contains(&limit) {
                 return Err(args.error_at(word, format_args!("is {}", KvError::Limit(limit))));
             }
         }
+        let mut after = None;
+        if args.is_next("AFTER") {
+            args.optional("AFTER");
+            after = Some(args.key("a key")?);
+        }
         args.end()?;
-        Ok(Self::List { prefix, limit })
+        Ok(Self::Page(KvPage { prefix, limit, after }))
     }
 }

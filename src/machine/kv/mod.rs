@@ -8,6 +8,7 @@
 
 mod command;
 mod lexer;
+mod listing;
 mod pages;
 mod store;
 
@@ -18,6 +19,8 @@ pub use command::{
     describe_query, describe_reply, mask_values,
 };
 pub use lexer::{ParseError, print_word};
+pub use listing::KvPage;
+pub(crate) use listing::Query;
 pub use store::KvStore;
 
 use super::{CommandSet, ReplyValue};
@@ -41,7 +44,7 @@ pub fn parse_command(line: &str) -> Result<Bytes, ParseError> {
 
 /// Parses a query such as `GET k` into the bytes that are sent with a read.
 pub fn parse_query(line: &str) -> Result<Bytes, ParseError> {
-    Ok(line.parse::<KvQuery>()?.encode())
+    Ok(line.parse::<Query>()?.encode())
 }
 
 /// The command set of the key-value store.
@@ -106,7 +109,7 @@ impl CommandSet for KvCommands {
             Ok(KvReply::Number(number)) => ReplyValue::Number(number),
             Ok(KvReply::Value(value)) => value.map_or(ReplyValue::Missing, ReplyValue::Bytes),
             Ok(KvReply::Entries(entries, more)) => ReplyValue::Entries { entries, more },
-            Ok(KvReply::Error(reason)) => ReplyValue::Refused(reason),
+            Ok(KvReply::Error(reason)) => ReplyValue::Refused(listing::explain_refusal(&reason)),
             Err(_) => ReplyValue::Bytes(Bytes::copy_from_slice(reply)),
         }
     }

@@ -12,6 +12,7 @@ use std::io::{self, BufReader, Read, Write};
 use bytes::Bytes;
 
 use super::command::{FORMAT_VERSION, KvCommand, KvQuery, KvReply, LIST_BYTES_MAX};
+use super::listing::{KvPage, Query};
 use super::pages::{Pages, PagesBuilder};
 use super::{KEY_MAX, KvCommands, LOAD_PREFIX, VALUE_MAX, print_word};
 use crate::machine::{ApplyContext, CommandSet, Frozen, StateDigest, StateMachine};
@@ -88,21 +89,28 @@ impl KvStore {
     /// Evaluates a query.
     #[must_use]
     pub fn ask(&self, query: &KvQuery) -> KvReply {
+        self.answer(&query.clone().into())
+    }
+
+    fn answer(&self, query: &Query) -> KvReply {
         match query {
-            KvQuery::Get { key } => KvReply::Value(self.get(key).map(Bytes::copy_from_slice)),
-            KvQuery::List { prefix, limit } => {
-                let mut found = Vec::new();
-                let mut bytes = 0;
-                for (key, value) in self.entries.range_from(prefix).take_while(|(key, _)| key.starts_with(prefix)) {
-                    bytes += key.len() + value.len();
-                    if found.len() as u64 == *limit || (bytes > LIST_BYTES_MAX && !found.is_empty()) {
-                        return KvReply::Entries(found, true);
-                    }
-                    found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
-                }
-                KvReply::Entries(found, false)
-            }
+            Query::Get(key) => KvReply::Value(self.get(key).map(Bytes::copy_from_slice)),
+            Query::Page(page) => self.list(page),
         }
+    }
+
+    fn list(&self, page: &KvPage) -> KvReply {
+        let mut found = Vec::new();
+        let mut bytes = 0;
+        for (key, value) in self.entries.range_from(&page.start()).take_while(|(key, _)| key.starts_with(&page.prefix))
+        {
+            bytes += key.len() + value.len();
+            if found.len() as u64 == page.limit || (bytes > LIST_BYTES_MAX && !found.is_empty()) {
+                return KvReply::Entries(found, true);
+            }
+            found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+        }
+        KvReply::Entries(found, false)
     }
 
     fn set(&mut self, key: &[u8], value: &[u8]) -> KvReply {
@@ -133,8 +141,8 @@ impl StateMachine for KvStore {
     }
 
     fn query(&self, query: &[u8]) -> Bytes {
-        match KvQuery::decode(query) {
-            Ok(query) => self.ask(&query),
+        match Query::decode(query) {
+            Ok(query) => self.answer(&query),
             Err(error) => KvReply::Error(error.to_string()),
         }
         .encode()
