@@ -174,7 +174,9 @@ impl Exit {
     fn from_cluster_error(error: &ClusterError) -> Self {
         match error {
             ClusterError::InvalidNodeCount { .. } | ClusterError::MemoryProcesses => Self::Usage,
-            ClusterError::Unreachable { .. } | ClusterError::NoRaftState { .. } => Self::Unreachable,
+            ClusterError::Unreachable { .. } | ClusterError::NoRaftState { .. } | ClusterError::Full { .. } => {
+                Self::Unreachable
+            }
             ClusterError::AccessDenied { .. } => Self::Refused,
             ClusterError::NodeCountMismatch { .. } | ClusterError::NewerFormat { .. } => Self::Configuration,
             ClusterError::Locked { .. } | ClusterError::WorldWritable { .. } | ClusterError::Create { .. } => {

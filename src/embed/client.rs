@@ -243,6 +243,7 @@ impl ClientBuilder {
         }
         let mut spec = AttachSpec {
             requires_one_cluster: true,
+            is_client: true,
             follow_events: false,
             // Library users encode their own commands, so the client does not need the state
             // machine's command syntax.

@@ -127,6 +127,7 @@ const fn attach_kind(error: &ClusterError) -> ErrorKind {
     match error {
         ClusterError::AccessDenied { .. } => ErrorKind::AccessDenied,
         ClusterError::SeveralClusters { .. } | ClusterError::UncertainCluster { .. } => ErrorKind::InvalidInput,
+        ClusterError::Full { .. } => ErrorKind::NotReady,
         _ => ErrorKind::Unreachable,
     }
 }
@@ -232,6 +233,7 @@ impl From<ClusterError> for NodeError {
             | ClusterError::MemoryProcesses => Self::Settings(text),
             ClusterError::Unreachable { .. }
             | ClusterError::NoRaftState { .. }
+            | ClusterError::Full { .. }
             | ClusterError::AccessDenied { .. }
             | ClusterError::SeveralClusters { .. }
             | ClusterError::UncertainCluster { .. } => Self::Address(Failure::new(attach_kind(&error), text).labeled()),

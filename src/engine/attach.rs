@@ -94,7 +94,9 @@ pub struct AttachSpec {
     pub fault_duration: FaultDuration,
     /// The timeout for client requests, in ticks of 10 ms.
     pub client_timeout_ticks: Ticks,
-    /// Whether to subscribe to node events. Callers that only send requests should turn this off.
+    /// Whether the session is for writes and reads. It then follows only the leader and the members.
+    pub is_client: bool,
+    /// Whether to subscribe to node events.
     pub follow_events: bool,
     /// Whether to read the nodes' journals even if `follow_events` is off.
     pub reads_journals: bool,
@@ -150,6 +152,7 @@ impl AttachSpec {
             fault_duration: FaultDuration::Default,
             extra_time: Duration::ZERO,
             client_timeout_ticks: 200,
+            is_client: false,
             follow_events: true,
             reads_journals: false,
             mask_values: None,
@@ -168,6 +171,7 @@ impl AttachSpec {
     /// session ID.
     pub(super) fn dialer_and_config(&self) -> (Dial, HubConfig) {
         let session = random_session();
+        let is_client = self.is_client && self.engine.is_none();
         let dial = member::dialer(ConnectionSpec {
             net: Arc::clone(&self.net),
             address: String::new(),
@@ -177,15 +181,19 @@ impl AttachSpec {
             token: self.token.clone(),
             token_file: self.token_file.clone(),
             tls: self.tls.clone(),
-            // This level is only a placeholder. The hub sets its own subscription level right after
-            // connecting.
-            detail: SubscriptionLevel::States { interval_ms: 1_000 },
+            // A console's hub sets its own level right after connecting.
+            detail: if is_client {
+                SubscriptionLevel::Leadership
+            } else {
+                SubscriptionLevel::States { interval_ms: 1_000 }
+            },
         });
         let hub = HubConfig {
             session,
             access: self.access,
             fault_duration: self.fault_duration,
             client_timeout_ticks: self.client_timeout_ticks,
+            is_client,
             follow_events: self.follow_events,
             reads_journals: self.follow_events || self.reads_journals,
             // Behind a route, even a loopback address is on another machine.

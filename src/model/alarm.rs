@@ -94,6 +94,8 @@ pub enum AlarmKind {
     Endpoint { address: String, cause: Cause },
     /// A row of the engine's table of signals has failed. `step` is that row's advice.
     Signal { cause: Cause, step: String },
+    /// A node has recently refused a client, because it has too many.
+    ClientLimit,
 }
 
 /// A problem with a member, inferred from its replies or from a table of signals. The
@@ -297,6 +299,7 @@ impl AlarmKind {
             Self::NoSpace => "no-space",
             Self::Corrupt => "corrupt",
             Self::LateMessages => "late-messages",
+            Self::ClientLimit => "client-limit",
         }
     }
 

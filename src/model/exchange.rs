@@ -78,6 +78,8 @@ pub enum SubscriptionLevel {
         #[serde(rename = "every_ms")]
         interval_ms: u32,
     },
+    /// A state report only when the leader or the members change. This is all that a client needs.
+    Leadership,
 }
 
 /// A condition on a request: the node must still be in the state that the operator saw.

@@ -235,6 +235,9 @@ pub enum ConnectFailure {
 }
 
 impl ConnectFailure {
+    /// A native node has no room for another client or console.
+    pub(crate) const FULL: Self = Self::Reported(Cause::Throttled);
+
     /// Whether the member responds, but TLS or the credentials fail.
     pub(crate) const fn is_rejection(self) -> bool {
         matches!(self, Self::Tls | Self::Expired { .. } | Self::Denied)

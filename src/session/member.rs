@@ -183,6 +183,9 @@ pub trait NodeHandle: Send + Sync + 'static {
     /// Asks the member to report its current state immediately.
     fn refresh(&self) {}
 
+    /// Makes an idle connection check now that it still works.
+    fn check_alive(&self) {}
+
     /// Asks for more frequent readings during the next seconds, because something is suspicious.
     fn watch_closely(&self) {}
 

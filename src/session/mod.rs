@@ -99,6 +99,9 @@ pub enum ClusterError {
         /// The connection error for each address.
         reason: String,
     },
+    /// The nodes that respond have no room for another connection.
+    #[error("refused by {reason}")]
+    Full { reason: String },
     /// All nodes rejected the console's connection.
     #[error("access denied: {reason}")]
     AccessDenied {

@@ -5,6 +5,9 @@
 //! nothing valid yet. A node or console that sends its hello immediately therefore gets through,
 //! however many other connections are silent.
 //!
+//! A port with many clients also calls [`PendingHandshakes::wait_for_room`]. Otherwise a crowd that
+//! connects at once would evict each handshake before it completes.
+//!
 //! ```text
 //! let handshake = pending.admit(from.ip());       // right after accepting the connection
 //! let entered = handshake.run(async { … }).await; // in the task that serves the connection
@@ -15,10 +18,16 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::time::timeout;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::util::sync::lock;
+
+/// How long a full listener waits for handshakes to finish if none of them succeeds.
+const PATIENCE_MAX: Duration = Duration::from_millis(500);
+/// How much longer it waits for each handshake that succeeds.
+const PATIENCE_PER_SUCCESS: Duration = Duration::from_millis(20);
 
 /// Limits on the concurrent handshakes of one listener.
 #[derive(Clone, Copy, Debug)]
@@ -38,6 +47,8 @@ pub(crate) struct PendingHandshakes {
     pending: Mutex<Vec<PendingHandshake>>,
     next_id: AtomicU64,
     evicted: AtomicU64,
+    patience: Mutex<Duration>,
+    finished: Notify,
 }
 
 #[derive(Debug)]
@@ -51,7 +62,32 @@ struct PendingHandshake {
 
 impl PendingHandshakes {
     pub(crate) const fn new(limits: HandshakeLimits) -> Self {
-        Self { limits, pending: Mutex::new(Vec::new()), next_id: AtomicU64::new(0), evicted: AtomicU64::new(0) }
+        Self {
+            limits,
+            pending: Mutex::new(Vec::new()),
+            next_id: AtomicU64::new(0),
+            evicted: AtomicU64::new(0),
+            patience: Mutex::new(PATIENCE_MAX),
+            finished: Notify::const_new(),
+        }
+    }
+
+    /// Waits until a connection can be admitted without evicting another.
+    ///
+    /// Waiting uses up a budget that only successful handshakes refill. A crowd of real clients thus
+    /// queues up, while a flood of useless connections soon gets evicted without delay.
+    pub(crate) async fn wait_for_room(&self) {
+        while self.count() >= self.limits.total {
+            let budget = *lock(&self.patience);
+            if budget.is_zero() {
+                // Let the handshakes run, so that a flood does not evict them before their first step.
+                return tokio::task::yield_now().await;
+            }
+            let started = Instant::now();
+            let _ = timeout(budget, self.finished.notified()).await;
+            let mut patience = lock(&self.patience);
+            *patience = patience.saturating_sub(started.elapsed());
+        }
     }
 
     /// Admits a connection from `from`, evicting an older handshake if a limit is reached.
@@ -70,7 +106,9 @@ impl PendingHandshakes {
         if !address_is_full && pending.len() < self.limits.total {
             return;
         }
-        let is_evictable = |entry: &PendingHandshake| !address_is_full || entry.from == from;
+        // An address that has over half of all handshakes gives way, so that it cannot evict the others.
+        let crowding = if address_is_full { Some(from) } else { majority_address(pending) };
+        let is_evictable = |entry: &PendingHandshake| crowding.is_none_or(|address| entry.from == address);
         let silent = pending.iter().position(|entry| is_evictable(entry) && !entry.is_valid);
         if let Some(oldest) = silent.or_else(|| pending.iter().position(is_evictable)) {
             pending.remove(oldest).evict.cancel();
@@ -87,6 +125,11 @@ impl PendingHandshakes {
     pub(crate) fn evicted(&self) -> u64 {
         self.evicted.load(Relaxed)
     }
+}
+
+fn majority_address(pending: &[PendingHandshake]) -> Option<IpAddr> {
+    let mut addresses = pending.iter().map(|entry| entry.from);
+    addresses.find(|address| 2 * pending.iter().filter(|entry| entry.from == *address).count() > pending.len())
 }
 
 /// A handshake in progress. It counts against the limits until it finishes or is dropped.
@@ -114,6 +157,12 @@ impl Handshake {
         }
     }
 
+    /// Records that the client has authenticated. See [`PendingHandshakes::wait_for_room`].
+    pub(crate) fn record_success(&self) {
+        let mut patience = lock(&self.registry.patience);
+        *patience = (*patience + PATIENCE_PER_SUCCESS).min(PATIENCE_MAX);
+    }
+
     /// Runs the handshake's `steps` until they finish, time out or are evicted.
     pub(crate) async fn run<T>(&self, steps: impl Future<Output = T>) -> Result<T, HandshakeAborted> {
         let result = self.evicted.run_until_cancelled(timeout(self.registry.limits.duration, steps)).await;
@@ -123,11 +172,55 @@ impl Handshake {
 
     fn unregister(&self) {
         lock(&self.registry.pending).retain(|entry| entry.id != self.id);
+        self.registry.finished.notify_one();
     }
 }
 
 impl Drop for Handshake {
     fn drop(&mut self) {
         self.unregister();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn listener() -> Arc<PendingHandshakes> {
+        Arc::new(PendingHandshakes::new(HandshakeLimits {
+            total: 64,
+            per_address: 64,
+            duration: Duration::from_secs(2),
+        }))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_crowd_of_real_clients_evicts_nobody() {
+        let pending = listener();
+        for _ in 0..1_000 {
+            pending.wait_for_room().await;
+            let handshake = pending.admit([10, 0, 0, 1].into());
+            tokio::spawn(async move {
+                if handshake.run(tokio::time::sleep(Duration::from_millis(300))).await.is_ok() {
+                    handshake.record_success();
+                }
+            });
+            assert!(pending.count() <= 64);
+        }
+        assert_eq!(pending.evicted(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_neither_holds_up_nor_evicts_another_address() {
+        let pending = listener();
+        let started = Instant::now();
+        let operator = pending.admit([10, 0, 0, 1].into());
+        let mut flood = Vec::new();
+        for _ in 0..1_000 {
+            pending.wait_for_room().await;
+            flood.push(pending.admit([10, 0, 0, 2].into()));
+        }
+        assert_eq!((started.elapsed(), pending.count()), (PATIENCE_MAX, 64));
+        assert_eq!(operator.run(async {}).await, Ok(()));
     }
 }

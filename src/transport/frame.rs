@@ -31,9 +31,11 @@ const CHECKSUM_BYTES: usize = 8;
 /// The buffer size in bytes at which buffered frames are written without an explicit flush.
 const WRITE_BUFFER_BYTES: usize = 256 << 10;
 
-/// The size of the read buffer after the handshake. It is large so that a batch of entries needs
-/// few reads.
+/// The size of a peer's read buffer. It is large so that a batch of entries needs few reads.
 const READ_BUFFER_BYTES: usize = 64 << 10;
+
+/// The size of the other read buffers, of which a node may have thousands.
+const SMALL_BUFFER_BYTES: usize = 16 << 10;
 
 /// A failure to read or write a frame. The connection cannot be used afterwards.
 #[derive(Debug, thiserror::Error)]
@@ -122,7 +124,11 @@ pub fn frames(wire: Wire, max_bytes: usize) -> (FrameReader, FrameWriter) {
     let mut sink = FramedWrite::new(write, length_codec(max_bytes));
     sink.set_backpressure_boundary(WRITE_BUFFER_BYTES);
     (
-        FrameReader { frames: FramedRead::new(read, length_codec(max_bytes)), seed: 0, bytes: 0 },
+        FrameReader {
+            frames: FramedRead::with_capacity(read, length_codec(max_bytes), SMALL_BUFFER_BYTES),
+            seed: 0,
+            bytes: 0,
+        },
         FrameWriter { frames: sink, max_bytes, seed: 0, bytes: 0 },
     )
 }
@@ -154,7 +160,18 @@ impl FrameReader {
     /// Sets the maximum frame length.
     pub fn set_max_bytes(&mut self, max_bytes: usize) {
         self.frames.decoder_mut().set_max_frame_length(max_bytes);
-        self.frames.read_buffer_mut().reserve(max_bytes.min(READ_BUFFER_BYTES));
+    }
+
+    /// Enlarges the buffer, for a connection that carries much data.
+    pub(crate) fn expect_bulk(&mut self) {
+        self.frames.read_buffer_mut().reserve(READ_BUFFER_BYTES);
+    }
+
+    /// Frees an empty buffer, which would otherwise keep the size of the largest frame.
+    pub(crate) fn shrink(&mut self) {
+        if !self.has_partial_frame() {
+            *self.frames.read_buffer_mut() = BytesMut::with_capacity(SMALL_BUFFER_BYTES);
+        }
     }
 
     /// Sets the checksum seed.
@@ -205,6 +222,13 @@ impl FrameWriter {
     pub(crate) async fn flush(&mut self) -> Result<(), FrameError> {
         SinkExt::<Bytes>::flush(&mut self.frames).await?;
         Ok(())
+    }
+
+    /// Frees an empty buffer, which would otherwise keep the size of the largest write.
+    pub(crate) fn shrink(&mut self) {
+        if self.frames.write_buffer().is_empty() {
+            *self.frames.write_buffer_mut() = BytesMut::new();
+        }
     }
 
     /// Writes one value and flushes the buffer.

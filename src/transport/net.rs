@@ -11,7 +11,7 @@ use futures_util::StreamExt as _;
 pub use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use super::resolve::resolve;
 
@@ -21,6 +21,10 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(200);
 
 /// How long [`bind`] waits for a port that is in use.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The connections that may wait to be accepted. The usual 128 are too few when all clients return
+/// at once, and one that does not fit loses a second.
+const BACKLOG: u32 = 4_096;
 
 /// A byte stream in both directions.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -90,13 +94,32 @@ impl Net for Tcp {
 async fn bind(address: &str) -> io::Result<TcpListener> {
     let started = tokio::time::Instant::now();
     loop {
-        match TcpListener::bind(address).await {
+        match listen_on_any(address).await {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && started.elapsed() < RELEASE_TIMEOUT => {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
             result => return result,
         }
     }
+}
+
+/// Listens on the first address of `host:port` that can be bound.
+async fn listen_on_any(address: &str) -> io::Result<TcpListener> {
+    let mut last_error = io::ErrorKind::AddrNotAvailable.into();
+    for address in tokio::net::lookup_host(address).await? {
+        match listen_on(address) {
+            Ok(listener) => return Ok(listener),
+            Err(error) => last_error = error,
+        }
+    }
+    Err(last_error)
+}
+
+fn listen_on(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
 }
 
 /// Connects to the first address that accepts the connection. An unresponsive address delays the

@@ -91,6 +91,7 @@ type Connected = Result<Session, String>;
 #[derive(Clone)]
 struct Requester {
     connected: watch::Receiver<Option<Connected>>,
+    refusal: watch::Receiver<Option<String>>,
     reason: String,
     end: ShutdownSignal,
 }
@@ -112,6 +113,10 @@ impl Requester {
                 Ok(connected) => connected.ok().and_then(|connected| connected.clone()),
                 Err(_) => return (op, fail("no node responded in time")),
             },
+            Ok(refusal) = self.refusal.wait_for(Option::is_some) => {
+                let reason = refusal.clone().unwrap_or_default();
+                return (op, OperationOutcome::Fail { code: RefusalCode::Busy, reason });
+            }
             () = self.end.requested() => None,
         };
         let session = match connected {
@@ -137,9 +142,10 @@ impl Requester {
 }
 
 /// Responds to input lines until the input ends or shutdown is requested. Lines are accepted while
-/// `connecting` is still pending.
+/// `connecting` is still pending. They fail at once while `refusal` says why the nodes have no room.
 pub async fn run(
     connecting: impl Future<Output = anyhow::Result<Session>>,
+    refusal: watch::Receiver<Option<String>>,
     arguments: &ClientArguments,
     input: impl AsyncBufRead + Send + Unpin + 'static,
     out: &mut dyn Write,
@@ -148,7 +154,7 @@ pub async fn run(
     let default_timeout = arguments.endpoints.timeout_or_default();
     let mut connecting = pin!(connecting);
     let (connect, connected) = watch::channel(None);
-    let requester = Requester { connected, reason: arguments.arm.clone(), end: end.clone() };
+    let requester = Requester { connected, refusal, reason: arguments.arm.clone(), end: end.clone() };
     let (read, mut lines) = mpsc::channel(LINES_AHEAD);
     let reader = tokio::spawn(read_lines(input, read, "write other bytes as {\"b64\":\"…\"}, in base64"));
     let mut in_flight: JoinSet<(Value, OperationOutcome)> = JoinSet::new();

@@ -61,6 +61,7 @@ use crate::engine::native::Spec;
 use crate::engine::{self, AttachSpec, native};
 use crate::model::{Access, ClusterView, Condition, Limits, Operation, RefusalCode, Refused, values};
 use crate::session::{ClusterError, FaultDuration, Guard, Session};
+use crate::transport::net::RECONNECT_INTERVAL;
 use crate::util::units;
 
 #[derive(Clone, Debug, Subcommand)]
@@ -236,6 +237,8 @@ const SIGNAL_GRACE: Duration = Duration::from_secs(5);
 /// The session options that differ between subcommands.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SessionOptions {
+    /// Whether the command only writes and reads.
+    pub is_client: bool,
     /// Whether to subscribe to the nodes' events.
     pub follow_events: bool,
     /// Whether to hide the values of commands in events.
@@ -253,6 +256,10 @@ pub struct SessionOptions {
 }
 
 impl SessionOptions {
+    fn client() -> Self {
+        Self { is_client: true, requires_one_cluster: true, ..Self::default() }
+    }
+
     fn diagnosing(limits: Limits) -> Self {
         Self { reads_journals: true, limits, ..Self::default() }
     }
@@ -276,6 +283,7 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOption
         return Ok((session, guard));
     }
     let spec = AttachSpec {
+        is_client: needs.is_client,
         follow_events: needs.follow_events,
         reads_journals: needs.reads_journals,
         mask_values: needs.masking.mask_values,
@@ -379,7 +387,7 @@ impl Headless {
                 limits: arguments.limits.limits(),
                 ..SessionOptions::default()
             },
-            Self::Read(_) => SessionOptions { requires_one_cluster: true, ..SessionOptions::default() },
+            Self::Read(_) | Self::Submit(_) => SessionOptions::client(),
             Self::Check(arguments) => {
                 SessionOptions { fail_fast: true, ..SessionOptions::diagnosing(arguments.limits()) }
             }
@@ -506,9 +514,15 @@ async fn run_client(
     end: &ShutdownSignal,
 ) -> anyhow::Result<Exit> {
     let mut guard = None;
+    let (refusal, refusals) = tokio::sync::watch::channel(None);
     let connecting = async {
         loop {
-            match connect(&arguments.endpoints, access, SessionOptions::default()).await {
+            match connect(&arguments.endpoints, access, SessionOptions::client()).await {
+                Err(error) if matches!(error.downcast_ref(), Some(ClusterError::Full { .. })) => {
+                    refusal.send_replace(Some(error.to_string()));
+                    tokio::time::sleep(RECONNECT_INTERVAL).await;
+                    refusal.send_replace(None);
+                }
                 Err(error) if error.is::<UnreachableError>() => tokio::time::sleep(RECONNECT_DELAY).await,
                 connected => {
                     let (session, new_guard) = connected?;
@@ -519,7 +533,8 @@ async fn run_client(
         }
     };
     let input = tokio::io::BufReader::new(tokio::io::stdin());
-    let result = Box::pin(until_stdout_closes(client::run(connecting, arguments, input, out, end), Exit::Io)).await;
+    let result =
+        Box::pin(until_stdout_closes(client::run(connecting, refusals, arguments, input, out, end), Exit::Io)).await;
     if let Some(guard) = guard {
         wait_for_shutdown(guard).await;
     }

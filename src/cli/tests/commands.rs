@@ -46,8 +46,17 @@ async fn client_responses_match_golden_file() {
     };
     let arguments = ClientArguments::default();
     let end = ShutdownSignal::never();
-    let (exit, ()) =
-        tokio::join!(client::run(ready(Ok(session)), &arguments, BufReader::new(typed), &mut out, &end), typing);
+    let (exit, ()) = tokio::join!(
+        client::run(
+            ready(Ok(session)),
+            tokio::sync::watch::channel(None).1,
+            &arguments,
+            BufReader::new(typed),
+            &mut out,
+            &end
+        ),
+        typing
+    );
     assert_eq!(exit.expect("writing should succeed"), Exit::Failed, "the input contains invalid lines");
     if std::env::var_os("BLESS").is_some() {
         std::fs::write(dir.join("session.answers.jsonl"), written.text()).expect("the file should be writable");
@@ -65,9 +74,16 @@ async fn client_finishes_pending_requests_after_input_ends() {
     let mut out = Vec::new();
     let arguments = ClientArguments::default();
     let input = std::io::Cursor::new(lines.into_bytes());
-    let exit = client::run(ready(Ok(session)), &arguments, input, &mut out, &ShutdownSignal::never())
-        .await
-        .expect("the command should run");
+    let exit = client::run(
+        ready(Ok(session)),
+        tokio::sync::watch::channel(None).1,
+        &arguments,
+        input,
+        &mut out,
+        &ShutdownSignal::never(),
+    )
+    .await
+    .expect("the command should run");
     assert_eq!(exit, Exit::Success);
     let answers: Vec<serde_json::Value> = String::from_utf8(out)
         .expect("the output should be UTF-8")

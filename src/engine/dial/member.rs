@@ -119,6 +119,10 @@ impl NodeHandle for RoutedMember {
         self.inner.refresh();
     }
 
+    fn check_alive(&self) {
+        self.inner.check_alive();
+    }
+
     fn watch_closely(&self) {
         self.inner.watch_closely();
     }

@@ -116,6 +116,7 @@ pub(super) fn hub_config(spec: &Spec, session: u128, commands: &'static dyn Comm
         access: Access::Chaos,
         fault_duration: FaultDuration::Default,
         client_timeout_ticks: spec.client_timeout_ticks,
+        is_client: false,
         follow_events: spec.follow_events,
         reads_journals: spec.follow_events,
         mask_values: Some(false),

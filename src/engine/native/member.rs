@@ -57,6 +57,8 @@ pub(crate) trait ControlPort: Send + Sync + 'static {
     }
 
     fn refresh(&self) {}
+
+    fn check_alive(&self) {}
 }
 
 /// Caches the input and output of the last conversion, because a node's state is read far more
@@ -187,6 +189,10 @@ impl NodeHandle for Native {
         self.port.refresh();
     }
 
+    fn check_alive(&self) {
+        self.port.check_alive();
+    }
+
     fn capabilities(&self) -> MemberCapabilities {
         MemberCapabilities::ALL
     }
@@ -243,6 +249,10 @@ impl ControlPort for RemotePort {
 
     fn refresh(&self) {
         lock(&self.connection).refresh();
+    }
+
+    fn check_alive(&self) {
+        lock(&self.connection).check_alive();
     }
 }
 

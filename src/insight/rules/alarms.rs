@@ -24,6 +24,10 @@ pub(super) fn of_nodes(evidence: &Evidence<'_>) -> Vec<Finding> {
             AlarmKind::Settings => (Kind::Settings, None),
             AlarmKind::Access => (Kind::Access, None),
             AlarmKind::Disk => (Kind::DiskAlarm, None),
+            AlarmKind::ClientLimit => (
+                Kind::Throttled,
+                Some(NextStep::new("look for an application that connects for each request, or leaks clients")),
+            ),
             AlarmKind::Other | AlarmKind::Violation { .. } => (Kind::Alarm, None),
             AlarmKind::OtherCluster { is_member: true } if !evidence.is_in_other_cluster(about) => {
                 (Kind::Settings, Some(NextStep::new(format!("correct the address of {about} in --endpoints"))))

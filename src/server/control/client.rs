@@ -30,8 +30,7 @@ use crate::transport::tls::Tls;
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for the handshake, once connected.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The connection is dropped if no complete frame arrives for this long. The node is pinged every
-/// second.
+/// The connection is dropped if a node that owes an answer sends no complete frame for this long.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The capacity of the queue of received events.
@@ -60,7 +59,7 @@ pub struct ConnectionSpec {
     pub token_file: Option<PathBuf>,
     /// The TLS configuration. Without it, the connection is unencrypted.
     pub tls: Option<Arc<Tls>>,
-    /// The initial level of detail to subscribe to.
+    /// The initial level of detail to subscribe to. With `Leadership`, the connection is a client's.
     pub detail: SubscriptionLevel,
 }
 
@@ -187,6 +186,7 @@ pub struct Connection {
     events: mpsc::Receiver<NodeEvent>,
     detail: watch::Sender<SubscriptionLevel>,
     changed: Arc<Notify>,
+    check_alive: Arc<Notify>,
     task: AbortHandle,
 }
 
@@ -216,8 +216,9 @@ impl Connection {
         let (detail, detail_rx) = watch::channel(spec.detail);
         let task = ConnectionTask::new(spec, detail_rx, snapshot, event_tx, request_rx);
         let changed = Arc::clone(&task.changed);
+        let check_alive = Arc::clone(&task.check_alive);
         let task = tokio::spawn(task.run()).abort_handle();
-        Self { client: NodeClient { requests, snapshot: snapshot_rx }, events, detail, changed, task }
+        Self { client: NodeClient { requests, snapshot: snapshot_rx }, events, detail, changed, check_alive, task }
     }
 
     /// Asks the node to send its state now.
@@ -225,7 +226,12 @@ impl Connection {
         self.detail.send_modify(|_| {});
     }
 
-    /// Completes when an event is queued, or when the connection is lost after this call.
+    /// Makes an idle connection check now that it still works.
+    pub(crate) fn check_alive(&self) {
+        self.check_alive.notify_waiters();
+    }
+
+    /// Completes when an event is queued, the connection is lost, or a client receives a state.
     pub(crate) fn changed(&self) -> impl Future<Output = ()> + use<> {
         let next = Arc::clone(&self.changed).notified_owned();
         let has_events = !self.events.is_empty();

@@ -13,15 +13,16 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use tokio::sync::{Notify, mpsc, watch};
-use tokio::time::{Instant, MissedTickBehavior, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::client::{
     CONNECT_TIMEOUT, ConnectionSpec, ConnectionState, HANDSHAKE_TIMEOUT, NodeEvent, NodeSnapshot, Outgoing,
     RequestError, SILENCE_TIMEOUT,
 };
+use super::pings::Pings;
 use super::protocol::{
-    Admission, Challenge, ControlReply, FRAME_BYTES_MAX, FromConsole, FromNode, HELLO_BYTES_MAX, Hello, MAGIC,
-    NodeState, Proof, Rejection, SubscriptionLevel, VERSIONS, Welcome,
+    Admission, CLIENTS_SINCE, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, FromConsole, FromNode,
+    HELLO_BYTES_MAX, Hello, MAGIC, NodeState, Proof, Purpose, Rejection, SubscriptionLevel, VERSIONS, Welcome,
 };
 use super::tokens::{Claim, Tokens, proof, random_bytes};
 use super::{state_parts, validate};
@@ -33,8 +34,8 @@ use crate::transport::frame::{FrameError, FrameReader, FrameWriter, frames};
 use crate::transport::net::RECONNECT_INTERVAL;
 use crate::transport::tls::CertificateRejection;
 
-/// The interval between liveness pings.
-const PING_INTERVAL: Duration = Duration::from_secs(1);
+/// What a client subscribes to on a node of an older release, which also reports a new leader at once.
+const OLD_NODE_LEVEL: SubscriptionLevel = SubscriptionLevel::States { interval_ms: 500 };
 /// The timeout for a write to the node.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The first delay between connection attempts, which grows to `RECONNECT_INTERVAL`. Random
@@ -85,8 +86,10 @@ pub(super) struct ConnectionTask {
     detail: watch::Receiver<SubscriptionLevel>,
     snapshot: watch::Sender<NodeSnapshot>,
     event_tx: mpsc::Sender<NodeEvent>,
-    /// Notified when an event is queued or the connection is lost.
+    /// Notified when an event is queued or the connection is lost, and for a client at every state.
     pub(super) changed: Arc<Notify>,
+    /// Makes an idle connection ping at once.
+    pub(super) check_alive: Arc<Notify>,
     missed: u64,
     requests: mpsc::Receiver<Outgoing>,
     /// The requests still awaiting a reply, by number.
@@ -162,6 +165,7 @@ impl ConnectionTask {
             snapshot,
             event_tx,
             changed: Arc::default(),
+            check_alive: Arc::default(),
             missed: 0,
             requests,
             pending: BTreeMap::new(),
@@ -177,6 +181,10 @@ impl ConnectionTask {
             let result = match self.connect().await {
                 Ok(connection) => {
                     let result = self.run_connection(connection).await;
+                    if self.is_client() {
+                        // The node caches no replies to these, so the caller must learn of each attempt.
+                        self.fail_sent_requests(|request| matches!(request, ControlRequest::InSession(_)));
+                    }
                     back_off = FIRST_BACK_OFF;
                     waiting_since = Instant::now();
                     result
@@ -228,7 +236,8 @@ impl ConnectionTask {
         let io = |error: std::io::Error| ConnectError::from(FrameError::from(error));
         let wire = match dialled {
             Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
-                self.fail_sent_requests();
+                // The process that received the requests is gone, and its successor cannot answer them.
+                self.fail_sent_requests(|_| true);
                 return Err(io(error).with_failure(ConnectFailure::Refused));
             }
             Ok(wire) => wire.map_err(io)?,
@@ -270,11 +279,16 @@ impl ConnectionTask {
         Ok(connection)
     }
 
-    /// Fails all requests that were sent but not answered. Called when nothing listens on the
-    /// node's port any more. That means the process that received the requests is gone, and a
-    /// restarted node cannot answer them.
-    fn fail_sent_requests(&mut self) {
-        for (_, pending) in self.pending.extract_if(.., |_, pending| pending.sent_to.is_some()) {
+    fn is_client(&self) -> bool {
+        self.spec.detail == SubscriptionLevel::Leadership
+    }
+
+    /// Fails the selected requests if they were sent but not answered.
+    fn fail_sent_requests(&mut self, is_selected: fn(&ControlRequest) -> bool) {
+        for (_, pending) in self
+            .pending
+            .extract_if(.., |_, pending| pending.sent_to.is_some() && is_selected(&pending.outgoing.request))
+        {
             let message = "the connection to the node was lost before it responded".into();
             // Ignore a failed send, because the caller may have stopped waiting.
             let _ = pending.outgoing.reply_tx.send(Err(RequestError { was_sent: true, message }));
@@ -314,7 +328,11 @@ impl ConnectionTask {
             let chaos = if self.access == Access::Chaos { "; faults also need a node with --enable-chaos" } else { "" };
             return Err(ConnectError::refused(format!("it requires a token: pass yours with --token-file{chaos}")));
         }
-        writer.send(&Proof { hmac }).await?;
+        writer.feed(&Proof { hmac }).await?;
+        if self.version >= CLIENTS_SINCE {
+            writer.feed(&if self.is_client() { Purpose::Client } else { Purpose::Console }).await?;
+        }
+        writer.flush().await?;
         reader.set_max_bytes(FRAME_BYTES_MAX);
         writer.set_max_bytes(FRAME_BYTES_MAX);
         match reader.next().await?.ok_or_else(closed)? {
@@ -330,16 +348,13 @@ impl ConnectionTask {
         if refusal == Rejection::ChaosDisabled {
             self.access = self.access.min(Access::Operator);
         }
-        let is_permanent = match refusal {
-            Rejection::Version | Rejection::NotAllowed => true,
-            // These rejections are not permanent: a retry, or a lower access level, may succeed.
-            Rejection::NotAConsole | Rejection::ChaosDisabled | Rejection::Full | Rejection::Starting => false,
+        let failure = match refusal {
+            Rejection::Version | Rejection::NotAllowed => return ConnectError::refused(refusal.to_string()),
+            // The other rejections are not permanent: a retry, or a lower access level, may succeed.
+            Rejection::Full | Rejection::TooManyClients { .. } | Rejection::TooFewFiles { .. } => ConnectFailure::FULL,
+            Rejection::NotAConsole | Rejection::ChaosDisabled | Rejection::Starting => ConnectFailure::Other,
         };
-        ConnectError {
-            failure: if is_permanent { ConnectFailure::Denied } else { ConnectFailure::Other },
-            text: refusal.to_string(),
-            refused: is_permanent,
-        }
+        ConnectError::lost(refusal.to_string()).with_failure(failure)
     }
 
     /// Exchanges messages with the node until the connection is lost. Returns `Ok` if all client
@@ -360,20 +375,17 @@ impl ConnectionTask {
     ) -> Result<(), ConnectError> {
         let incarnation = (welcome.cluster, welcome.node, welcome.epoch);
         self.begin(writer, incarnation).await?;
-        let mut ping_timer = tokio::time::interval(PING_INTERVAL);
-        ping_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut echo = 0_u64;
-        let mut echo_sent = Instant::now();
-        let mut received_at = Instant::now();
-        let mut published_at = received_at;
+        let mut pings = Pings::new();
+        let mut published_at = Instant::now();
         let mut subscription = Subscription::default();
         loop {
             tokio::select! {
                 message = reader.next::<FromNode>() => {
                     let Some(message) = message? else { return Err(ConnectError::lost("it closed the connection")) };
-                    received_at = Instant::now();
+                    let received_at = Instant::now();
+                    pings.record_message(received_at);
                     let round_trip = match &message {
-                        FromNode::Alive { echo: echoed } if *echoed == echo => Some(echo_sent.elapsed()),
+                        FromNode::Alive { echo } => pings.round_trip(*echo),
                         _ => None,
                     };
                     // Do not wake the watchers of the `NodeSnapshot` for every reply in a burst.
@@ -393,18 +405,28 @@ impl ConnectionTask {
                 Ok(()) = self.detail.changed() => self.follow(writer).await?,
                 outgoing = self.requests.recv() => {
                     let Some(outgoing) = outgoing else { return Ok(()) };
+                    pings.expect_answer();
                     self.send_batch(writer, outgoing, incarnation).await?;
                 }
-                _ = ping_timer.tick() => {
-                    if received_at.elapsed() > SILENCE_TIMEOUT {
-                        return Err(ConnectError::lost(format!("nothing received for {} s", SILENCE_TIMEOUT.as_secs())));
-                    }
-                    self.pending.retain(|_, pending| !pending.outgoing.reply_tx.is_closed());
-                    echo += 1;
-                    echo_sent = Instant::now();
-                    send(writer, &FromConsole::Alive { echo }).await?;
+                () = self.check_alive.notified(), if pings.is_idle() => {
+                    pings.expect_answer();
+                    self.ping(writer, &mut pings).await?;
                 }
+                () = pings.due() => self.ping(writer, &mut pings).await?,
             }
+        }
+    }
+
+    /// Fails if the node is silent, and otherwise pings it unless the connection is idle.
+    async fn ping(&mut self, writer: &mut FrameWriter, pings: &mut Pings) -> Result<(), ConnectError> {
+        if pings.is_silent() {
+            return Err(ConnectError::lost(format!("nothing received for {} s", SILENCE_TIMEOUT.as_secs())));
+        }
+        self.pending.retain(|_, pending| !pending.outgoing.reply_tx.is_closed());
+        let may_idle = self.pending.is_empty() && *self.detail.borrow() == SubscriptionLevel::Leadership;
+        match pings.next(may_idle) {
+            Some(echo) => send(writer, &FromConsole::Alive { echo }).await,
+            None => Ok(()),
         }
     }
 
@@ -451,7 +473,10 @@ impl ConnectionTask {
     }
 
     async fn follow(&mut self, writer: &mut FrameWriter) -> Result<(), ConnectError> {
-        let detail = *self.detail.borrow_and_update();
+        let mut detail = *self.detail.borrow_and_update();
+        if detail == SubscriptionLevel::Leadership && self.version < CLIENTS_SINCE {
+            detail = OLD_NODE_LEVEL;
+        }
         send(writer, &FromConsole::Follow(detail)).await
     }
 
@@ -550,6 +575,9 @@ impl ConnectionTask {
         let mut state = state.clone();
         validate::node_state(&mut state)?;
         self.snapshot.send_modify(|snapshot| snapshot.node_state = Some(Arc::from(state)));
+        if self.is_client() {
+            self.changed.notify_waiters();
+        }
         Ok(())
     }
 

@@ -11,6 +11,7 @@ mod connection;
 pub mod journal;
 pub mod leases;
 pub mod live_tokens;
+mod pings;
 pub mod port;
 pub mod protocol;
 pub mod state_parts;

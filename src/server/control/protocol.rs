@@ -1,10 +1,10 @@
-//! The messages of the control protocol between consoles and nodes, versions 3 to 5.
+//! The messages of the control protocol between a node and its consoles and clients.
 //!
 //! ```text
 //! console                                node
 //!   Hello {versions, access, nonce}  →
 //!                                     ←  Challenge {version, nonce, proof wanted?}
-//!   Proof {hmac}                     →
+//!   Proof {hmac}, Purpose            →
 //!                                     ←  Welcome {cluster, node, members, access} or Refused
 //!   Follow {detail}                  →
 //!                                     ←  State {number, state}, then Change {number, parts} …
@@ -37,15 +37,16 @@ pub use crate::model::request::ControlRequest;
 use crate::model::sent::SentMessage;
 use crate::raft::status::Status;
 use crate::raft::{Epoch, NodeId};
-use crate::transport::alarm::AlarmKind;
+use crate::transport::alarm::{AlarmKind, Problem};
 
 /// The first bytes of a console's first frame.
 pub const MAGIC: [u8; 8] = *b"RAFTCTL1";
 
-/// The oldest and newest supported protocol versions. Version 4 added the journal and
-/// [`NodeState::environment`], version 5 [`NodeState::alarm_kinds`], and version 6
-/// [`NodeState::delays`].
-pub const VERSIONS: (u16, u16) = (3, 6);
+/// The oldest and newest supported protocol versions.
+pub const VERSIONS: (u16, u16) = (3, 7);
+
+/// The protocol version that added [`Purpose`] and [`SubscriptionLevel::Leadership`].
+pub const CLIENTS_SINCE: u16 = 7;
 
 /// The protocol version that added [`NodeState::delays`].
 pub(crate) const DELAYS_SINCE: u16 = 6;
@@ -64,6 +65,9 @@ pub const FRAME_BYTES_MAX: usize = 1 << 20;
 
 /// The maximum length of a console's name, which consists of letters, digits, `.`, `_` and `-`.
 pub(crate) const NAME_BYTES_MAX: usize = 64;
+
+/// The maximum number of consoles that are connected to one node.
+pub(crate) const CONSOLES_MAX: usize = 64;
 
 /// The first message that a console sends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -115,11 +119,17 @@ pub enum Rejection {
          --enable-chaos"
     )]
     ChaosDisabled,
-    #[error("too many consoles are connected; close one")]
+    #[error("it has reached its limit of {CONSOLES_MAX} consoles; close one")]
     Full,
     /// The node is still opening its store.
     #[error("the node is starting")]
     Starting,
+    #[error("it has reached its limit of {limit} clients; close some, or share one client within each process")]
+    TooManyClients { limit: usize },
+    #[error(
+        "it has reached its limit of {limit} clients, because it may open only {files} files; close some clients, or raise the node's `ulimit -n`"
+    )]
+    TooFewFiles { limit: usize, files: u64 },
 }
 
 /// Proof that a console knows a token: an HMAC-SHA256 of both nonces, the session ID and the access
@@ -128,6 +138,15 @@ pub enum Rejection {
 pub struct Proof {
     /// The 32-byte HMAC, or empty if the console has no token.
     pub hmac: Vec<u8>,
+}
+
+/// What a connection is for, which decides the limit that it counts against. It follows [`Proof`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Purpose {
+    /// Watching or operating the cluster.
+    Console,
+    /// An application's writes and reads.
+    Client,
 }
 
 /// The node's reply to a valid [`Proof`].
@@ -252,6 +271,12 @@ pub struct NodeState {
 }
 
 impl NodeState {
+    pub(crate) fn add_alarm(&mut self, Problem { kind, about, text }: Problem) {
+        let kind = Bytes::from(crate::util::codec::encode(&kind).unwrap_or_default());
+        self.alarms.push(AlarmText { node: self.id, text });
+        self.alarm_kinds.push((kind, about.unwrap_or(self.id)));
+    }
+
     /// Returns the kind of the alarm at `index`, and the node that the alarm concerns. Kinds added
     /// by newer releases are decoded as `Other`.
     pub(crate) fn alarm_kind(&self, index: usize) -> (AlarmKind, NodeId) {

@@ -30,7 +30,7 @@ use crate::raft::{Entry, Index, LogVersion, MemberChange, NodeId, Role, SESSIONS
 use crate::server::Timing;
 use crate::server::control::live_tokens::LiveTokens;
 use crate::server::control::port::{EventBus, LeasedDisk, NodeService, ReplyTo};
-use crate::server::control::protocol::{AlarmText, ControlReply, Member, NodeState, Precondition, ReadLevel};
+use crate::server::control::protocol::{ControlReply, Member, NodeState, Precondition, ReadLevel};
 use crate::storage::faults::{DiskRules, Failure, Kind, Stall, When};
 use crate::storage::faulty::FaultHandle;
 use crate::transport::alarm::{AlarmKind, Problem};
@@ -535,14 +535,7 @@ impl NodeService for HostedNode {
             .local_alarms()
             .chain(disk_alarms.into_iter().flatten().map(|text| Problem::local(AlarmKind::Disk, text)))
             .chain(network.map(|network| network.problems()).unwrap_or_default());
-        let node = self.spec.id;
-        let (alarms, alarm_kinds) = problems
-            .map(|Problem { kind, about, text }| {
-                let kind = Bytes::from(crate::util::codec::encode(&kind).unwrap_or_default());
-                (AlarmText { node, text }, (kind, about.unwrap_or(node)))
-            })
-            .unzip();
-        NodeState {
+        let mut state = NodeState {
             id: self.spec.id,
             run_state,
             own,
@@ -550,8 +543,8 @@ impl NodeService for HostedNode {
             up_us: self.started.elapsed().as_micros() as u64,
             links: links.unwrap_or_default(),
             faults: Vec::new(),
-            alarms,
-            alarm_kinds,
+            alarms: Vec::new(),
+            alarm_kinds: Vec::new(),
             tail,
             data_bytes: self.data_bytes(),
             delays,
@@ -562,7 +555,11 @@ impl NodeService for HostedNode {
             dropped_details: self.dropped.load(Ordering::Relaxed),
             environment: self.environment(),
             sent: network.map(|network| network.sent()).unwrap_or_default(),
+        };
+        for problem in problems {
+            state.add_alarm(problem);
         }
+        state
     }
 
     fn members(&self) -> Vec<Member> {

@@ -59,6 +59,17 @@ pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
     }
 }
 
+/// Returns the refusal of the node `via`, or by default the leader, if it has no room for this client.
+pub(super) fn is_full(view: &ClusterView, via: Option<NodeId>) -> Option<String> {
+    let node = view.node(via.or_else(|| Some(view.unreachable_leader()?.0))?)?;
+    match &node.run_state {
+        RunState::Unreachable { reason, .. } if node.failure() == Some(ConnectFailure::FULL) => {
+            Some(format!("{} refuses this client: {reason}", node.id))
+        }
+        _ => None,
+    }
+}
+
 /// Returns a refusal that may explain why no leader was found. Either a node has refused this
 /// client, or a node's data directory was rejected by its peers.
 pub(super) fn refusal(view: &ClusterView) -> Option<String> {

@@ -40,6 +40,9 @@ use crate::util::sync::lock;
 /// The delay before a client looks for a leader again, in microseconds of cluster time.
 const RETRY_DELAY_US: u64 = 20_000;
 
+/// A request that has waited this long for its reply makes the client check all its connections.
+const SUSPICIOUS_AFTER: Duration = Duration::from_millis(500);
+
 #[derive(Default)]
 struct ClientStats {
     applied: Rate,
@@ -77,8 +80,8 @@ struct Shared {
     translates: AtomicBool,
     /// The latest view of the cluster.
     view: watch::Receiver<Arc<ClusterView>>,
-    /// Checks that the results seen by clients are consistent.
-    checker: SharedChecker,
+    /// Checks that the results seen by a console are consistent. An application has no use for it.
+    checker: Option<SharedChecker>,
 }
 
 /// The deadline of a client request. An explicit timeout is measured in real time, and the default
@@ -141,7 +144,7 @@ impl Clients {
         clock: Arc<dyn SessionClock>,
         timeout_ticks: Ticks,
         view: watch::Receiver<Arc<ClusterView>>,
-        checker: SharedChecker,
+        checker: Option<SharedChecker>,
     ) -> Self {
         let timeout_us = timeout_ticks * crate::raft::TICK_US;
         Self {
@@ -317,11 +320,9 @@ impl Clients {
             async |query, timer| self.send_with_retries(&ControlRequest::Read { query, level }, via, timer).await;
         // A local read may be stale, so it is not checked for linearizability.
         let is_checked = level != ReadLevel::Local;
-        let invoked = is_checked.then(|| lock(&self.shared.checker).invoked(&EncodedCall::Query(query.clone())));
+        let invoked = if is_checked { self.record_call(&EncodedCall::Query(query.clone())) } else { None };
         let answer = self.with_translation(query, via, timeout, read).await;
-        if let Some(invoked) = invoked {
-            safety::record_result(&self.shared.checker, invoked, &answer);
-        }
+        self.record_result(invoked, &answer);
         if matches!(answer, Answer::Client { outcome: ClientOutcome::Value { .. }, .. }) {
             lock(&self.shared.stats).reads += 1;
         }
@@ -376,6 +377,23 @@ impl Clients {
         }
     }
 
+    fn record_call(&self, call: &EncodedCall) -> Option<Invocation> {
+        Some(lock(self.shared.checker.as_ref()?).invoked(call))
+    }
+
+    fn record_result(&self, invoked: Option<Invocation>, answer: &Answer) {
+        if let (Some(checker), Some(invoked)) = (&self.shared.checker, invoked) {
+            safety::record_result(checker, invoked, answer);
+        }
+    }
+
+    /// Makes the idle connections ping. One of them may lead to the new leader, and be dead unnoticed.
+    fn check_connections(&self) {
+        for handle in lock(&self.shared.nodes).handles.values() {
+            handle.check_alive();
+        }
+    }
+
     /// Starts the timeout of a client request.
     fn begin(&self, timeout: Option<Duration>) -> RequestTimer {
         let at_us = self.now_us();
@@ -419,6 +437,11 @@ impl Clients {
                         state.last_error = cause;
                     }
                 }
+            } else if state.maybe_acted.is_none()
+                && let Some(reason) = availability::is_full(&self.shared.view.borrow(), via)
+            {
+                state.last_error = FailureReason::Coded(RefusalCode::Busy, reason.into());
+                return answer(state.give_up(), via);
             } else if let Some(gone) = self.unavailable_reason(via) {
                 let code = if via.is_some() { RefusalCode::Unreachable } else { RefusalCode::NoLeader };
                 state.last_error = FailureReason::Coded(code, gone.into());
@@ -432,6 +455,9 @@ impl Clients {
                 return answer(state.give_up(), last);
             }
             if hint.is_none() {
+                if last.is_none() {
+                    self.check_connections();
+                }
                 tokio::select! {
                     () = clock.cluster_sleep_until(self.now_us() + RETRY_DELAY_US) => {}
                     () = deadline.sleep_past_grace(&**clock) => {}
@@ -460,6 +486,7 @@ impl Clients {
         let interval = clock.to_real(ClusterDuration::from_micros(RETRY_DELAY_US));
         let silent = |reason: String| Err(RequestError { was_sent: true, message: reason });
         let mut pending = handle.send(request.clone(), None);
+        let sent_at = clock.now();
         loop {
             // Most replies arrive before any of the checks below is due, so the checks share one
             // timer.
@@ -474,6 +501,9 @@ impl Clients {
             }
             if deadline.is_past_grace(&**clock) {
                 return silent(format!("{node} did not respond in time"));
+            }
+            if clock.now() >= sent_at + SUSPICIOUS_AFTER {
+                self.check_connections();
             }
             if may_redirect && self.leader().is_some_and(is_new) {
                 if is_repeatable {
@@ -518,12 +548,13 @@ fn timed_out(reason: impl Into<FailureReason>) -> FailureReason {
 struct InFlightWrite<'a> {
     clients: &'a Clients,
     invoked: Option<Invocation>,
+    has_ended: bool,
 }
 
 impl<'a> InFlightWrite<'a> {
     fn begin(clients: &'a Clients, call: &EncodedCall) -> Self {
         lock(&clients.shared.stats).waiting += 1;
-        Self { clients, invoked: Some(lock(&clients.shared.checker).invoked(call)) }
+        Self { clients, invoked: clients.record_call(call), has_ended: false }
     }
 
     fn end(mut self, answer: &Answer) {
@@ -531,9 +562,11 @@ impl<'a> InFlightWrite<'a> {
     }
 
     fn count(&mut self, answer: &Answer) {
-        let Some(invoked) = self.invoked.take() else { return };
+        if std::mem::replace(&mut self.has_ended, true) {
+            return;
+        }
         let shared = &self.clients.shared;
-        safety::record_result(&shared.checker, invoked, answer);
+        self.clients.record_result(self.invoked.take(), answer);
         let now_us = self.clients.now_us();
         let mut stats = lock(&shared.stats);
         stats.waiting -= 1;

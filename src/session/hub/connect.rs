@@ -52,7 +52,9 @@ impl Hub {
             let refused = states.iter().all(|(_, state)| matches!(state, ConnectionState::Lost { refused: true, .. }));
             let no_listener = states.iter().all(|(_, state)| state.has_failed());
             let waited = self.clock.now().saturating_duration_since(self.started);
+            let is_full = states.iter().any(|(_, state)| state.failure() == Some(ConnectFailure::FULL));
             if refused
+                || (no_listener && is_full)
                 || (no_listener && waited > NO_LISTENER_TIMEOUT)
                 || waited > FIRST_RESPONSE_TIMEOUT + 3 * extra_time
             {
@@ -63,6 +65,9 @@ impl Hub {
                 }));
                 if refused {
                     return Err(ClusterError::AccessDenied { reason });
+                }
+                if is_full {
+                    return Err(ClusterError::Full { reason });
                 }
                 if states.iter().any(|(_, state)| matches!(state.failure(), Some(ConnectFailure::Reported(_)))) {
                     return Err(ClusterError::NoRaftState { reason });

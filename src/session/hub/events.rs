@@ -68,6 +68,11 @@ impl EventStream {
         Responder { id, sender: self.sender.clone() }
     }
 
+    /// Returns whether another task has yet to answer an operation.
+    pub(super) fn has_responders(&self) -> bool {
+        self.sender.strong_count() > 1
+    }
+
     /// Sends the final answer of a session, unless the queue is full or closed.
     pub(super) fn try_answer(&self, id: OperationId, answer: Answer) {
         let _ = self.sender.try_send(Observation::Answered { id, answer });

@@ -80,7 +80,7 @@ impl Hub {
     }
 
     /// Asks all nodes for their states, and waits for the replies.
-    async fn refresh(&mut self) {
+    pub(super) async fn refresh(&mut self) {
         self.nodes.poll(self.clock.now());
         let nodes = self.nodes.all();
         let round_trip_us = nodes.iter().filter_map(|node| node.snapshot.round_trip_us).max().unwrap_or(0);

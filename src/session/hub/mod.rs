@@ -12,6 +12,7 @@ mod alarms;
 mod arming;
 mod availability;
 pub(crate) mod backups;
+mod client_mode;
 pub(crate) mod clients;
 mod conditions;
 mod connect;
@@ -109,6 +110,8 @@ pub(crate) struct HubConfig {
     pub(crate) fault_duration: FaultDuration,
     /// The timeout for client requests, in ticks of 10 ms.
     pub(crate) client_timeout_ticks: Ticks,
+    /// Whether the session follows only the leader and the members, until an operation needs more.
+    pub(crate) is_client: bool,
     /// Whether to subscribe to node events. One node, preferably the leader, also reports every
     /// applied command.
     pub(crate) follow_events: bool,
@@ -166,7 +169,9 @@ impl Hub {
         let journals = Journals::new(&*clock);
         let addresses = launcher.addresses();
         let interval_ms = VIEW_INTERVAL.as_millis() as u32;
-        let detail = if config.follow_events {
+        let detail = if config.is_client {
+            SubscriptionLevel::Leadership
+        } else if config.follow_events {
             SubscriptionLevel::Events { interval_ms }
         } else {
             SubscriptionLevel::States { interval_ms }
@@ -180,7 +185,7 @@ impl Hub {
                 Arc::clone(&clock),
                 config.client_timeout_ticks,
                 publisher.subscribe(),
-                Arc::clone(safety.checker()),
+                if config.is_client { None } else { Some(Arc::clone(safety.checker())) },
             ),
             signals: Signals::new(&config, clock.unix_us()),
             config,
@@ -232,6 +237,10 @@ impl Hub {
     async fn run(mut self, mut receiver: mpsc::Receiver<Request>) -> Option<HaltReason> {
         let mut next_tick = self.clock.now();
         while !self.ended {
+            if self.may_act_as_client() {
+                self.run_as_client(&mut receiver).await;
+                continue;
+            }
             if self.clock.now() >= next_tick {
                 self.on_tick();
                 if self.continuations.is_empty()

@@ -233,6 +233,10 @@ impl Nodes {
             let snapshot = node.handle.snapshot();
             self.has_changed |=
                 snapshot.last_seen_at != node.snapshot.last_seen_at || snapshot.connection != node.snapshot.connection;
+            if self.detail == SubscriptionLevel::Leadership {
+                self.has_changed |=
+                    snapshot.state.as_ref().map(Arc::as_ptr) != node.snapshot.state.as_ref().map(Arc::as_ptr);
+            }
             node.snapshot = snapshot;
         }
     }
@@ -312,6 +316,14 @@ impl Nodes {
         for node in &self.open {
             let reports = self.reporter.is_some() && node.id() == self.reporter;
             node.handle.follow(if reports { SubscriptionLevel::Everything { interval_ms } } else { self.detail });
+        }
+    }
+
+    /// Changes the subscription on all present and future connections.
+    pub(super) fn follow(&mut self, detail: SubscriptionLevel) {
+        self.detail = detail;
+        for node in &self.open {
+            node.handle.follow(detail);
         }
     }
 
@@ -449,6 +461,10 @@ impl Nodes {
         Taken { events, missed, readings }
     }
 
+    pub(super) const fn has_changed(&self) -> bool {
+        self.has_changed
+    }
+
     /// Returns whether, since the previous call, any node has sent a report or any connection has
     /// changed state.
     pub(super) fn take_changed(&mut self) -> bool {
@@ -509,7 +525,11 @@ impl Nodes {
 
     fn view_of(&mut self, id: NodeId, now: Instant) -> NodeView {
         let Some(node) = self.get(id) else { return self.unreached(id, now) };
-        let snapshot = node.snapshot.clone();
+        let mut snapshot = node.snapshot.clone();
+        if self.detail == SubscriptionLevel::Leadership && node.is_live() {
+            // The node is silent because nothing that a client needs has changed.
+            snapshot.last_seen_at = Some(now);
+        }
         let address = node.address.clone();
         self.unreached_since.remove(&id);
         let identity = snapshot.identity.as_deref();

@@ -137,6 +137,7 @@ async fn receive(
     let Some(connection_id) = peer.open_inbound(&negotiated.peer) else { return };
     peer.set_version(negotiated.version);
     reader.set_max_bytes(FRAME_BYTES_MAX);
+    reader.expect_bulk();
     reader.set_seed(negotiated.seed);
     writer.set_seed(negotiated.seed);
     let mut newest = peer.inbound.subscribe();

@@ -19,8 +19,9 @@ use raft_tui::raft::{
 use raft_tui::server::control::audit::Audit;
 use raft_tui::server::control::port::{ControlConfig, EventBus, LeasedDisk, NodeService, ReplyTo, ServerState, serve};
 use raft_tui::server::control::protocol::{
-    Admission, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, Fault, FromConsole, FromNode, HELLO_BYTES_MAX,
-    Hello, MAGIC, Member, NodeState, Precondition, Proof, ReadLevel, Rejection, VERSIONS, Welcome,
+    Admission, CLIENTS_SINCE, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, Fault, FromConsole, FromNode,
+    HELLO_BYTES_MAX, Hello, MAGIC, Member, NodeState, Precondition, Proof, Purpose, ReadLevel, Rejection, VERSIONS,
+    Welcome,
 };
 use raft_tui::server::control::state_parts::apply;
 use raft_tui::server::control::tokens::{Claim, Holder, Token, Tokens, proof, random_bytes};
@@ -370,12 +371,15 @@ impl Console {
         let (mut reader, mut writer) = frames(wire, HELLO_BYTES_MAX);
         reader.set_max_bytes(FRAME_BYTES_MAX);
         writer.send(&Hello { magic: MAGIC, versions, access, name, session, nonce }).await?;
-        let node_nonce = match reader.next::<Challenge>().await?.ok_or(LoginError::Closed)? {
-            Challenge::Prove { nonce, .. } => nonce,
+        let (node_nonce, version) = match reader.next::<Challenge>().await?.ok_or(LoginError::Closed)? {
+            Challenge::Prove { nonce, version, .. } => (nonce, version),
             Challenge::Refused(rejection) => return Err(LoginError::Rejected(rejection)),
         };
         let hmac = prove(&Claim { console_nonce: nonce, node_nonce, session, access });
         writer.send(&Proof { hmac: hmac.clone() }).await?;
+        if version >= CLIENTS_SINCE {
+            writer.send(&Purpose::Console).await?;
+        }
         writer.set_max_bytes(FRAME_BYTES_MAX);
         match reader.next::<Admission>().await?.ok_or(LoginError::Closed)? {
             Admission::Welcome(welcome) => {

@@ -1,8 +1,8 @@
 //! A scripted node that sends consoles whatever a test specifies, over loopback TCP.
 
 use raft_tui::server::control::protocol::{
-    Admission, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, FromConsole, FromNode, HELLO_BYTES_MAX, Hello,
-    Member, NodeState, Proof, SubscriptionLevel, VERSIONS, Welcome,
+    Admission, CLIENTS_SINCE, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, FromConsole, FromNode,
+    HELLO_BYTES_MAX, Hello, Member, NodeState, Proof, Purpose, SubscriptionLevel, VERSIONS, Welcome,
 };
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -58,6 +58,10 @@ impl ScriptedNode {
             .await
             .expect("the frame should be valid")
             .expect("the console should send a proof");
+        if version >= CLIENTS_SINCE {
+            let purpose = with_timeout(console.reader.next::<Purpose>()).await;
+            purpose.expect("the frame should be valid").expect("the console should send its purpose");
+        }
         console.send_welcome(welcome).await;
         console
     }

@@ -126,8 +126,15 @@ async fn load_supports_custom_machine_and_rejects_key_value_options() {
     // Send one request. With empty input, `client` could exit before noticing that the state
     // machine is unsupported.
     let line = std::io::Cursor::new(br#"{"op":1,"f":"get","k":"x"}"#.to_vec());
-    let error =
-        client::run(ready(Ok(session)), &ClientArguments::default(), line, &mut out, &ShutdownSignal::never()).await;
+    let error = client::run(
+        ready(Ok(session)),
+        tokio::sync::watch::channel(None).1,
+        &ClientArguments::default(),
+        line,
+        &mut out,
+        &ShutdownSignal::never(),
+    )
+    .await;
     assert!(error.expect_err("the custom machine should be rejected").to_string().contains("use `submit`"));
     tokio::time::timeout(Duration::from_secs(30), guard.join()).await.expect("shutdown should complete");
 }

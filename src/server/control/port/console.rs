@@ -10,13 +10,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::events::Listener;
 use super::handshake::Peer;
 use super::outbox::{Outbox, OutboxItem};
 use super::reply::Waiter;
+use super::routing::Routing;
 use super::state::ServerState;
 use crate::model::FailureReason;
 use crate::model::event::ClusterEvent;
@@ -40,6 +41,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The interval at which the frame and idle timeouts are checked.
 const TIMEOUT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The same for a client. Thousands of idle ones must not keep the node awake.
+const CLIENT_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The minimum and maximum interval between state updates, in milliseconds of real time.
 const STATE_INTERVAL_MS: (u32, u32) = (20, 60_000);
@@ -83,7 +86,8 @@ async fn read_loop(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReade
     let mut last_seen = Instant::now();
     let mut frame_started: Option<Instant> = None;
     let mut counted = 0;
-    let mut timeout_check = tokio::time::interval(TIMEOUT_CHECK_INTERVAL);
+    let mut timeout_check =
+        tokio::time::interval(if peer.is_client { CLIENT_CHECK_INTERVAL } else { TIMEOUT_CHECK_INTERVAL });
     timeout_check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut busy = Duration::ZERO;
     let mut bytes_at_yield = 0;
@@ -126,7 +130,10 @@ async fn read_loop(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReade
         state.keep_alive(peer.session);
         match message {
             FromConsole::Follow(detail) => outbox.follow(detail),
-            FromConsole::Alive { echo } => outbox.send(FromNode::Alive { echo }),
+            FromConsole::Alive { echo } => {
+                reader.shrink();
+                outbox.send(FromNode::Alive { echo });
+            }
             // Too many requests are in flight, so reject this one without starting it. The
             // reply is not cached, so a retry with the same ID can still run.
             FromConsole::Request { id, .. } if outbox.is_busy() => {
@@ -145,8 +152,10 @@ async fn read_loop(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReade
 struct Subscription {
     /// The negotiated protocol version.
     version: u16,
-    interval: Duration,
+    /// The time between two states, or `None` if only `routing` triggers them.
+    interval: Option<Duration>,
     next: Option<Instant>,
+    routing: Option<watch::Receiver<Option<Routing>>>,
     listener: Option<Listener>,
     /// The earliest time at which the next events may be sent.
     next_events_at: Instant,
@@ -172,7 +181,8 @@ async fn write_loop(
 ) -> Result<(), FrameError> {
     let mut subscription = Subscription {
         version,
-        interval: Duration::ZERO,
+        interval: None,
+        routing: None,
         next: None,
         listener: None,
         next_events_at: Instant::now(),
@@ -194,10 +204,11 @@ async fn write_loop(
             count = outbox_rx.recv_many(&mut items, MAX_BATCH) => Next::Outbox(count),
             () = &mut state_due, if subscription.next.is_some() => Next::NodeState,
             // Send leadership changes immediately, since clients rely on them to find the leader.
-            () = &mut leadership, if subscription.next.is_some() => {
+            () = &mut leadership, if subscription.interval.is_some() => {
                 leadership.set(state.spec.events.next_leadership());
                 Next::NodeState
             }
+            () = routing_changed(subscription.routing.as_mut()) => Next::NodeState,
             event = next_event(subscription.listener.as_mut(), subscription.next_events_at) => Next::Event(event),
         };
         let written = async {
@@ -232,6 +243,14 @@ async fn write_loop(
     }
 }
 
+async fn routing_changed(routing: Option<&mut watch::Receiver<Option<Routing>>>) {
+    match routing {
+        // This cannot fail, because the server's state owns the sender.
+        Some(routing) => drop(routing.changed().await),
+        None => std::future::pending().await,
+    }
+}
+
 /// Waits until `at`, then receives the next event. Events that arrive before `at` do not wake the
 /// task.
 async fn next_event(listener: Option<&mut Listener>, at: Instant) -> ReceivedEvent {
@@ -246,6 +265,9 @@ async fn next_event(listener: Option<&mut Listener>, at: Instant) -> ReceivedEve
 
 /// Buffers a message for writing. A reply that does not fit in a frame is replaced by an error.
 async fn write_message(writer: &mut FrameWriter, message: FromNode) -> Result<(), FrameError> {
+    if matches!(message, FromNode::Alive { .. }) {
+        writer.shrink();
+    }
     match (writer.feed(&message).await, message) {
         (Err(FrameError::TooLong { .. }), FromNode::Reply { id, reply }) => {
             let reply = match reply {
@@ -262,18 +284,33 @@ async fn write_message(writer: &mut FrameWriter, message: FromNode) -> Result<()
 
 impl Subscription {
     fn follow(&mut self, state: &ServerState, detail: SubscriptionLevel) {
-        let (SubscriptionLevel::States { interval_ms }
-        | SubscriptionLevel::Events { interval_ms }
-        | SubscriptionLevel::Everything { interval_ms }) = detail;
-        self.interval = Duration::from_millis(interval_ms.clamp(STATE_INTERVAL_MS.0, STATE_INTERVAL_MS.1).into());
+        match detail {
+            SubscriptionLevel::States { interval_ms }
+            | SubscriptionLevel::Events { interval_ms }
+            | SubscriptionLevel::Everything { interval_ms } => {
+                let interval_ms = interval_ms.clamp(STATE_INTERVAL_MS.0, STATE_INTERVAL_MS.1);
+                self.interval = Some(Duration::from_millis(interval_ms.into()));
+                self.routing = None;
+            }
+            SubscriptionLevel::Leadership => {
+                self.interval = None;
+                self.routing = Some(state.routing.subscribe());
+                state.client_subscribed.notify_one();
+            }
+        }
         self.next = Some(Instant::now());
         self.last = None;
         self.listener = state.spec.events.subscribe(detail, self.listener.take());
     }
 
     /// Sends the newest state: in full the first time, and as a delta afterwards.
-    async fn send_state(&mut self, state: &ServerState, writer: &mut FrameWriter) -> Result<(), FrameError> {
-        let mut state = state.node_state();
+    async fn send_state(&mut self, server: &ServerState, writer: &mut FrameWriter) -> Result<(), FrameError> {
+        let mut state = server.node_state();
+        if self.routing.is_some() {
+            // This state may be newer than the one that was watched. If the node then changed back,
+            // the client would never learn of it.
+            server.update_routing(&state);
+        }
         if self.version < ENVIRONMENT_SINCE {
             state = Arc::new(NodeState { environment: NodeEnvironment::default(), ..(*state).clone() });
         }
@@ -282,7 +319,7 @@ impl Subscription {
         parts.retain(|(part, _)| *part < ALARM_KINDS_PART || self.version >= ALARM_KINDS_SINCE);
         parts.retain(|(part, _)| *part < DELAYS_PART || self.version >= DELAYS_SINCE);
         // Schedule from now, so that a slow console gets one update instead of a backlog.
-        self.next = Some(Instant::now() + self.interval);
+        self.next = self.interval.map(|interval| Instant::now() + interval);
         if parts.is_empty() {
             return Ok(());
         }

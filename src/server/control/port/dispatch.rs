@@ -50,6 +50,19 @@ impl ServerState {
                 Err(Refused { code, message }) => waiter.reply(ControlReply::Refused { code, message }),
             };
         }
+        // A client resends a command of its replicated session itself, and that session deduplicates
+        // it. Caching thousands of replies for each client here would only cost memory.
+        if peer.is_client
+            && let ControlRequest::InSession(in_session) = &request
+        {
+            if let Err(Refused { code, message }) = self.authorize(peer, &request, if_unchanged) {
+                return waiter.reply(ControlReply::Refused { code, message });
+            }
+            return match self.reserve_bytes(command_bytes(in_session)) {
+                Some(budget) => self.spec.node.in_session(in_session.clone(), ReplyTo::uncached(waiter, budget)),
+                None => waiter.reply(busy()),
+            };
+        }
         let lookup = match self.lock().sessions.get_mut(&peer.session) {
             Some(session) => session.requests.register(number, waiter),
             None => Lookup::TooOld(waiter),
@@ -70,8 +83,7 @@ impl ServerState {
                 self.submit(peer, number, command.len(), |node, to| node.submit(command, to));
             }
             (Ok(()), ControlRequest::InSession(request)) => {
-                let bytes = if let SessionRequest::Submit { command, .. } = &request { command.len() } else { 0 };
-                self.submit(peer, number, bytes, |node, to| node.in_session(request, to));
+                self.submit(peer, number, command_bytes(&request), |node, to| node.in_session(request, to));
             }
             (Ok(()), ControlRequest::Transfer { to }) => self.transfer(peer, number, to),
             (Ok(()), ControlRequest::ChangeMembers { changes, decided_on }) => {
@@ -286,6 +298,13 @@ impl ServerState {
                 Err(Refused::new(RefusalCode::Invalid, "a node does not support this request"))
             }
         }
+    }
+}
+
+fn command_bytes(request: &SessionRequest) -> usize {
+    match request {
+        SessionRequest::Submit { command, .. } => command.len(),
+        SessionRequest::Open => 0,
     }
 }
 

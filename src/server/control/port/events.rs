@@ -130,7 +130,7 @@ impl EventBus {
     /// Any events queued for the `previous` subscription are kept.
     pub(super) fn subscribe(&self, detail: SubscriptionLevel, previous: Option<Listener>) -> Option<Listener> {
         let commands = match detail {
-            SubscriptionLevel::States { .. } => return None,
+            SubscriptionLevel::States { .. } | SubscriptionLevel::Leadership => return None,
             SubscriptionLevel::Events { .. } => None,
             SubscriptionLevel::Everything { .. } => Some(Arc::clone(&self.0.commands)),
         };

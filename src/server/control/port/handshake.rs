@@ -10,7 +10,8 @@ use super::state::{ServerState, SessionGuard};
 use crate::model::operation::Access;
 use crate::server::control::audit::AuditEntry;
 use crate::server::control::protocol::{
-    Admission, Challenge, FRAME_BYTES_MAX, HELLO_BYTES_MAX, Hello, MAGIC, Proof, Rejection, VERSIONS, Welcome,
+    Admission, CLIENTS_SINCE, Challenge, FRAME_BYTES_MAX, HELLO_BYTES_MAX, Hello, MAGIC, Proof, Purpose, Rejection,
+    VERSIONS, Welcome,
 };
 use crate::server::control::tokens::{Claim, Holder, is_valid_name, random_bytes};
 use crate::transport::frame::{FrameReader, FrameWriter, frames};
@@ -27,6 +28,7 @@ pub(super) struct Peer {
     pub(super) holder: Option<Holder>,
     /// The negotiated protocol version.
     pub(super) version: u16,
+    pub(super) is_client: bool,
     pub(super) _guard: SessionGuard,
 }
 
@@ -63,11 +65,11 @@ pub(super) async fn accept(
     }
     let claim =
         Claim { console_nonce: hello.nonce, node_nonce: random_bytes(), session: hello.session, access: hello.access };
-    // Fault injection always requires a token.
-    let proof_wanted = state.spec.tokens.is_some() || hello.access == Access::Chaos;
+    let proof_wanted = wants_proof(state, &hello);
     writer.send(&Challenge::Prove { version, nonce: claim.node_nonce, proof_wanted }).await.ok()?;
     let proof = reader.next::<Proof>().await.ok()??;
-    match authenticate(state, &hello, version, &claim, &proof, proof_wanted, from) {
+    let purpose = if version >= CLIENTS_SINCE { Some(reader.next::<Purpose>().await.ok()??) } else { None };
+    match authenticate(state, &hello, version, &claim, &proof, purpose, from) {
         Ok((peer, welcome)) => {
             writer.set_max_bytes(FRAME_BYTES_MAX);
             writer.send(&Admission::Welcome(Box::new(welcome))).await.ok()?;
@@ -89,13 +91,18 @@ pub(super) async fn accept(
     }
 }
 
+/// Fault injection always requires a token.
+fn wants_proof(state: &ServerState, hello: &Hello) -> bool {
+    state.spec.tokens.is_some() || hello.access == Access::Chaos
+}
+
 fn authenticate(
     state: &Arc<ServerState>,
     hello: &Hello,
     version: u16,
     claim: &Claim,
     proof: &Proof,
-    proof_wanted: bool,
+    purpose: Option<Purpose>,
     address: SocketAddr,
 ) -> Result<(Peer, Welcome), Rejection> {
     let holder = match &state.spec.tokens {
@@ -108,12 +115,14 @@ fn authenticate(
     if hello.access == Access::Chaos && !state.spec.keys.is_enabled() {
         return Err(Rejection::ChaosDisabled);
     }
-    if proof_wanted && verified_name.is_none() {
+    if wants_proof(state, hello) && verified_name.is_none() {
         return Err(Rejection::NotAllowed);
     }
     let Some(welcome) = state.welcome(hello.access) else { return Err(Rejection::Starting) };
     let name = verified_name.clone().unwrap_or_else(|| format!("~{}", hello.name));
-    let guard = state.join_session(hello.session, verified_name.as_deref(), hello.access)?;
-    let peer = Peer { name, address, session: hello.session, access: hello.access, holder, version, _guard: guard };
+    let guard = state.join_session(hello.session, verified_name.as_deref(), hello.access, purpose)?;
+    let is_client = purpose == Some(Purpose::Client);
+    let peer =
+        Peer { name, address, session: hello.session, access: hello.access, holder, version, is_client, _guard: guard };
     Ok((peer, welcome))
 }

@@ -20,7 +20,7 @@ use crate::node::ClientOutcome;
 use crate::raft::{Role, Term};
 use crate::server::control::client::NodeEvent;
 use crate::server::control::protocol::{
-    ControlReply, ControlRequest, NodeState, Precondition, Rejection, SubscriptionLevel, VERSIONS, Welcome,
+    ControlReply, ControlRequest, NodeState, Precondition, Purpose, Rejection, SubscriptionLevel, VERSIONS, Welcome,
 };
 use crate::util::sync::lock;
 
@@ -39,7 +39,7 @@ impl LocalConsole {
     /// Creates a console for the given session.
     pub(crate) fn new(server: Arc<ServerState>, session: u128, name: &str) -> Result<Self, Rejection> {
         let from = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let guard = server.join_session(session, None, Access::Chaos)?;
+        let guard = server.join_session(session, None, Access::Chaos, Some(Purpose::Console))?;
         let peer = Peer {
             name: name.to_owned(),
             address: from,
@@ -47,6 +47,7 @@ impl LocalConsole {
             access: Access::Chaos,
             holder: None,
             version: VERSIONS.1,
+            is_client: false,
             _guard: guard,
         };
         Ok(Self { server, peer, requests: AtomicU64::new(0), events: Mutex::default() })

@@ -7,6 +7,7 @@
 //! newer states replace the ones it has not read.
 
 mod backup;
+mod capacity;
 mod console;
 mod dispatch;
 mod events;
@@ -16,10 +17,11 @@ mod local;
 mod outbox;
 mod reply;
 mod requests;
+mod routing;
 mod state;
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,10 +47,6 @@ pub(crate) use local::LocalConsole;
 pub use reply::ReplyTo;
 pub use state::ServerState;
 
-/// The maximum number of connected consoles.
-pub(crate) const CONSOLES_MAX: usize = 64;
-/// The maximum number of connections from one non-loopback address.
-pub(crate) const CONSOLES_PER_ADDRESS_MAX: usize = 8;
 /// The maximum number of concurrent handshakes.
 pub(crate) const HANDSHAKES_MAX: usize = 64;
 
@@ -184,6 +182,8 @@ pub async fn serve(mut listener: Box<dyn net::Listener>, state: Arc<ServerState>
     let mut consoles = JoinSet::new();
     let leases = Arc::clone(&state);
     consoles.spawn(async move { leases.run_expiry().await });
+    let routing = Arc::clone(&state);
+    consoles.spawn(async move { routing.watch_routing().await });
     let limits = HandshakeLimits { total: HANDSHAKES_MAX, per_address: HANDSHAKES_MAX, duration: HANDSHAKE_TIMEOUT };
     let pending = Arc::new(PendingHandshakes::new(limits));
     loop {
@@ -199,21 +199,16 @@ pub async fn serve(mut listener: Box<dyn net::Listener>, state: Arc<ServerState>
             // Reap closed connections now, not on the next accept.
             Some(_) = consoles.join_next() => continue,
         };
-        let Some(permit) = state.admit(from) else { continue };
+        pending.wait_for_room().await;
         let handshake = pending.admit(from.ip());
         let state = Arc::clone(&state);
         consoles.spawn(async move {
             if let Ok(Some((peer, reader, writer))) = handshake.run(handshake::accept(&state, wire, from)).await {
+                handshake.record_success();
                 console::serve(state, peer, reader, writer).await;
             }
-            drop(permit);
         });
     }
-}
-
-/// Returns whether the IP address is a loopback address, including IPv4-mapped ones.
-fn is_local(ip: IpAddr) -> bool {
-    ip.to_canonical().is_loopback()
 }
 
 /// Describes a fault's link rules for the log. Used when the console supplied no description.

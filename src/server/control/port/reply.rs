@@ -79,6 +79,8 @@ pub(super) struct CompletedRequest {
 enum Destination {
     /// The reply to a read, which is sent directly and not stored.
     Direct(Waiter),
+    /// The reply to a command that a replicated session deduplicates, which is sent directly too.
+    Uncached(Waiter),
     /// The reply to a command, which is stored in the session for deduplication.
     Session { session: u128, number: u64, reply_tx: mpsc::UnboundedSender<CompletedRequest> },
 }
@@ -95,6 +97,10 @@ impl ReplyTo {
         Self { destination: Some(Destination::Direct(waiter)), _budget: budget }
     }
 
+    pub(super) const fn uncached(waiter: Waiter, budget: ByteBudget) -> Self {
+        Self { destination: Some(Destination::Uncached(waiter)), _budget: budget }
+    }
+
     /// Sends the reply without blocking.
     pub fn reply(mut self, reply: ControlReply) {
         self.deliver(reply);
@@ -102,7 +108,7 @@ impl ReplyTo {
 
     fn deliver(&mut self, reply: ControlReply) {
         match self.destination.take() {
-            Some(Destination::Direct(waiter)) => waiter.reply(reply),
+            Some(Destination::Direct(waiter) | Destination::Uncached(waiter)) => waiter.reply(reply),
             Some(Destination::Session { session, number, reply_tx }) => {
                 // Sending only fails once the server has stopped, when no client is left.
                 let _ = reply_tx.send(CompletedRequest { session, number, reply });
@@ -116,7 +122,9 @@ impl Drop for ReplyTo {
     fn drop(&mut self) {
         let outcome = match self.destination {
             Some(Destination::Direct(_)) => ClientOutcome::ReadFailed { reason: NODE_STOPPED.into() },
-            Some(Destination::Session { .. }) => ClientOutcome::Unknown { reason: NODE_STOPPED.into() },
+            Some(Destination::Session { .. } | Destination::Uncached(_)) => {
+                ClientOutcome::Unknown { reason: NODE_STOPPED.into() }
+            }
             None => return,
         };
         self.deliver(ControlReply::Client(outcome));

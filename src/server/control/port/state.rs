@@ -5,26 +5,30 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use tokio::sync::{Notify, mpsc};
+use rustix::process::{Resource, getrlimit};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 
+use super::ControlConfig;
 use super::backup::BackupStream;
+use super::capacity::{CLIENTS_MAX, Capacity};
 use super::reply::{CompletedRequest, Waiter};
 use super::requests::{REPLIES_MAX, Requests};
-use super::{CONSOLES_MAX, CONSOLES_PER_ADDRESS_MAX, ControlConfig, HANDSHAKES_MAX, is_local};
+use super::routing::Routing;
 use crate::model::operation::Access;
 use crate::model::policy::Armed;
 use crate::server::control::audit::AuditEntry;
 use crate::server::control::leases::Leases;
-use crate::server::control::protocol::{NodeState, Rejection, Welcome};
+use crate::server::control::protocol::{NodeState, Purpose, Rejection, Welcome};
+use crate::transport::alarm::{AlarmKind, Problem};
 
-/// The maximum number of console sessions that a node remembers.
-const SESSIONS_MAX: usize = 256;
+/// The maximum number of sessions that a node remembers. All connections can be lost at once, and
+/// still find their sessions when they return.
+const SESSIONS_MAX: usize = CLIENTS_MAX + 512;
 
 /// How long the replies of a disconnected session stay cached, in milliseconds.
 const REPLY_RETENTION_MS: u64 = 120_000;
@@ -52,8 +56,7 @@ pub(super) struct Session {
 
 pub(super) struct Inner {
     pub(super) sessions: BTreeMap<u128, Session>,
-    /// The number of connections per IP address, including those still in the handshake.
-    addresses: BTreeMap<IpAddr, usize>,
+    capacity: Capacity,
     pub(super) leases: Leases,
     /// The cached node state, as (time of caching, time of the underlying node report, state).
     cached_state: Option<(Instant, Option<Instant>, Arc<NodeState>)>,
@@ -92,6 +95,9 @@ pub struct ServerState {
     inner: Mutex<Inner>,
     /// Notified when the leases change or a connection closes.
     pub(super) changed: Notify,
+    /// Has one receiver for each client.
+    pub(super) routing: watch::Sender<Option<Routing>>,
+    pub(super) client_subscribed: Notify,
     in_flight_bytes: AtomicU64,
     console_bytes: AtomicU64,
     /// The queue of command replies waiting to be stored in their sessions.
@@ -100,34 +106,19 @@ pub struct ServerState {
     pub(super) backup: Mutex<Option<(u128, Arc<BackupStream>)>>,
 }
 
-/// Counts one connection toward the limit for its IP address, until dropped.
-pub(super) struct ConnectionPermit {
-    state: Arc<ServerState>,
-    ip: IpAddr,
-}
-
-impl Drop for ConnectionPermit {
-    fn drop(&mut self) {
-        let mut inner = self.state.lock();
-        if let Some(count) = inner.addresses.get_mut(&self.ip) {
-            *count -= 1;
-            if *count == 0 {
-                inner.addresses.remove(&self.ip);
-            }
-        }
-    }
-}
-
 /// Represents one authenticated connection of a session. Dropping it decrements the session's
 /// connection count.
 pub(super) struct SessionGuard {
     state: Arc<ServerState>,
     session: u128,
+    purpose: Option<Purpose>,
 }
 
 impl Drop for SessionGuard {
     fn drop(&mut self) {
-        if let Some(session) = self.state.lock().sessions.get_mut(&self.session) {
+        let mut inner = self.state.lock();
+        inner.capacity.remove(self.purpose);
+        if let Some(session) = inner.sessions.get_mut(&self.session) {
             session.connections = session.connections.saturating_sub(1);
         }
         self.state.changed.notify_one();
@@ -140,7 +131,7 @@ impl ServerState {
     pub fn new(spec: ControlConfig) -> Arc<Self> {
         let inner = Inner {
             sessions: BTreeMap::new(),
-            addresses: BTreeMap::new(),
+            capacity: Capacity::new(getrlimit(Resource::Nofile).current),
             leases: Leases::new(spec.base_rules.members().collect::<Vec<_>>()),
             cached_state: None,
         };
@@ -149,6 +140,8 @@ impl ServerState {
             started: Instant::now(),
             inner: Mutex::new(inner),
             changed: Notify::new(),
+            routing: watch::Sender::new(None),
+            client_subscribed: Notify::new(),
             in_flight_bytes: AtomicU64::new(0),
             console_bytes: AtomicU64::new(0),
             reply_tx: OnceLock::new(),
@@ -162,20 +155,6 @@ impl ServerState {
 
     pub(super) fn now_ms(&self) -> u64 {
         self.started.elapsed().as_millis() as u64
-    }
-
-    /// Reserves a connection slot for the address, or returns `None` if it has reached its limit.
-    pub(super) fn admit(self: &Arc<Self>, from: SocketAddr) -> Option<ConnectionPermit> {
-        let ip = from.ip().to_canonical();
-        let max = if is_local(ip) { CONSOLES_MAX + HANDSHAKES_MAX } else { CONSOLES_PER_ADDRESS_MAX };
-        let mut inner = self.lock();
-        let count = inner.addresses.entry(ip).or_default();
-        if *count >= max {
-            return None;
-        }
-        *count += 1;
-        drop(inner);
-        Some(ConnectionPermit { state: Arc::clone(self), ip })
     }
 
     /// Returns whether the token file no longer has a token with this name.
@@ -192,14 +171,12 @@ impl ServerState {
         session: u128,
         verified_name: Option<&str>,
         access: Access,
+        purpose: Option<Purpose>,
     ) -> Result<SessionGuard, Rejection> {
         let now_ms = self.now_ms();
         let mut inner = self.lock();
-        let connections: usize = inner.sessions.values().map(|session| session.connections).sum();
+        inner.capacity.check(purpose, now_ms)?;
         inner.evict_replies(now_ms);
-        if connections >= CONSOLES_MAX {
-            return Err(Rejection::Full);
-        }
         if !inner.sessions.contains_key(&session) && inner.sessions.len() >= SESSIONS_MAX {
             let disconnected = inner.sessions.iter().filter(|(_, session)| session.connections == 0);
             let oldest = disconnected.min_by_key(|(_, session)| (!session.requests.is_unused(), session.last_seen_ms));
@@ -222,7 +199,8 @@ impl ServerState {
         known.connections += 1;
         known.last_seen_ms = now_ms;
         inner.leases.keep_alive(session, now_ms);
-        Ok(SessionGuard { state: Arc::clone(self), session })
+        inner.capacity.add(purpose);
+        Ok(SessionGuard { state: Arc::clone(self), session, purpose })
     }
 
     /// Builds the welcome message for a console, or returns `None` while the node is opening its
@@ -289,7 +267,10 @@ impl ServerState {
         let now_ms = self.now_ms();
         let mut inner = self.lock();
         state.faults = inner.leases.views(now_ms);
-        state.consoles = inner.sessions.values().map(|session| session.connections as u32).sum();
+        state.consoles = inner.capacity.consoles() as u32;
+        if let Some(text) = inner.capacity.alarm(now_ms) {
+            state.add_alarm(Problem::local(AlarmKind::ClientLimit, text));
+        }
         state.console_bytes = self.console_bytes.load(Ordering::Relaxed);
         let state = Arc::new(state);
         inner.cached_state = Some((Instant::now(), reported_at, Arc::clone(&state)));
@@ -323,7 +304,7 @@ mod tests {
         };
         let sessions = [(1, session(1, 0)), (2, session(0, 9)), (3, session(0, 5)), (4, Session::default())].into();
         let mut inner =
-            Inner { sessions, addresses: BTreeMap::new(), leases: Leases::new(Vec::new()), cached_state: None };
+            Inner { sessions, capacity: Capacity::default(), leases: Leases::new(Vec::new()), cached_state: None };
         for last_seen_ms in [5, 9] {
             inner.evict_replies(last_seen_ms + REPLY_RETENTION_MS - 1);
             assert_eq!(inner.next_eviction_ms(), Some(last_seen_ms + REPLY_RETENTION_MS));

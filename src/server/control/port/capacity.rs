@@ -1,0 +1,126 @@
+//! Limits the authenticated connections of a control port.
+//!
+//! Clients and consoles are counted separately, so that no number of clients locks out an operator.
+//! Programs of older releases do not say which they are, so they form a third group.
+
+use std::collections::BTreeMap;
+
+use crate::server::control::protocol::{CONSOLES_MAX, Purpose, Rejection};
+
+/// The maximum number of clients that are connected to one node.
+pub(super) const CLIENTS_MAX: usize = 4_096;
+
+/// The open files that clients must leave for the store, the peers, the consoles, the monitoring
+/// port and all handshakes.
+const RESERVED_FILES: u64 = 512;
+
+/// How long the alarm about a refused client lasts, in milliseconds.
+const ALARM_MS: u64 = 30_000;
+
+#[derive(Default)]
+pub(super) struct Capacity {
+    /// The process's limit on open files, if it has one.
+    open_files: Option<u64>,
+    connected: BTreeMap<Option<Purpose>, usize>,
+    client_refused_at_ms: Option<u64>,
+}
+
+impl Capacity {
+    pub(super) fn new(open_files: Option<u64>) -> Self {
+        Self { open_files, ..Self::default() }
+    }
+
+    /// Under a very low limit on open files, clients get an eighth of them rather than none.
+    fn clients_max(&self) -> usize {
+        let Some(files) = self.open_files else { return CLIENTS_MAX };
+        let available = files.saturating_sub(RESERVED_FILES).max(files / 8);
+        available.min(CLIENTS_MAX as u64) as usize
+    }
+
+    fn client_rejection(&self) -> Rejection {
+        let limit = self.clients_max();
+        match self.open_files {
+            Some(files) if limit < CLIENTS_MAX => Rejection::TooFewFiles { limit, files },
+            _ => Rejection::TooManyClients { limit },
+        }
+    }
+
+    fn count(&self, purpose: Option<Purpose>) -> usize {
+        self.connected.get(&purpose).copied().unwrap_or(0)
+    }
+
+    /// Fails if there is no room for another connection with this purpose.
+    pub(super) fn check(&mut self, purpose: Option<Purpose>, now_ms: u64) -> Result<(), Rejection> {
+        if purpose != Some(Purpose::Client) {
+            return if self.count(purpose) < CONSOLES_MAX { Ok(()) } else { Err(Rejection::Full) };
+        }
+        if self.count(purpose) < self.clients_max() {
+            return Ok(());
+        }
+        if self.alarm(now_ms).is_none() {
+            tracing::warn!("{}", self.alarm_text());
+        }
+        self.client_refused_at_ms = Some(now_ms);
+        Err(self.client_rejection())
+    }
+
+    pub(super) fn add(&mut self, purpose: Option<Purpose>) {
+        *self.connected.entry(purpose).or_default() += 1;
+    }
+
+    pub(super) fn remove(&mut self, purpose: Option<Purpose>) {
+        *self.connected.entry(purpose).or_default() -= 1;
+    }
+
+    pub(super) fn consoles(&self) -> usize {
+        self.count(Some(Purpose::Console)) + self.count(None)
+    }
+
+    /// Returns the text of an alarm if a client was refused recently.
+    pub(super) fn alarm(&self, now_ms: u64) -> Option<String> {
+        let is_recent = now_ms < self.client_refused_at_ms? + ALARM_MS;
+        is_recent.then(|| self.alarm_text())
+    }
+
+    fn alarm_text(&self) -> String {
+        format!("this node has refused a client: {}", self.client_rejection())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fill(capacity: &mut Capacity, purpose: Option<Purpose>) -> Rejection {
+        loop {
+            if let Err(rejection) = capacity.check(purpose, 0) {
+                return rejection;
+            }
+            capacity.add(purpose);
+        }
+    }
+
+    #[test]
+    fn clients_leave_files_for_the_node() {
+        for (files, rejection) in [
+            (None, Rejection::TooManyClients { limit: 4_096 }),
+            (Some(65_536), Rejection::TooManyClients { limit: 4_096 }),
+            (Some(1_024), Rejection::TooFewFiles { limit: 512, files: 1_024 }),
+            (Some(256), Rejection::TooFewFiles { limit: 32, files: 256 }),
+        ] {
+            assert_eq!(fill(&mut Capacity::new(files), Some(Purpose::Client)), rejection);
+        }
+    }
+
+    #[test]
+    fn neither_new_nor_old_clients_lock_out_a_console() {
+        let mut capacity = Capacity::new(None);
+        fill(&mut capacity, Some(Purpose::Client));
+        assert_eq!(fill(&mut capacity, None), Rejection::Full);
+        assert_eq!(capacity.check(Some(Purpose::Console), 0), Ok(()));
+        assert!(capacity.alarm(ALARM_MS - 1).unwrap().contains("4096 clients"));
+        assert_eq!(capacity.alarm(ALARM_MS), None);
+        capacity.remove(Some(Purpose::Client));
+        assert_eq!(capacity.check(Some(Purpose::Client), 0), Ok(()));
+    }
+}
