@@ -133,7 +133,8 @@ impl ServerHandle {
     /// The reply reflects only committed commands, but may be stale. After a
     /// [`barrier`](Self::barrier), it reflects all that were committed before the barrier.
     ///
-    /// Fails with [`NotReady`](crate::ErrorKind::NotReady) while this node's state differs from the leader's.
+    /// Fails with [`NotReady`](crate::ErrorKind::NotReady) while this node's state differs from the
+    /// leader's, and while it needs a leader to build its state, as after joining or damage.
     pub async fn read_local(&self, query: impl Into<Bytes>) -> Result<Bytes, ReadError> {
         let (_, reply) = self.node.read(ClientRequest::ReadLocal(query.into())).await.map_err(ReadError)?;
         Ok(reply)

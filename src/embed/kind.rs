@@ -65,6 +65,9 @@ pub enum ErrorKind {
     /// Any other cause. A later release may give such an error a more specific kind.
     #[error("other error")]
     Other,
+    /// The disks are too full for the command. It works again once data is deleted or space is added.
+    #[error("no space")]
+    NoSpace,
 }
 
 impl ErrorKind {
@@ -83,6 +86,7 @@ impl ErrorKind {
         Self::Storage,
         Self::AddressUnavailable,
         Self::Other,
+        Self::NoSpace,
     ];
 
     /// Returns the kind of a boxed or wrapped error, or `None` if neither the error nor any of its
@@ -122,6 +126,7 @@ impl ErrorKind {
             Code::AccessDenied | Code::ChaosDisabled => Self::AccessDenied,
             Code::UnknownNode => Self::NotMember,
             Code::Halted => Self::Halted,
+            Code::NoSpace => Self::NoSpace,
             Code::AlreadyRunning | Code::Unsupported | Code::OutOfBounds | Code::Invalid | Code::Rejected => {
                 Self::InvalidInput
             }

@@ -267,6 +267,16 @@ impl<'a> Evidence<'a> {
         lost_data.or_else(of_leader).map(|alarm| alarm.kind.clone())
     }
 
+    /// Returns why a node cannot communicate with its peers, and which of them say so.
+    pub(super) fn exclusion_problem(&self, node: NodeId) -> Option<NodeProblem> {
+        let kind = self.exclusion(node)?;
+        let alarms = self.view.alarms.iter().filter(|alarm| alarm.about == node && alarm.kind == kind);
+        let mut by: Vec<_> = alarms.map(|alarm| alarm.node).filter(|peer| *peer != node).collect();
+        by.sort_unstable();
+        by.dedup();
+        Some(NodeProblem::Excluded { kind, by })
+    }
+
     /// Whether a polled member has been without a leader for longer than an election takes.
     pub(super) fn is_leaderless(&self, node: &NodeView) -> bool {
         let is_overdue = node.vitals.since_leader_us.is_some_and(|us| us > self.max_election_timeout_us);

@@ -97,7 +97,7 @@ kinds! {
     OtherCluster: "other-cluster", Some(Configuration), Fault, Clear, "{} no longer serves another cluster";
     /// The endpoints belong to different clusters.
     Split: "split", Some(Configuration), Risk, Clear, "the endpoints belong to one cluster again";
-    /// A full database makes the cluster refuse writes.
+    /// A full database or disk makes the cluster refuse writes.
     NoSpace: "no-space", Some(Space), Fault, Clear, "the cluster accepts writes again";
     /// Writes cannot be committed.
     WritesStalled: "writes-stalled", None, Fault, Clear, "writes work again";
@@ -239,7 +239,7 @@ kinds! {
     DatabaseFull: "database-full", Some(Space), Risk, Measured, "the database of {} has enough room again";
     /// A member's data will reach its limit within an hour.
     Growth: "growth", Some(Space), Risk, Measured, "the data of {} no longer grows fast";
-    /// A member uses far more memory than its peers.
+    /// A member uses far more memory than its peers, or is near its limit.
     Memory: "memory", Some(Process), Risk, Measured, "{} uses less memory again";
     /// A limit makes a member reject or drop clients.
     Throttled: "throttled", Some(Clients), Risk, Measured, "{} no longer turns clients away";
@@ -266,6 +266,7 @@ kinds! {
 const EXPLAINS: &[(Kind, &[Kind])] = &[
     (Kind::NoSpace, &[Kind::DatabaseFull, Kind::Growth, Kind::Fragmented]),
     (Kind::DatabaseFull, &[Kind::Growth]),
+    (Kind::DiskFull, &[Kind::Growth]),
     (Kind::StorageLimit, &[Kind::Growth]),
     // What delays a process also delays its syncs and its messages.
     (Kind::Down, &[Kind::SlowProcess, Kind::SlowNetwork]),

@@ -7,7 +7,8 @@
 //! idle from stalled. If a majority is known to be stopped, the verdict is stalled instead.
 //!
 //! Stalled: no write can commit until something changes, an alarm blocks writes, an entry has
-//! waited for more than 5 E, or there has been no leader for more than 2 E.
+//! waited for more than 5 E, there has been no leader for more than 2 E, or the leader's state
+//! machine is seconds behind.
 //!
 //! Slow: an entry has waited for more than E, there is no leader, or the leader has not yet
 //! committed an entry.
@@ -19,7 +20,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use super::diagnose::entries::first_of_own_term;
+use super::diagnose::entries::{apply_lag, first_of_own_term};
 use super::diagnose::reason::NodeProblem;
 use super::evidence::{Evidence, count_up, is_lost_by_peers};
 use crate::model::timing::{COMMIT_STALL, LEADERLESS_STALL};
@@ -136,7 +137,10 @@ fn verdict_from_reports(view: &ClusterView) -> Verdict {
         // Logs show roles, and nothing about writes.
         return Verdict::Unknown { for_us: None };
     }
-    if view.alarms.iter().any(|alarm| alarm.kind.stops_writes()) || evidence.leader_fails_requests() {
+    if view.alarms.iter().any(|alarm| alarm.kind.stops_writes())
+        || evidence.leader_fails_requests()
+        || evidence.stalled_leader().is_some()
+    {
         return Verdict::Stalled { for_us: None };
     }
     // Treat an unknown waiting time as zero. This cannot make the cluster look healthy, because
@@ -177,6 +181,10 @@ fn verdict_from_reports(view: &ClusterView) -> Verdict {
     let per_second = vitals.applied_per_second.filter(|_| vitals.polling.is_some() || evidence.leader().is_some());
     let is_written = per_second.is_some_and(|per_second| per_second > 0.0);
     let is_served = || evidence.reporting().any(|node| node.vitals.read_probe == Some(ReadProbe::Ok));
+    // A leader of an older release raises no alarm about its backlog.
+    if !is_written && evidence.leader().is_some_and(|leader| leader.native.is_some() && apply_lag(leader).is_some()) {
+        return Verdict::Slow { for_us: 0 };
+    }
     // Without any index, writes cannot be seen, so the cluster must not be called idle.
     let has_polled_index =
         vitals.polling.is_some() && view.nodes.iter().any(|node| node.applied.or(node.commit).is_some());
@@ -224,6 +232,12 @@ pub fn is_electing(view: &ClusterView) -> bool {
 }
 
 impl Evidence<'_> {
+    /// Returns the leader if its state machine is so far behind that clients time out.
+    pub(super) fn stalled_leader(&self) -> Option<&NodeView> {
+        self.leader()
+            .filter(|leader| leader.applied < leader.commit && self.has_alarm(leader.id, &AlarmKind::Unapplied))
+    }
+
     /// Whether client requests to the leader fail. Raft replication may still work.
     pub(super) fn leader_fails_requests(&self) -> bool {
         let is_leader = |node| self.leader().is_some_and(|leader| leader.id == node);

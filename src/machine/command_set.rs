@@ -37,6 +37,14 @@ pub trait CommandSet: Send + Sync + 'static {
         Ok(Bytes::copy_from_slice(text.trim().as_bytes()))
     }
 
+    /// Returns `false` if a command never makes the state larger, like a deletion.
+    ///
+    /// A cluster whose disks are nearly full accepts only such commands. `command` may contain
+    /// arbitrary bytes.
+    fn adds_data(&self, _command: &[u8]) -> bool {
+        true
+    }
+
     /// Joins shell arguments into one line for `parse_command` or `parse_query`.
     fn join_words(&self, words: &[String]) -> String {
         words.join(" ")

@@ -96,6 +96,14 @@ pub trait StateMachine: Send + 'static {
         false
     }
 
+    /// Returns the approximate size of a snapshot of the current state. This must be cheap.
+    ///
+    /// A node keeps this much disk space free. By default, it assumes that each command since the last
+    /// snapshot has added its own size. See also [`CommandSet::adds_data`].
+    fn size_bytes(&self) -> Option<u64> {
+        None
+    }
+
     /// Returns a short description of the state's size, such as `12 keys`. This must be cheap and
     /// must not include user data.
     fn summary(&self) -> String {

@@ -79,6 +79,11 @@ impl ReplicatedState {
         &self.sessions
     }
 
+    /// Returns the approximate size of a snapshot, if the state machine knows its own.
+    pub(crate) fn size_bytes(&self) -> Option<u64> {
+        Some(self.machine.size_bytes()?.saturating_add(self.sessions.size_bytes()))
+    }
+
     /// Applies a command without a session.
     pub fn apply(&mut self, command: &[u8], context: ApplyContext) -> Bytes {
         self.machine.apply(command, context)

@@ -194,6 +194,16 @@ impl Sessions {
         self.digest
     }
 
+    /// Returns an upper bound on the size of the encoded table.
+    pub(super) fn size_bytes(&self) -> u64 {
+        self.kept_bytes + self.len() as u64 * REPLY_COST_BYTES
+    }
+
+    /// Returns `true` if the command was applied, so that a retry only fetches its reply.
+    pub(crate) fn has_reply(&self, stamp: Stamp) -> bool {
+        self.open.get(&stamp.session).is_some_and(|session| session.replies.get(stamp.number).is_some())
+    }
+
     /// Opens a session, whose id is the index of this entry.
     pub fn open(&mut self, context: ApplyContext) {
         self.expire(context);

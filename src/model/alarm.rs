@@ -73,7 +73,7 @@ pub enum AlarmKind {
     Disk,
     /// The token file is unusable, or a port is unprotected.
     Access,
-    /// The database has reached its quota, and the cluster refuses writes.
+    /// The database has reached its quota or fills its disks, and the cluster refuses writes.
     NoSpace,
     /// The cluster has detected corrupt data, and refuses writes.
     Corrupt,
@@ -96,6 +96,12 @@ pub enum AlarmKind {
     Signal { cause: Cause, step: String },
     /// A node has recently refused a client, because it has too many.
     ClientLimit,
+    /// A node's disk has little or no room for more data, given the size of its state.
+    LowSpace,
+    /// A node's memory has no room for a second copy of its state.
+    LowMemory,
+    /// Committed entries have waited seconds for a node's state machine.
+    Unapplied,
 }
 
 /// A problem with a member, inferred from its replies or from a table of signals. The
@@ -300,6 +306,9 @@ impl AlarmKind {
             Self::Corrupt => "corrupt",
             Self::LateMessages => "late-messages",
             Self::ClientLimit => "client-limit",
+            Self::LowSpace => "low-space",
+            Self::LowMemory => "low-memory",
+            Self::Unapplied => "unapplied",
         }
     }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::RefusalCode;
-use crate::raft::{ChangeRefusal, Index, LogPosition, NodeId};
+use crate::raft::{ChangeRefusal, Index, LogPosition, NodeId, Shortage, format_node_ids};
 
 /// The outcome of a client's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,13 +79,30 @@ pub enum FailureReason {
     ValueTooLarge,
     /// The command was applied, but its reply does not fit in a frame.
     ReplyTooLarge,
+    /// The node has not applied enough of the log to answer a local read.
+    StateNotRestored,
     /// Like `Other`, but the client knows the cause. The code is not serialized.
     Coded(RefusalCode, Cow<'static, str>),
     /// Any other reason, as a message for the user. It never counts as transient.
     Other(Cow<'static, str>),
 }
 
+/// Clients recognize a refusal for lack of space by this start, so it must never change.
+const NO_SPACE: &str = "out of disk space";
+
 impl FailureReason {
+    pub(crate) fn no_space(shortage: &Shortage) -> Self {
+        let effect = if shortage.refuses_all {
+            "all commands are refused until space is added"
+        } else {
+            "commands that add data are refused until data is deleted or space is added"
+        };
+        Self::Coded(
+            RefusalCode::NoSpace,
+            format!("{NO_SPACE} on {}: {effect}", format_node_ids(&shortage.nodes)).into(),
+        )
+    }
+
     /// Whether the same request may succeed if the client sends it again, to any node.
     pub(crate) const fn is_transient(&self) -> bool {
         matches!(self, Self::Replaced | Self::NotRunning | Self::SessionsUnavailable)
@@ -96,7 +113,7 @@ impl FailureReason {
         Some(match self {
             Self::Replaced => RefusalCode::Changed,
             Self::NotRunning => RefusalCode::NotRunning,
-            Self::SessionsUnavailable | Self::ChangeInProgress => RefusalCode::NotReady,
+            Self::SessionsUnavailable | Self::ChangeInProgress | Self::StateNotRestored => RefusalCode::NotReady,
             Self::Unconfirmed => RefusalCode::TimedOut,
             Self::SessionFull => RefusalCode::Busy,
             Self::ValueTooLarge | Self::ReplyTooLarge => RefusalCode::OutOfBounds,
@@ -125,6 +142,7 @@ impl FailureReason {
             Self::SessionFull => "this session has too many pending commands",
             Self::ValueTooLarge => "the response exceeds the frame size limit: request less data",
             Self::ReplyTooLarge => "the command was applied, but its response exceeds the frame size limit",
+            Self::StateNotRestored => "this node needs a leader before it can rebuild its state",
             Self::Coded(_, message) | Self::Other(message) => message,
         }
     }
@@ -145,6 +163,9 @@ impl Serialize for FailureReason {
 impl<'de> Deserialize<'de> for FailureReason {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
+        if text.starts_with(NO_SPACE) {
+            return Ok(Self::Coded(RefusalCode::NoSpace, text.into()));
+        }
         let known = [
             Self::Replaced,
             Self::NotRunning,
@@ -154,6 +175,7 @@ impl<'de> Deserialize<'de> for FailureReason {
             Self::SessionFull,
             Self::ValueTooLarge,
             Self::ReplyTooLarge,
+            Self::StateNotRestored,
         ];
         Ok(known.into_iter().find(|reason| reason.wire_text() == text).unwrap_or_else(|| text.into()))
     }

@@ -6,7 +6,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::client_outcome::ClientOutcome;
+use super::client_outcome::{ClientOutcome, FailureReason};
 use crate::raft::TransferError;
 
 /// The message for an operation that fails because there is no leader.
@@ -53,12 +53,14 @@ pub enum RefusalCode {
     Unknown,
     /// The request timed out and may or may not take effect.
     TimedOut,
+    /// The disks are too full for the command. A node sends this as a `FailureReason`.
+    NoSpace,
 }
 
 impl RefusalCode {
     /// All codes, in the order in which they are documented.
     #[cfg(test)]
-    pub(crate) const ALL: [Self; 20] = [
+    pub(crate) const ALL: [Self; 21] = [
         Self::UnknownNode,
         Self::NotRunning,
         Self::AlreadyRunning,
@@ -79,6 +81,7 @@ impl RefusalCode {
         Self::Rejected,
         Self::Unknown,
         Self::TimedOut,
+        Self::NoSpace,
     ];
 
     /// Returns the name used in JSON output.
@@ -104,6 +107,7 @@ impl RefusalCode {
             Self::Rejected => "rejected",
             Self::Unknown => "unknown",
             Self::TimedOut => "timed_out",
+            Self::NoSpace => "no_space",
         }
     }
 }
@@ -133,6 +137,7 @@ impl RefusalCode {
             Self::Rejected => "the state machine rejected the command and changed nothing",
             Self::Unknown => "the request may or may not take effect: read before you retry",
             Self::TimedOut => "the request timed out and may or may not take effect",
+            Self::NoSpace => "the disks are too full, and the command was not applied: delete data or add space",
         }
     }
 }
@@ -143,6 +148,7 @@ impl RefusalCode {
         match outcome {
             ClientOutcome::Applied { .. } | ClientOutcome::Value { .. } => None,
             ClientOutcome::Unknown { .. } | ClientOutcome::SessionExpired => Some(Self::Unknown),
+            ClientOutcome::NotApplied { reason: FailureReason::Coded(Self::NoSpace, _) } => Some(Self::NoSpace),
             ClientOutcome::NotApplied { .. } | ClientOutcome::ReadFailed { .. } => Some(Self::NotApplied),
             ClientOutcome::NotLeader { .. } => Some(Self::NotLeader),
             ClientOutcome::Busy { .. } => Some(Self::Busy),

@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use super::driver::MachineFactory;
 use super::snapshot_throttle::SnapshotThrottle;
 use super::startup::rebuild;
-use super::{Applier, NodeInput, read_chunk};
+use super::{Applier, NodeInput, read_chunk, snapshot_guard};
 use crate::machine::Frozen;
 use crate::raft::{ChunkRequest, Digest, SnapshotMeta, SnapshotRequest};
 use crate::storage::{Snapshots, StorageError};
@@ -101,7 +101,9 @@ impl Background {
         let snapshots = Arc::clone(&self.snapshots);
         let frozen = self.throttle.wrap(frozen);
         self.spawn_blocking(move || {
-            let (size_bytes, checksum) = snapshots.write(request.last, frozen)?;
+            let Some((size_bytes, checksum)) = snapshot_guard::write(&snapshots, request.last, frozen)? else {
+                return Ok(NodeInput::SnapshotPostponed);
+            };
             let SnapshotRequest { last, chain, configuration, proposed_at_us } = request;
             let meta = SnapshotMeta { last, chain, configuration, proposed_at_us, digest, size_bytes, checksum };
             Ok(NodeInput::SnapshotWritten(meta))

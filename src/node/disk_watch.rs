@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::transport::alarm::{AlarmKind, Problem};
+
 /// A write that has been pending for this long raises an alarm.
 const SLOW_AFTER: Duration = Duration::from_secs(1);
 /// The disk is considered dead if writes are pending and none completes for this long.
@@ -18,11 +20,14 @@ const DEAD_AFTER: Duration = Duration::from_secs(20);
 /// this process was paused, which is not the disk's fault.
 const CHECK_GAP_MAX: Duration = Duration::from_millis(500);
 
-/// Returns an alarm text if the disk is slow. `age` is how long the oldest pending write has
+/// Returns an alarm if the disk is slow. `age` is how long the oldest pending write has
 /// waited.
-pub(crate) fn slow_disk(age: Duration) -> Option<String> {
-    (age >= SLOW_AFTER)
-        .then(|| format!("the disk is slow or stalled: a write has been waiting for {} s", age.as_secs()))
+pub(crate) fn slow_disk(age: Duration) -> Option<Problem> {
+    if age < SLOW_AFTER {
+        return None;
+    }
+    let text = format!("the disk is slow or stalled: a write has been waiting for {} s", age.as_secs());
+    Some(Problem::local(AlarmKind::Disk, text))
 }
 
 /// Tracks the writes that the disk has not completed yet.

@@ -32,10 +32,12 @@ use super::{ClientOutcome, FrozenState, Node, NodeInput, NodeOutput};
 use crate::check::trace::TraceRecord;
 use crate::machine::StateMachine;
 use crate::raft::{
-    Epoch, EventKind, Index, LogPosition, NodeId, Options, Raft, Remembered, TICK_US, Ticket, TransferError,
+    Condition, Conditions, Epoch, EventKind, Index, LogPosition, NodeId, Options, Raft, Remembered, TICK_US, Ticket,
+    TransferError,
 };
 use crate::storage::faulty::FaultHandle;
 use crate::transport::Link;
+use crate::transport::alarm::{AlarmKind, Problem};
 use crate::transport::clock::ClusterClock;
 use crate::transport::time::{ClusterDuration, ClusterTime};
 use crate::transport::timer::Timer;
@@ -164,6 +166,9 @@ async fn run_node<A: Responder>(
     let is_quick = state.machine().is_quick();
     let node = Node::new(Raft::resume(spec.options, recovered, remembered, seed), state, spec.client_timeout_ticks);
     let (result_sender, job_results) = mpsc::unbounded_channel();
+    let link = (spec.connect)(epoch, store);
+    let mut conditions = link.conditions.subscribe();
+    conditions.mark_changed();
     let mut driver = Driver {
         id,
         node,
@@ -171,7 +176,9 @@ async fn run_node<A: Responder>(
         is_quick,
         ticker: Ticker::new(now),
         clock: spec.clock,
-        link: (spec.connect)(epoch, store),
+        link,
+        conditions,
+        announced: None,
         background: Background::new(id.to_string(), snapshots, spec.machine, result_sender),
         writer,
         store_notes: StoreNotes::default(),
@@ -237,6 +244,9 @@ struct Driver<A> {
     clock: ClusterClock,
     ticker: Ticker,
     link: Link,
+    conditions: watch::Receiver<Conditions>,
+    /// The condition that the peers were last told.
+    announced: Option<Condition>,
     notices: CommitNotices,
     background: Background,
     writer: Writer,
@@ -360,7 +370,8 @@ impl<A: Responder> Driver<A> {
     /// tick if it is due.
     fn process_ready(&mut self, inputs: &mut Vec<NodeInput>) -> Result<(), ExitReason> {
         self.drain(inputs)?;
-        if self.disk_watch.is_dead(Instant::now()) {
+        // A full disk is no dead one: the writer waits for space.
+        if self.writer.free_bytes() != Some(0) && self.disk_watch.is_dead(Instant::now()) {
             return Err(ExitReason::DiskHung);
         }
         let now = self.clock.now();
@@ -445,6 +456,7 @@ impl<A: Responder> Driver<A> {
     fn turn(&mut self, now: ClusterTime, inputs: &mut Vec<NodeInput>) -> Result<(), ExitReason> {
         let mut outputs = std::mem::take(&mut self.outputs);
         self.node.set_rejected_by_peer(self.link.is_excluded());
+        self.update_conditions(inputs);
         let node = &mut self.node;
         let is_quick = self.is_quick;
         if let Some(tracer) = &mut self.tracer {
@@ -482,6 +494,25 @@ impl<A: Responder> Driver<A> {
         }
         self.has_unreported_changes = true;
         Ok(())
+    }
+
+    /// Tells the node about its disk and its peers, and the peers about the node. If one of them is
+    /// fitter to lead, puts the transfer before the other `inputs`.
+    fn update_conditions(&mut self, inputs: &mut Vec<NodeInput>) {
+        self.node.set_free_bytes(self.writer.free_bytes());
+        if self.conditions.has_changed().unwrap_or(false) {
+            self.node.set_conditions(self.conditions.borrow_and_update().clone());
+        }
+        let condition = self.node.condition();
+        if self.announced.replace(condition) != Some(condition) {
+            self.link.conditions.send_modify(|all| {
+                all.insert(self.id, condition);
+            });
+        }
+        if let Some(to) = self.node.take_handover() {
+            tracing::warn!(node = %self.id, "handing the leadership to {to}, which has more disk space or less to apply");
+            inputs.insert(0, NodeInput::Transfer { ticket: self.responders.next_ticket(), to: Some(to) });
+        }
     }
 
     fn handle_output(&mut self, now: ClusterTime, output: NodeOutput) {
@@ -572,14 +603,26 @@ impl<A: Responder> Driver<A> {
         }
     }
 
-    /// Returns the current disk alarms.
-    fn alarms(&self, now: Instant) -> Vec<String> {
+    /// Logs the alarms that have begun or ended since the last report.
+    fn log_changes(&self, alarms: &[Problem]) {
+        let report = self.report.borrow().clone();
+        let before = report.as_ref().map_or(&[][..], |report| &report.alarms);
+        for alarm in alarms.iter().filter(|alarm| before.iter().all(|old| old.kind != alarm.kind)) {
+            tracing::warn!(node = %self.id, "{}", alarm.text);
+        }
+        for old in before.iter().filter(|old| alarms.iter().all(|alarm| old.kind != alarm.kind)) {
+            tracing::info!(node = %self.id, "the alarm {} is over", old.kind.name());
+        }
+    }
+
+    fn alarms(&self, now: Instant) -> Vec<Problem> {
         let slow = self.disk_watch.oldest(now).and_then(slow_disk);
         let damaged =
             self.snapshot_damaged.filter(|(_, at)| now.duration_since(*at) < DAMAGE_ALARM_TTL).map(|(last, _)| {
                 format!("the file of snapshot {last} was damaged, and a new snapshot was taken; check the disk")
             });
-        slow.into_iter().chain(damaged).collect()
+        let damaged = damaged.map(|text| Problem::local(AlarmKind::Disk, text));
+        slow.into_iter().chain(damaged).chain(self.node.alarms()).collect()
     }
 
     /// Publishes the node's last status report before it stops. A panic is reported as a safety
@@ -609,6 +652,8 @@ impl<A: Responder> Driver<A> {
         let histograms = self.node.meters().histograms();
         let notes = Arc::clone(&self.notes);
         let alarms = self.alarms(made_at);
+        self.log_changes(&alarms);
+        let sizes = self.node.sizes();
         let required_version = self.node.required_version();
         let facts = self.node.log_facts(&status);
         let last = status.last.index;
@@ -617,8 +662,20 @@ impl<A: Responder> Driver<A> {
         } else {
             Default::default()
         };
-        let report =
-            Report { status, metrics, facts, tail, data, histograms, required_version, notes, alarms, made_at, halt };
+        let report = Report {
+            status,
+            metrics,
+            facts,
+            tail,
+            data,
+            histograms,
+            required_version,
+            notes,
+            alarms,
+            sizes,
+            made_at,
+            halt,
+        };
         self.reported_at = Some(report.made_at);
         self.has_unreported_changes = false;
         // Always store the report. While the node is idle, only heartbeats change the report, so do

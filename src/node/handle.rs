@@ -10,11 +10,13 @@ use tokio::time::Instant;
 
 use super::halt_reason::HaltReason;
 use super::meters::{Histograms, LogFacts, Metrics};
+use super::resources::Sizes;
 use super::{ClientOutcome, FrozenState, NodeInput};
 use crate::machine::sessions::SessionRequest;
 use crate::model::DataSample;
 use crate::model::request::Nudge;
 use crate::raft::{Entry, Event, Index, MemberChange, NodeId, Status, Ticket, TransferError};
+use crate::transport::alarm::Problem;
 use crate::transport::time::ClusterTime;
 
 /// A notification that a node sends to its observer.
@@ -85,8 +87,9 @@ pub(crate) struct Report {
     pub required_version: u16,
     /// Messages that describe what the store repaired when it was opened.
     pub notes: Arc<[String]>,
-    /// The text of each active disk alarm.
-    pub alarms: Vec<String>,
+    /// The active alarms about the disk and the state machine.
+    pub alarms: Vec<Problem>,
+    pub sizes: Sizes,
     /// The real time at which this report was created.
     pub made_at: Instant,
     /// The message and reason of the halt, if this is the last report of a halted node.

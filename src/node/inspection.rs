@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::machine::StateMachine;
-use crate::raft::Index;
+use crate::raft::{Index, NodeId, SpaceStatus};
 
 /// The sizes of a node's internal collections, which are not part of its `Status`.
 #[derive(Clone, Copy, Debug)]
@@ -36,6 +36,19 @@ impl Node {
     /// Whether the node is the leader and is waiting for a learner to catch up.
     pub(crate) const fn is_promoting(&self) -> bool {
         self.raft.is_promoting()
+    }
+
+    pub(crate) fn transfer_in_progress(&self) -> Option<NodeId> {
+        self.raft.transfer_in_progress()
+    }
+
+    pub(crate) fn space_status(&self) -> Option<SpaceStatus> {
+        self.raft.space_status()
+    }
+
+    /// Whether the node is the leader and refuses commands for lack of disk space.
+    pub(crate) fn is_short_of_space(&self) -> bool {
+        self.raft.shortage().is_some()
     }
 
     pub(crate) fn machine_mut(&mut self) -> Option<&mut dyn StateMachine> {

@@ -21,6 +21,8 @@ mod handle;
 pub(crate) mod inspection;
 mod known_peers;
 pub(crate) mod meters;
+pub(crate) mod resources;
+mod snapshot_guard;
 mod snapshot_throttle;
 pub(crate) mod startup;
 pub(crate) mod store_notes;
@@ -37,7 +39,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::{Bytes, BytesMut};
 
 use crate::machine::sessions::SessionRequest;
-use crate::machine::{Frozen, ReplicatedState, StateMachine};
+use crate::machine::{CommandSet, Frozen, ReplicatedState, StateMachine};
 use crate::model::DataSample;
 use crate::model::RefusalCode;
 use crate::model::request::Nudge;
@@ -130,6 +132,8 @@ pub enum NodeInput {
     Persisted(SyncPoint),
     /// A snapshot file of this node's state is complete and durable.
     SnapshotWritten(SnapshotMeta),
+    /// A snapshot of this node's state was abandoned, because it did not fit on the disk.
+    SnapshotPostponed,
     /// A state machine has been rebuilt from a received snapshot.
     Restored {
         /// The snapshot from which the state was rebuilt.
@@ -227,6 +231,7 @@ pub struct Node {
     raft: Raft,
     /// The state machine, or `None` while it runs on a background thread.
     machine: Option<Box<Applier>>,
+    commands: &'static dyn CommandSet,
     /// Incremented whenever a snapshot replaces the state machine. The old machine may still be
     /// running on the background thread. When it returns, its older generation shows that it is
     /// outdated.
@@ -235,6 +240,10 @@ pub struct Node {
     unapplied: Vec<Batch>,
     /// Queries that have not been passed to the state machine yet.
     queries: Vec<(Ticket, Bytes)>,
+    /// The index that must be applied before a local read is answered.
+    first_readable: Index,
+    /// The local reads that wait for that index.
+    early_reads: Vec<(Ticket, Bytes)>,
     /// Whether to take a snapshot as soon as the state machine is available.
     is_snapshot_due: bool,
     /// Clients that are waiting for a point-in-time copy of the state.
@@ -263,7 +272,11 @@ impl Node {
     #[must_use]
     pub fn new(mut raft: Raft, state: ReplicatedState, client_timeout_ticks: u64) -> Self {
         raft.has_version(state_version(&state));
+        raft.set_state_bytes(state.size_bytes());
         Self {
+            commands: state.machine().commands(),
+            first_readable: raft.first_readable(),
+            early_reads: Vec::new(),
             machine: Some(Box::new(Applier::new(state, 0, raft.applied()))),
             machine_generation: 0,
             unapplied: Vec::new(),
@@ -367,9 +380,10 @@ impl Node {
     }
 
     /// Answers a query from this node's state alone, or returns `None` if the state machine is
-    /// running in the background or has diverged. The answer may be stale, but never reflects uncommitted entries.
+    /// running in the background, has diverged or is being rebuilt.
+    /// The answer may be stale, but never reflects uncommitted entries.
     pub(crate) fn read_local(&self, query: &[u8]) -> Option<ClientOutcome> {
-        if self.raft.has_diverged() {
+        if self.raft.has_diverged() || self.raft.applied() < self.first_readable {
             return None;
         }
         let answer = self.machine.as_ref()?.answer(query);
@@ -423,14 +437,23 @@ impl Node {
         match input {
             NodeInput::Tick => {
                 self.raft.step(now_us, Input::Tick);
-                self.waiting.expire(now_us, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));
+                let is_stalled = self.raft.stall().is_some();
+                self.waiting
+                    .expire(now_us, is_stalled, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));
+                self.early_reads.retain(|(ticket, _)| self.waiting.contains(*ticket));
             }
             NodeInput::Receive(envelope) => {
                 self.meters.record_received(&envelope, now_us);
                 self.raft.step(now_us, Input::Receive(envelope));
             }
-            NodeInput::Submit { ticket, command } => self.propose(now_us, ticket, EntryKind::Command, command),
+            NodeInput::Submit { ticket, command } => match self.refusal(|| self.commands.adds_data(&command)) {
+                Some(refusal) => emit(NodeOutput::Answer(ticket, refusal)),
+                None => self.propose(now_us, ticket, EntryKind::Command, command),
+            },
             NodeInput::InSession { ticket, request } => {
+                if let Some(refusal) = self.refusal(|| self.adds_data_in_session(&request)) {
+                    return emit(NodeOutput::Answer(ticket, refusal));
+                }
                 let command = request.encode_in(&mut self.session_buffer, SESSION_BUFFER_BYTES);
                 self.propose(now_us, ticket, EntryKind::Session, command);
             }
@@ -447,10 +470,7 @@ impl Node {
                 self.waiting.add_query(now_us, ticket, None);
                 self.raft.step(now_us, mutant!("barrier_by_lease", Input::Read(ticket), Input::LeaseRead(ticket)));
             }
-            NodeInput::ReadLocal { ticket, query } => {
-                self.waiting.add_local_read(now_us, ticket);
-                self.queries.push((ticket, query));
-            }
+            NodeInput::ReadLocal { ticket, query } => self.begin_local_read(now_us, ticket, query, emit),
             NodeInput::Freeze(ticket) => {
                 self.waiting.add_local_read(now_us, ticket);
                 self.freeze_requests.push(ticket);
@@ -468,12 +488,14 @@ impl Node {
             NodeInput::Transfer { ticket, to } => self.raft.step(now_us, Input::Transfer { ticket, to }),
             NodeInput::Persisted(point) => self.on_persisted(now_us, point, emit),
             NodeInput::SnapshotWritten(meta) => self.raft.step(now_us, Input::SnapshotTaken(meta)),
+            NodeInput::SnapshotPostponed => self.raft.on_snapshot_postponed(),
             NodeInput::Restored { meta, state } => {
                 let last = meta.last.index;
                 self.raft.has_version(state_version(&state));
                 self.machine_generation += 1;
                 self.queries.extend(self.machine.iter_mut().flat_map(|old| old.take_queries()));
                 self.machine = Some(Box::new(Applier::new(state, self.machine_generation, last)));
+                self.measure_state();
                 self.unapplied.clear();
                 self.is_snapshot_due = false;
                 self.raft.step(now_us, Input::SnapshotInstalled(meta));
@@ -486,6 +508,18 @@ impl Node {
                 self.raft.step(now_us, Input::ChunkRead { last: meta.last, to, offset, chunk });
             }
         }
+    }
+
+    /// Queues a local read. After a start, it waits until the node has applied its own log again.
+    fn begin_local_read(&mut self, now_us: u64, ticket: Ticket, query: Bytes, emit: &mut impl FnMut(NodeOutput)) {
+        if self.raft.commit() < self.first_readable {
+            return emit(NodeOutput::Answer(
+                ticket,
+                ClientOutcome::ReadFailed { reason: FailureReason::StateNotRestored },
+            ));
+        }
+        self.waiting.add_local_read(now_us, ticket);
+        self.early_reads.push((ticket, query));
     }
 
     fn propose(&mut self, now_us: u64, ticket: Ticket, kind: EntryKind, command: Bytes) {
@@ -614,6 +648,9 @@ impl Node {
         has_time: &mut dyn FnMut() -> bool,
         emit: &mut impl FnMut(NodeOutput),
     ) -> bool {
+        if self.raft.applied() >= self.first_readable {
+            self.queries.append(&mut self.early_reads);
+        }
         let Some(machine) = &mut self.machine else { return false };
         machine.enqueue(self.queries.drain(..), self.unapplied.drain(..));
         if machine.is_idle() {
@@ -668,6 +705,7 @@ impl Node {
                 emit(NodeOutput::Applied { index: position.index, command });
             }
         }
+        self.measure_state();
         self.raft.step(now_us, Input::Applied(digests));
     }
 }

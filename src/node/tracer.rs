@@ -178,6 +178,7 @@ impl Tracer {
                 | NodeInput::Versions(_)
                 | NodeInput::SnapshotWritten(_)
                 | NodeInput::Restored { .. }
+                | NodeInput::SnapshotPostponed
                 | NodeInput::SnapshotDamaged(_)
                 | NodeInput::ChunkRead { .. } => {}
             }

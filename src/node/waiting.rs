@@ -12,6 +12,8 @@ use crate::raft::{COMMAND_BYTES_MAX, Index, LogPosition, Outcome, Ticket};
 use crate::util::mutants::mutant;
 use crate::util::queue_map::QueueMap;
 
+const STALLED: &str = "the node's state machine is too far behind; run `why` for details";
+
 type ReplyFn<'a> = &'a mut dyn FnMut(Ticket, ClientOutcome);
 
 #[derive(Debug)]
@@ -45,6 +47,10 @@ impl WaitingClients {
 
     pub(super) fn len(&self) -> usize {
         self.tickets.len()
+    }
+
+    pub(super) fn contains(&self, ticket: Ticket) -> bool {
+        self.tickets.get(ticket).is_some()
     }
 
     /// Returns the number of log entries whose outcome a client is waiting for, and the lowest
@@ -155,14 +161,15 @@ impl WaitingClients {
 
     /// Fails the requests that have timed out, and stops at the first one that has not. The queue
     /// is almost sorted by deadline, so this delays a timeout by at most one tick.
-    pub(super) fn expire(&mut self, now_us: u64, answer: ReplyFn<'_>) {
+    /// `is_stalled` says that the state machine is the likely cause.
+    pub(super) fn expire(&mut self, now_us: u64, is_stalled: bool, answer: ReplyFn<'_>) {
         while let Some((ticket, (_, state))) = self.tickets.pop_first_if(|_, (until_us, _)| *until_us <= now_us) {
             let outcome = match state {
                 RequestState::Command(appended) => {
                     let reason = match appended {
                         Some(position) => {
                             self.commands.remove((position.index, position.term));
-                            FailureReason::Unconfirmed
+                            if is_stalled { STALLED.into() } else { FailureReason::Unconfirmed }
                         }
                         None => "no response in time".into(),
                     };
@@ -172,6 +179,7 @@ impl WaitingClients {
                         ClientOutcome::NotApplied { reason }
                     )
                 }
+                RequestState::Query(_) if is_stalled => ClientOutcome::ReadFailed { reason: STALLED.into() },
                 RequestState::Query(_) => {
                     ClientOutcome::ReadFailed { reason: "no majority confirmed the leader in time".into() }
                 }

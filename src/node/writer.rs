@@ -4,12 +4,14 @@
 //! sync, and replies with the last sync point, so groups grow under load. After an error the thread
 //! exits, and the node halts.
 //!
+//! The thread also measures the free space. If something else has filled the disk, it waits.
+//!
 //! Only this thread uses the store. Once it has exited, the store is closed and its lock is
 //! released.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -21,6 +23,7 @@ use crate::storage::faulty::{FaultHandle, Sleep};
 use crate::storage::mark::SYNC_INTERVAL;
 use crate::storage::{Loaded, Snapshots, Storage, StorageError};
 use crate::util::mutants::mutant;
+use crate::util::sync::lock;
 
 /// A function that opens the store on the writer thread. Its argument is the sleep function to use
 /// for injected disk delays.
@@ -53,11 +56,38 @@ pub(crate) enum Job {
     EndQuarantine,
 }
 
+/// How often the free space is measured while nothing is written.
+const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The store's free space, as last measured by the writer thread.
+#[derive(Default)]
+pub(crate) struct FreeSpace {
+    bytes: Mutex<Option<u64>>,
+    /// Whether the node is stopping, and no longer waits for space.
+    is_closing: AtomicBool,
+}
+
+impl FreeSpace {
+    fn measure(&self, snapshots: &dyn Snapshots) -> Option<u64> {
+        let bytes = snapshots.free_bytes();
+        *lock(&self.bytes) = bytes;
+        bytes
+    }
+
+    /// Waits while the store is full, because a failed write would halt the node.
+    fn wait_for_some(&self, snapshots: &dyn Snapshots) {
+        while self.measure(snapshots) == Some(0) && !self.is_closing.load(Ordering::Relaxed) {
+            std::thread::sleep(SYNC_INTERVAL);
+        }
+    }
+}
+
 /// The writer thread of a running node. Dropping this handle discards the queued writes, as a crash
 /// would.
 pub(crate) struct Writer {
     queue: Option<mpsc::Sender<Job>>,
     has_crashed: Arc<AtomicBool>,
+    space: Arc<FreeSpace>,
     faults: FaultHandle,
     thread: Option<JoinHandle<()>>,
 }
@@ -73,11 +103,18 @@ impl Writer {
         faults.revive();
         let (queue, jobs) = mpsc::channel();
         let has_crashed = Arc::new(AtomicBool::new(false));
+        let space = Arc::<FreeSpace>::default();
         let thread = std::thread::Builder::new().name(name).spawn({
             let has_crashed = Arc::clone(&has_crashed);
-            move || run(open, &jobs, &has_crashed, &replies)
+            let space = Arc::clone(&space);
+            move || run(open, &jobs, &has_crashed, &space, &replies)
         })?;
-        Ok(Self { queue: Some(queue), has_crashed, faults, thread: Some(thread) })
+        Ok(Self { queue: Some(queue), has_crashed, space, faults, thread: Some(thread) })
+    }
+
+    /// Returns the store's free space, if it knows that.
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
+        *lock(&self.space.bytes)
     }
 
     pub(crate) fn persist(&self, persist: Persist) {
@@ -114,6 +151,7 @@ impl Writer {
 
 impl Drop for Writer {
     fn drop(&mut self) {
+        self.space.is_closing.store(true, Ordering::Relaxed);
         if self.queue.is_some() {
             self.mark_crashed();
         }
@@ -126,17 +164,19 @@ pub(crate) fn run(
     open: OpenStore,
     jobs: &mpsc::Receiver<Job>,
     has_crashed: &Arc<AtomicBool>,
+    space: &FreeSpace,
     replies: &UnboundedSender<DiskReply>,
 ) {
     let opened = open(sleep_while_alive(Arc::clone(has_crashed))).and_then(|mut storage| {
         let loaded = storage.load()?;
         Ok((storage, loaded))
     });
-    let mut storage = match opened {
+    let (mut storage, snapshots) = match opened {
         Ok((storage, loaded)) => {
             let snapshots = storage.snapshots();
-            let _ = replies.send(DiskReply::Opened(Box::new(loaded), snapshots, storage.committed()));
-            storage
+            space.measure(&*snapshots);
+            let _ = replies.send(DiskReply::Opened(Box::new(loaded), Arc::clone(&snapshots), storage.committed()));
+            (storage, snapshots)
         }
         Err(error) => {
             let _ = replies.send(DiskReply::Failed(error));
@@ -148,7 +188,10 @@ pub(crate) fn run(
     loop {
         let queued = jobs.try_recv().ok();
         let was_queued = queued.is_some();
-        let next = queued.map_or_else(|| next_job(jobs, &mut *storage, was_idle), |job| Ok(Some(job)));
+        let next = queued.map_or_else(
+            || next_job(jobs, &mut *storage, was_idle, || space.measure(&*snapshots)),
+            |job| Ok(Some(job)),
+        );
         let first = match next {
             Ok(Some(first)) => first,
             Ok(None) => return,
@@ -160,6 +203,9 @@ pub(crate) fn run(
         was_idle = false;
         let mut group = Group::begin(first, jobs);
         delay.wait_for_more(&mut group, jobs, was_queued);
+        if !group.writes.is_empty() {
+            space.wait_for_some(&*snapshots);
+        }
         let started = Instant::now();
         mutant!("ack_before_write", (), {
             if let Some(last) = group.writes.last() {
@@ -197,12 +243,19 @@ fn next_job(
     jobs: &mpsc::Receiver<Job>,
     storage: &mut dyn Storage,
     was_idle: bool,
+    measure: impl Fn() -> Option<u64>,
 ) -> Result<Option<Job>, StorageError> {
     if !was_idle {
         match jobs.recv_timeout(SYNC_INTERVAL) {
             Ok(job) => return Ok(Some(job)),
             Err(RecvTimeoutError::Disconnected) => return Ok(None),
             Err(RecvTimeoutError::Timeout) => storage.idle()?,
+        }
+    }
+    while measure().is_some() {
+        match jobs.recv_timeout(MEASURE_INTERVAL) {
+            Err(RecvTimeoutError::Timeout) => {}
+            received => return Ok(received.ok()),
         }
     }
     Ok(jobs.recv().ok())

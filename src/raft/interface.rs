@@ -156,6 +156,8 @@ pub(crate) struct FixedLimits {
     pub(crate) flow_bytes_min: u64,
     /// A request to promote learners to voters is refused if they make no progress for this long.
     pub(crate) promotion_stall_ticks: Ticks,
+    /// The disk space that commands which add data must leave, beside room for a snapshot.
+    pub(crate) reserve_bytes: u64,
 }
 
 impl FixedLimits {
@@ -168,6 +170,8 @@ impl FixedLimits {
         flow_bytes_min: 64 << 10,
         // 30 s, enough to write or restore a large snapshot.
         promotion_stall_ticks: 3_000,
+        // The store itself keeps another 8 MiB.
+        reserve_bytes: 248 << 20,
     };
 }
 

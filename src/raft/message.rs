@@ -173,7 +173,7 @@ pub enum AppendOutcome {
         hint: LogPosition,
     },
     /// The follower did not compare the request with its log. Either the request's term is old, or
-    /// the follower is installing a snapshot.
+    /// the follower is installing a snapshot, or its disk or state machine can take no more.
     NotChecked,
     /// Like [`Self::Accepted`], but the follower's state machine differs from the leader's.
     /// Requires peer protocol version 2.

@@ -117,10 +117,12 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
+mod backlog;
 mod batch;
 mod chunks;
 mod clock;
 mod commit;
+mod condition;
 pub mod configuration;
 mod divergence;
 mod election;
@@ -141,6 +143,7 @@ pub mod remembered;
 mod replication;
 pub mod rng;
 mod snapshot;
+mod space;
 pub mod status;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -150,6 +153,7 @@ mod versions;
 
 pub use batch::Batch;
 pub(crate) use chunks::BodyHash;
+pub(crate) use condition::{Condition, Conditions, Shortage};
 pub use configuration::{ChangeRefusal, Configuration, MemberChange};
 pub use entry::{Entry, EntryKind};
 pub use event::{Cause, Event, EventKind};
@@ -162,6 +166,7 @@ pub use message::{Envelope, Message, MessageKind, SnapshotMeta};
 pub use read::READS_WAITING_MAX;
 #[doc(hidden)]
 pub use remembered::Remembered;
+pub(crate) use space::{Room, SpaceStatus};
 pub use status::{PeerStatus, Role, Status, TermRun};
 pub use transfer::TransferError;
 pub use types::{
@@ -244,6 +249,12 @@ pub struct Raft {
     divergence: Option<divergence::Divergence>,
     transfer: Option<transfer::Transfer>,
     versions: versions::Versions,
+    space: space::Space,
+    backlog: backlog::BacklogState,
+    /// What the peers have said about their disks and state machines.
+    conditions: Conditions,
+    /// The first tick at which this node may try again to hand over on its own.
+    handover_at: Ticks,
     last_message_number: u64,
     cause: Cause,
     pending_write: PendingWrite,
@@ -362,6 +373,10 @@ impl Raft {
             divergence: None,
             transfer: None,
             versions,
+            space: space::Space::default(),
+            backlog: backlog::BacklogState::default(),
+            conditions: Conditions::new(),
+            handover_at: 0,
             last_message_number: 0,
             cause: Cause::Boot,
             pending_write: PendingWrite::default(),
@@ -372,6 +387,7 @@ impl Raft {
         };
         raft.reset_election_timer();
         raft.emit_started();
+        raft.restore_commit();
         raft
     }
 
@@ -580,6 +596,8 @@ impl Raft {
         self.expire_follower_reads();
         self.expire_transfer();
         self.tick_divergence();
+        self.tick_backlog();
+        self.tick_space();
         self.log.drop_some_garbage();
     }
 
@@ -602,9 +620,7 @@ impl Raft {
             return self.effects.replies.push((proposal.ticket, Outcome::Unread));
         }
         let uncommitted_bytes = leader.uncommitted_bytes + self.machine.unapplied_bytes;
-        // Count the entries that wait for the state machine. Committed entries that are not durable
-        // here yet are waiting for the disk instead.
-        let unapplied = self.commit.min(self.log.durable()).0.saturating_sub(self.applied.0);
+        let unapplied = self.unapplied_entries();
         let is_full = uncommitted_bytes >= self.options.uncommitted_bytes_max;
         if mutant!("unbounded_proposals", is_full, false) || unapplied >= self.options.unapplied_entries_max {
             return self.effects.replies.push((proposal.ticket, Outcome::Busy { uncommitted_bytes }));

@@ -36,6 +36,26 @@ impl Raft {
         }
     }
 
+    /// Commits what this node knew to be committed before it restarted, so that it has its state back
+    /// even if no leader appears.
+    pub(super) fn restore_commit(&mut self) {
+        if !self.quarantine.is_active() {
+            self.commit_to(self.highest_known_commit());
+        }
+    }
+
+    /// Returns the index that a node which has just started must apply before it answers a local read.
+    ///
+    /// A state before that index is older than one that the node has had. An empty state is only
+    /// credible on a founder that has never stored anything.
+    pub(crate) fn first_readable(&self) -> Index {
+        let recorded = self.remembered.committed.map_or(Index::ZERO, |saved| saved.position.index);
+        let is_new_founder = self.log.last().index == Index::ZERO
+            && !self.quarantine.is_active()
+            && !self.members.current().voters().is_empty();
+        if is_new_founder { recorded } else { recorded.max(Index(1)) }
+    }
+
     /// Returns the highest index known to be committed, including what this node knew before it
     /// restarted.
     pub(super) fn highest_known_commit(&self) -> Index {

@@ -405,6 +405,10 @@ impl Raft {
                 why: IgnoreReason::Malformed,
             });
         }
+        if self.declines(&append) {
+            let message = self.not_checked_reply(append.stream, append.round);
+            return self.send(from, message);
+        }
         let entries = std::mem::take(&mut append.entries);
         let heartbeat = entries.is_empty();
         match self.store_entries(&append, entries) {

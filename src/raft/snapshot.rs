@@ -22,6 +22,7 @@ use super::event::{EventKind, IgnoreReason, ProgressMode};
 use super::interface::{Base, ChunkRequest, PersistSnapshot, SnapshotPiece, SnapshotRequest};
 use super::membership::ConfigurationHistory;
 use super::message::{Envelope, InstallSnapshot, InstallSnapshotReply, Message, SnapshotMeta, SnapshotOutcome};
+use super::space::Room;
 use super::types::{Digest, Index, LogPosition, NodeId, Term, Ticks};
 use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
@@ -39,10 +40,12 @@ pub(super) struct MachineState {
     /// The leader's state machine digest at an index that this node has not applied yet.
     expected: Option<(Index, Digest)>,
     pub(super) bytes_since_snapshot: u64,
+    /// Size of the entries between the last snapshot and the one that is being taken.
+    pub(super) bytes_being_snapshotted: u64,
     /// Size of the entries that are committed and not applied.
     pub(super) unapplied_bytes: u64,
     /// Whether a snapshot is being taken.
-    is_taking_snapshot: bool,
+    pub(super) is_taking_snapshot: bool,
     /// Whether the latest snapshot file is damaged, which makes a new snapshot due.
     is_snapshot_damaged: bool,
     /// Whether an operator has asked for a snapshot that is not complete yet.
@@ -56,6 +59,7 @@ impl MachineState {
             digests,
             expected: None,
             bytes_since_snapshot: 0,
+            bytes_being_snapshotted: 0,
             unapplied_bytes: 0,
             is_taking_snapshot: false,
             is_snapshot_requested: false,
@@ -151,7 +155,7 @@ impl Raft {
         }
     }
 
-    fn take_snapshot_if_due(&mut self) {
+    pub(super) fn take_snapshot_if_due(&mut self) {
         let covered = self.snapshot.as_ref().map_or(Index::ZERO, |meta| meta.last.index);
         let entries = self.applied.0 - covered.0;
         let is_urgent = self.machine.is_snapshot_damaged || (self.is_snapshot_unusable() && self.is_sending_snapshot());
@@ -164,7 +168,8 @@ impl Raft {
         let is_worthwhile =
             last_bytes <= self.limits.large_snapshot_bytes || applied_bytes >= last_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE;
         let is_requested = self.machine.is_snapshot_requested && entries > 0;
-        let due = is_urgent || is_requested || (exceeds_threshold && is_worthwhile);
+        let frees_space = entries > 0 && self.would_snapshot_help();
+        let due = is_urgent || is_requested || frees_space || (exceeds_threshold && is_worthwhile);
         // A new snapshot forces any follower that is receiving the current one to start over, so
         // postpone it. The log must not grow forever, though. Stop postponing once it is over a
         // limit and larger than the current snapshot.
@@ -172,12 +177,13 @@ impl Raft {
             && mutant!("unbounded_log_during_snapshot", applied_bytes < self.options.snapshot_bytes, true);
         let can_wait = is_within_limits || self.log.bytes() < last_bytes;
         let postpone = can_wait && !is_urgent && self.is_sending_snapshot();
-        if !due || postpone || self.machine.is_taking_snapshot {
+        if !due || postpone || self.machine.is_taking_snapshot || !self.has_room_for_snapshot() {
             return;
         }
         let Some(request) = self.snapshot_request() else { return };
         self.machine.is_taking_snapshot = true;
-        self.machine.bytes_since_snapshot = 0;
+        self.machine.bytes_being_snapshotted = std::mem::take(&mut self.machine.bytes_since_snapshot);
+        self.record_snapshot_begun();
         mutant!("compact_before_snapshot_sync", (), {
             self.log.compact(self.applied.previous().max(self.log.base().position.index));
             self.pending_write.compact_to = Some(self.log.base());
@@ -215,12 +221,16 @@ impl Raft {
         self.members.at(self.applied).voters().is_empty()
     }
 
-    /// Returns the lowest match index among the responsive followers that are not receiving a
-    /// snapshot.
+    /// Returns the lowest match index among the responsive followers that have room for more entries
+    /// and are not receiving a snapshot.
     fn min_active_match(&self) -> Index {
         let RoleState::Leader(leader) = &self.role else { return self.applied };
         let timeout = self.options.election_timeout_ticks;
-        let responsive = leader.progress.values().filter(|peer| peer.silent_ticks(self.now) < timeout);
+        let with_room = leader
+            .progress
+            .iter()
+            .filter(|(id, _)| self.condition_of(**id).room > Room::Scarce || self.condition().needs_every_voter);
+        let responsive = with_room.map(|(_, peer)| peer).filter(|peer| peer.silent_ticks(self.now) < timeout);
         responsive
             .filter(|peer| peer.mode != ProgressMode::Snapshot)
             .map(|peer| peer.match_index)
@@ -230,14 +240,50 @@ impl Raft {
 
     fn is_sending_snapshot(&self) -> bool {
         match &self.role {
-            RoleState::Leader(leader) => leader.progress.values().any(|peer| peer.mode == ProgressMode::Snapshot),
+            RoleState::Leader(leader) => leader
+                .progress
+                .iter()
+                .any(|(id, peer)| peer.mode == ProgressMode::Snapshot && !self.is_snapshot_refused_by(*id)),
             RoleState::Follower | RoleState::PreCandidate(_) | RoleState::Candidate => false,
         }
+    }
+
+    /// Whether a follower has said that the latest snapshot does not fit on its disk.
+    fn is_snapshot_refused_by(&self, peer: NodeId) -> bool {
+        self.snapshot.as_ref().is_some_and(|meta| self.condition_of(peer).refused_snapshot == Some(meta.last.index))
+    }
+
+    /// Records that a snapshot was abandoned because it did not fit. It is taken again later.
+    pub(crate) fn on_snapshot_postponed(&mut self) {
+        self.machine.is_taking_snapshot = false;
+        self.machine.bytes_since_snapshot += std::mem::take(&mut self.machine.bytes_being_snapshotted);
+        self.record_snapshot_ended(true);
+    }
+
+    /// Drops the entries that were kept for followers although the snapshot covers them. Unless
+    /// `is_urgent`, waits for the followers that are catching up.
+    pub(super) fn drop_covered_entries(&mut self, is_urgent: bool) {
+        let Some(meta) = &self.snapshot else { return };
+        let base = Base { position: meta.last, chain: meta.chain };
+        let is_sound = self.installing.is_none() && !self.machine.is_snapshot_damaged && !self.quarantine.is_active();
+        let is_needed = !is_urgent && self.min_active_match() < base.position.index;
+        if is_sound && !is_needed && self.log.first_index() <= base.position.index {
+            self.compact_to(base);
+        }
+    }
+
+    fn compact_to(&mut self, base: Base) {
+        self.log.compact(base.position.index);
+        self.members.compact(mutant!("compaction_forgets_config", self.applied, self.log.last().index));
+        self.pending_write.compact_to = Some(base);
+        self.emit(EventKind::Compacted { first: self.log.first_index() });
     }
 
     /// Records a newly written snapshot as the latest, and compacts the log.
     pub(super) fn on_snapshot_taken(&mut self, meta: SnapshotMeta) {
         self.machine.is_taking_snapshot = false;
+        self.machine.bytes_being_snapshotted = 0;
+        self.record_snapshot_ended(false);
         let was_requested = std::mem::take(&mut self.machine.is_snapshot_requested);
         let was_unusable = self.is_snapshot_unusable();
         let damaged = self.installing.is_none() && std::mem::take(&mut self.machine.is_snapshot_damaged);
@@ -271,11 +317,8 @@ impl Raft {
         if was_unusable {
             self.restart_snapshot_transfers();
         }
-        if base.is_some() {
-            self.log.compact(keep_from);
-            self.members.compact(mutant!("compaction_forgets_config", self.applied, self.log.last().index));
-            self.pending_write.compact_to = base;
-            self.emit(EventKind::Compacted { first: self.log.first_index() });
+        if let Some(base) = base {
+            self.compact_to(base);
         }
         // Another snapshot may already be due. The usual check runs only when entries are applied,
         // which may not happen soon, so check now.
@@ -302,6 +345,9 @@ impl Raft {
     /// Asks the caller to read a follower's next snapshot chunk from disk, if the send window has
     /// room. Chunks are read one at a time, so that they are sent in order.
     fn request_chunk(&mut self, peer: NodeId) {
+        if self.is_snapshot_refused_by(peer) {
+            return;
+        }
         if self.is_snapshot_unusable() {
             return self.take_snapshot_if_due();
         }
@@ -488,6 +534,10 @@ impl Raft {
             let outcome = SnapshotOutcome::Installed { match_index: last.index };
             return self.reply_to_chunk(from, request, outcome, self.log_barrier(last.index));
         }
+        // Without a reply, the leader tries again later. Its heartbeats are still answered.
+        if !self.admit_snapshot(&request.meta) {
+            return;
+        }
         if !self.store_chunk(request) {
             let (next_offset, last_write) =
                 self.receiving.as_ref().map_or((0, 0), |receiving| (receiving.next_offset, receiving.last_write));
@@ -533,14 +583,17 @@ impl Raft {
             self.receiving = Some(SnapshotReceiver::new(request.meta.clone()));
         }
         let Some(receiving) = &mut self.receiving else { return false };
-        if receiving.accept(request.offset, &request.chunk, write) {
+        let is_accepted = receiving.accept(request.offset, &request.chunk, write);
+        let is_complete = receiving.is_complete();
+        if is_accepted {
             self.pending_write.pieces.push(SnapshotPiece {
                 last: receiving.meta.last,
                 offset: request.offset,
                 bytes: request.chunk.clone(),
             });
+            self.set_incoming_bytes(request.offset + request.chunk.len() as u64);
         }
-        receiving.is_complete()
+        is_complete
     }
 
     fn reply_to_chunk(&mut self, to: NodeId, request: &InstallSnapshot, outcome: SnapshotOutcome, after: Option<u64>) {
@@ -575,6 +628,7 @@ impl Raft {
         );
         self.on_members_changed();
         self.machine = MachineState::new(Some(&meta));
+        self.set_incoming_bytes(0);
         self.divergence = None;
         self.clock.record_command();
         self.emit(EventKind::SnapshotInstalled { last });

@@ -160,6 +160,10 @@ impl Raft {
         self.log.durable()
     }
 
+    pub(crate) const fn commit(&self) -> Index {
+        self.commit
+    }
+
     /// Returns the last applied log index.
     #[must_use]
     pub const fn applied(&self) -> Index {

@@ -10,9 +10,11 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::backlog::Backlog;
 use super::event::{EventKind, IgnoreReason, ProgressMode, StepDownReason};
 use super::interface::{Outcome, Proposal};
 use super::message::{Envelope, Message};
+use super::space::Room;
 use super::types::{LogPosition, NodeId, Ticket, Ticks};
 use super::{Progress, Raft, RoleState};
 use crate::util::mutants::mutant;
@@ -52,7 +54,8 @@ pub enum TransferError {
     /// The target needs entries that have been compacted.
     #[error("{0} is receiving a snapshot")]
     NeedsSnapshot(NodeId),
-    /// The target lacks more entries than the leader may have in flight to it at once.
+    /// The target lacks more entries than the leader may have in flight to it at once, or its state
+    /// machine is seconds behind.
     #[error("{0} is too far behind")]
     Behind(NodeId),
     /// No other voter is eligible to become the leader.
@@ -113,15 +116,27 @@ impl Raft {
             }
             let progress = leader.progress.get(&to).filter(|_| self.members.current().is_voter(to));
             let progress = progress.ok_or(TransferError::NotAVoter(to))?;
+            if self.condition_of(to).backlog == Backlog::Stalled && self.backlog.level() != Backlog::Stalled {
+                return Err(TransferError::Behind(to));
+            }
             return self.check_eligible(to, progress).map(|()| (to, round_trip(progress)));
         }
         let voters = leader.progress.iter().filter(|(peer, _)| self.members.current().is_voter(**peer));
         let eligible = voters.filter(|(peer, progress)| self.check_eligible(**peer, progress).is_ok());
         // A follower that has just died stays eligible for an election timeout, but misses the next heartbeat.
         let latest = eligible.clone().map(|(_, progress)| progress.silent_ticks(self.now)).min().unwrap_or(0);
-        let best = eligible.max_by_key(|(_, progress)| {
+        let best = eligible.max_by_key(|(peer, progress)| {
+            let condition = self.condition_of(**peer);
             let is_responsive = progress.silent_ticks(self.now) < latest + self.options.heartbeat_ticks;
-            (is_responsive, progress.match_index, std::cmp::Reverse(round_trip(progress)))
+            let is_able = condition.backlog != Backlog::Stalled && condition.room >= Room::Little;
+            (
+                is_responsive,
+                is_able,
+                condition.backlog,
+                condition.room,
+                progress.match_index,
+                std::cmp::Reverse(round_trip(progress)),
+            )
         });
         best.map(|(peer, progress)| (*peer, round_trip(progress))).ok_or(TransferError::Nobody)
     }
@@ -146,6 +161,11 @@ impl Raft {
         let is_behind =
             missing_bytes > self.options.window_bytes || progress.match_index < self.log.base().position.index;
         if is_behind { Err(TransferError::Behind(peer)) } else { Ok(()) }
+    }
+
+    /// Returns the target of the transfer in progress.
+    pub(crate) fn transfer_in_progress(&self) -> Option<NodeId> {
+        self.transfer.as_ref().map(|transfer| transfer.to)
     }
 
     /// Holds back a proposal during a leadership transfer: queues it, or rejects it if the queue is

@@ -46,6 +46,8 @@ situations! {
     TransferDone "leadership is transferred",
     TransferRefused "a transfer is refused",
     TransferFailed "a transfer runs out of time",
+    TransferDisconnected "a transfer ends because its connection has closed",
+    HandoverForRoom "a leader hands over to a node with more room",
     TransferNotReady "a node that is told to lead is not ready",
     NextLeaderCrashed "a node crashes to which leadership is handed over",
     MembershipChangeRequested "an operator asks for other members",
@@ -120,6 +122,10 @@ situations! {
     SyncFailed "a sync fails and the node stops",
     WriteFailed "a write fails and the node stops",
     NoSpace "a disk is full and the node stops",
+    DataRefused "a leader refuses data for lack of space",
+    SnapshotPostponed "a node has no room for a snapshot",
+    SnapshotAbandoned "a disk fills while a snapshot is written",
+    SnapshotRefused "a leader's snapshot does not fit on a follower",
     SnapshotWriteFailed "a snapshot cannot be written and the node stops",
     DiskStalled "a disk stalls and goes on",
     GroupCommit "one sync makes several writes durable",
@@ -243,6 +249,7 @@ impl Situation {
             | NodeInput::SnapshotWritten(_)
             | NodeInput::Restored { .. }
             | NodeInput::ChunkRead { .. }
+            | NodeInput::SnapshotPostponed
             | NodeInput::SnapshotDamaged(_) => return None,
         })
     }

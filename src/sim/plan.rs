@@ -56,6 +56,7 @@ pub(super) enum Stream {
     Disaster = 21,
     Burst = 22,
     Barriers = 23,
+    Volumes = 24,
 }
 
 /// Overrides for parts of a plan. A field that is `None` is determined by the seed.
@@ -129,6 +130,8 @@ pub(crate) struct RunPlan {
     pub upgrades: bool,
     /// Whether a node may restart on an older copy of its data directory, or on an empty one.
     pub replaces_dir: bool,
+    /// Whether the disks are small enough to fill.
+    pub fills_disks: bool,
     /// Whether a simulated operator performs maintenance after the faults have ended. It may
     /// transfer leadership, change the membership or restore a disk from a volume snapshot.
     pub has_operator: bool,
@@ -200,7 +203,7 @@ impl RunPlan {
             operations: limits.operations.unwrap_or(u64::MAX),
             faults_us,
             options: Options { leases, ..draw_options(&mut root.fork(Stream::Options as u64), nodes) },
-            limits: draw_fixed_limits(&mut root.fork(Stream::Limits as u64)),
+            limits: draw_fixed_limits(&mut root.fork(Stream::Limits as u64), value_bytes),
             mixed,
             baseline,
             client_timeout_ticks: client_timeout_ticks + baseline.slack_us(8) / TICK_US,
@@ -220,6 +223,8 @@ impl RunPlan {
             replays: profile != Profile::Quiet && shape.chance(1, 3),
             upgrades: profile != Profile::Quiet && root.fork(Stream::Upgrades as u64).chance(1, 8),
             replaces_dir: draw_replaces_dir(&mut root.fork(Stream::DirReplacement as u64), profile, nodes, spares),
+            fills_disks: matches!(profile, Profile::Disk | Profile::Everything)
+                && root.fork(Stream::Volumes as u64).chance(1, 5),
             has_operator: profile == Profile::Everything,
             moves,
             beyond_model,
@@ -392,7 +397,7 @@ fn draw_limits(rng: &mut Rng, options: &mut Options) {
 
 /// Draws the limits that are constants on real nodes. Each limit has a one in four chance of being
 /// made small.
-fn draw_fixed_limits(rng: &mut Rng) -> FixedLimits {
+fn draw_fixed_limits(rng: &mut Rng, value_bytes: u64) -> FixedLimits {
     let default = FixedLimits::DEFAULT;
     let mut draw =
         |default: u64, low: u64, high: u64| if rng.chance(1, 4) { log_uniform(rng, low, high) } else { default };
@@ -404,7 +409,8 @@ fn draw_fixed_limits(rng: &mut Rng) -> FixedLimits {
         flow_bytes_min: draw(default.flow_bytes_min, 256, 4096),
         // Shorten the timeout for promoting a learner. The real value would take too much virtual
         // time to expire.
-        promotion_stall_ticks: 300,
+        promotion_stall_ticks: 300, // Room for a few dozen commands.
+        reserve_bytes: 32 * (value_bytes + 128),
     }
 }
 

@@ -265,6 +265,8 @@ impl<'a> World<'a> {
             HostTask::Start => self.start_node(index),
             HostTask::Tick => {
                 host.schedule_tick(ctx);
+                let handover = self.hosts.report_peers(ctx, index);
+                self.perform_all(handover)?;
                 self.send_input(index, NodeInput::Tick)
             }
             HostTask::ProcessInputs => self.process_queued_inputs(index),

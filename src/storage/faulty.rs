@@ -269,4 +269,8 @@ impl Snapshots for FaultySnapshots {
         self.inject(DiskRequest::Read)?;
         self.inner.open(meta)
     }
+
+    fn free_bytes(&self) -> Option<u64> {
+        self.inner.free_bytes()
+    }
 }

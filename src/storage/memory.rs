@@ -128,6 +128,14 @@ impl MemoryDisk {
         lock(&self.state)
     }
 
+    /// Returns the size of the log and of all snapshots, including one that is being received.
+    pub(crate) fn used_bytes(&self) -> u64 {
+        let disk = self.lock();
+        let incoming = disk.incoming.as_ref().map_or(0, |(_, body)| body.len());
+        let snapshots = incoming + disk.bodies.values().map(Bytes::len).sum::<usize>();
+        snapshots as u64 + disk.written.entries.iter().map(Entry::cost_bytes).sum::<u64>()
+    }
+
     /// Opens the store, initializing it on first use.
     pub fn open(&self, identity: &Identity) -> Result<MemoryStorage, StorageError> {
         let mut state = self.lock();

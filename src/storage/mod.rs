@@ -163,6 +163,15 @@ pub trait Snapshots: Send + Sync {
     ///
     /// Returns an error if the body is missing, and [`StorageError::Corrupt`] on a mismatch.
     fn open(&self, meta: &SnapshotMeta) -> Result<Box<dyn Read + Send>, StorageError>;
+
+    /// Returns how many more bytes the store can take for its log and snapshots, if it knows.
+    ///
+    /// With this, a node refuses new data before the store is full. It is called around every write, so
+    /// it must be cheap. A store that returns a size must discard the partial body, and remain usable,
+    /// if [`write`](Self::write) fails for lack of space or because its `body` has failed.
+    fn free_bytes(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// The state returned by [`Storage::load`].

@@ -129,11 +129,9 @@ impl NodeDir {
 
     /// Fails when less than `needed_bytes` are free.
     pub(super) fn check_space(&self, needed_bytes: u64) -> Result<(), StorageError> {
-        let space = rustix::fs::statvfs(&self.path).map_err(io::Error::from);
-        let space = space.context("checking the data directory", &self.path)?;
-        let free_bytes = space.f_bavail.saturating_mul(space.f_frsize);
-        // Some file systems, such as ramfs, report no size at all.
-        if space.f_blocks > 0 && free_bytes < needed_bytes {
+        if let Some(free_bytes) = free_bytes(&self.path).context("checking the data directory", &self.path)?
+            && free_bytes < needed_bytes
+        {
             return Err(StorageError::NoSpace { path: self.path.clone(), free_bytes, needed_bytes });
         }
         Ok(())
@@ -180,6 +178,12 @@ impl NodeDir {
         remove_if_exists(&self.journal_backup, |path| fs::remove_file(path))?;
         remove_if_exists(&self.scratch, |path| fs::remove_dir_all(path))
     }
+}
+
+/// Returns the free space at `path`. Some file systems, such as ramfs, report no size at all.
+pub(super) fn free_bytes(path: &Path) -> io::Result<Option<u64>> {
+    let space = rustix::fs::statvfs(path)?;
+    Ok((space.f_blocks > 0).then(|| space.f_bavail.saturating_mul(space.f_frsize)))
 }
 
 /// Returns `true` if a directory is missing, empty, or contains only files from an interrupted

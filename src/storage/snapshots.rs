@@ -20,6 +20,9 @@ use crate::util::sync::lock;
 
 const BUFFER_BYTES: usize = 64 << 10;
 
+/// The operation that a [`StorageError::Io`] names after a failed sync.
+pub(crate) const SYNCING: &str = "syncing";
+
 /// The maximum number of snapshot bytes to write between syncs. A log sync on the same disk must
 /// wait for any unsynced snapshot data, so this bounds that wait.
 const UNSYNCED_BYTES_MAX: u64 = 2 << 20;
@@ -32,6 +35,8 @@ static NEXT_TEMP_ID: AtomicU64 = AtomicU64::new(0);
 pub(crate) struct SnapshotFiles {
     files: Arc<dyn Files>,
     dir: PathBuf,
+    /// The free space that the store never uses.
+    pub(super) min_free_bytes: u64,
     /// The most recently read file, kept open for reading the next chunk.
     last_read: Mutex<Option<(LogPosition, Arc<dyn FileHandle>)>>,
     /// The snapshot that is currently being received from a leader.
@@ -54,7 +59,14 @@ struct Incoming {
 impl SnapshotFiles {
     /// Manages the snapshot files in `dir`, which must exist.
     pub(crate) fn new(files: Arc<dyn Files>, dir: PathBuf) -> Self {
-        Self { files, dir, last_read: Mutex::new(None), incoming: Mutex::new(None), verified: Mutex::new(None) }
+        Self {
+            files,
+            dir,
+            min_free_bytes: 0,
+            last_read: Mutex::new(None),
+            incoming: Mutex::new(None),
+            verified: Mutex::new(None),
+        }
     }
 
     /// Returns the path of the snapshot that ends at `last`.
@@ -188,6 +200,8 @@ impl SnapshotFiles {
 
     /// Removes the snapshots that `new` supersedes, freeing their space in the background.
     pub(super) fn remove_older(&self, new: &SnapshotMeta) -> Result<(), StorageError> {
+        // An open file would keep its space.
+        lock(&self.last_read).take_if(|(last, _)| *last != new.last);
         if new.size_bytes < UNSYNCED_BYTES_MAX {
             return self.remove_others(Some(new.last), false);
         }
@@ -196,7 +210,6 @@ impl SnapshotFiles {
         let names = self.files.list(&self.dir).context("listing", &self.dir)?;
         let older = names.iter().filter(|name| position_of(name).is_some_and(|last| last < new.last));
         let open: Vec<_> = older.filter_map(|name| self.files.open(&self.dir.join(name)).ok()).collect();
-        lock(&self.last_read).take_if(|(last, _)| *last != new.last);
         self.remove_others(Some(new.last), false)?;
         // If freeing fails or the thread can't be spawned, the remaining space is freed when the
         // files are closed.
@@ -205,21 +218,31 @@ impl SnapshotFiles {
         Ok(())
     }
 
-    /// Removes the snapshots older than `keep`. If `all` is set, also removes newer snapshots and
-    /// temporary files. Set `all` only while opening the store, when no other thread is writing
-    /// those files.
+    /// Removes the snapshots older than `keep`. If `all` is set, also removes newer ones. Set it
+    /// only while opening the store, when no other thread is writing those files.
     pub(super) fn remove_others(&self, keep: Option<LogPosition>, all: bool) -> Result<(), StorageError> {
         for name in self.files.list(&self.dir).context("listing", &self.dir)? {
             let path = self.dir.join(&name);
-            let obsolete = match position_of(&name) {
-                Some(position) => Some(position) != keep && (all || keep.is_some_and(|keep| position < keep)),
-                None => all && path.extension().is_some_and(|extension| extension == "tmp"),
-            };
-            if obsolete {
+            let Some(position) = position_of(&name) else { continue };
+            if Some(position) != keep && (all || keep.is_some_and(|keep| position < keep)) {
                 self.files.remove(&path).context("removing", &path)?;
             }
         }
         Ok(())
+    }
+
+    /// Removes the files that earlier runs did not finish, and returns whether any snapshot remains.
+    pub(super) fn remove_unfinished(&self) -> Result<bool, StorageError> {
+        let names = match self.files.list(&self.dir) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+            listed => listed.context("listing", &self.dir)?,
+        };
+        for path in names.iter().map(|name| self.dir.join(name)) {
+            if path.extension().is_some_and(|extension| extension == "tmp") {
+                self.files.remove(&path).context("removing", &path)?;
+            }
+        }
+        Ok(names.iter().any(|name| position_of(name).is_some()))
     }
 
     fn handle(&self, meta: &SnapshotMeta) -> Result<Arc<dyn FileHandle>, StorageError> {
@@ -246,11 +269,22 @@ impl Snapshots for SnapshotFiles {
         let path = self.path(last);
         let temporary = self.temporary(last);
         let handle = self.files.create(&temporary).context("creating", &temporary)?;
-        let mut writer = BodyWriter { handle: handle.as_ref(), hash: Xxh3::new(), buffer: Vec::new(), written: 0 };
-        body(&mut writer).and_then(|()| writer.flush()).context("writing", &temporary)?;
+        let mut writer = BodyWriter {
+            handle: handle.as_ref(),
+            hash: Xxh3::new(),
+            buffer: Vec::new(),
+            written: 0,
+            has_sync_failed: false,
+        };
+        if let Err(source) = body(&mut writer).and_then(|()| writer.flush()) {
+            // If this fails too, the next start removes the file.
+            let _ = self.files.remove(&temporary);
+            let doing = if writer.has_sync_failed { SYNCING } else { "writing" };
+            return Err(StorageError::Io { doing, path: temporary, source });
+        }
         let size_bytes = writer.written;
         let checksum = Digest(writer.hash.digest128());
-        handle.sync().context("syncing", &temporary)?;
+        handle.sync().context(SYNCING, &temporary)?;
         // If this replaces a file that is open for reading, its readers keep the old content.
         rename_durably(self.files.as_ref(), &temporary, &path)?;
         let mut last_read = lock(&self.last_read);
@@ -277,6 +311,10 @@ impl Snapshots for SnapshotFiles {
         let handle = self.files.open(&path).context("opening", &path)?;
         Ok(Box::new(io::BufReader::with_capacity(BUFFER_BYTES, BodyReader { handle, offset: 0 })))
     }
+
+    fn free_bytes(&self) -> Option<u64> {
+        Some(super::node_dir::free_bytes(&self.dir).ok()??.saturating_sub(self.min_free_bytes))
+    }
 }
 
 struct BodyWriter<'a> {
@@ -284,6 +322,7 @@ struct BodyWriter<'a> {
     hash: Xxh3,
     buffer: Vec<u8>,
     written: u64,
+    has_sync_failed: bool,
 }
 
 impl Write for BodyWriter<'_> {
@@ -302,7 +341,7 @@ impl Write for BodyWriter<'_> {
         self.written += self.buffer.len() as u64;
         self.buffer.clear();
         if before / UNSYNCED_BYTES_MAX < self.written / UNSYNCED_BYTES_MAX {
-            self.handle.sync()?;
+            self.handle.sync().inspect_err(|_| self.has_sync_failed = true)?;
         }
         Ok(())
     }

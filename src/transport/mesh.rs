@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
 
 use super::Link;
@@ -16,7 +16,7 @@ use super::delay_line::{DelayLine, ProbeOnLink, Receivers, Undelivered};
 use super::faults::{Faults, Rules};
 use super::probes::{ClockReading, LinkMeasurements, Prober, probes_due};
 use crate::model::sent::{SENT_RETENTION_US, SentMessage};
-use crate::raft::{Envelope, MessageKind, NodeId};
+use crate::raft::{Conditions, Envelope, MessageKind, NodeId};
 
 /// The default capacity of a node's inbox and of each link, in messages.
 pub(crate) const QUEUE_CAPACITY: usize = 4_096;
@@ -84,6 +84,7 @@ struct Shared {
     clock: ClusterClock,
     capacity: usize,
     delivery_task: AbortHandle,
+    conditions: watch::Sender<Conditions>,
 }
 
 impl Drop for Shared {
@@ -109,7 +110,15 @@ impl Mesh {
             let delay_line = Arc::clone(&delay_line);
             async move { delay_line.run().await }
         });
-        Self { shared: Arc::new(Shared { delay_line, clock, capacity, delivery_task: delivery_task.abort_handle() }) }
+        Self {
+            shared: Arc::new(Shared {
+                delay_line,
+                clock,
+                capacity,
+                delivery_task: delivery_task.abort_handle(),
+                conditions: watch::Sender::default(),
+            }),
+        }
     }
 
     /// Connects `node` to the network, replacing any earlier connection.
@@ -124,7 +133,7 @@ impl Mesh {
                 mesh.delay_line.send(envelope);
             }
         });
-        Link { outgoing, incoming, is_excluded: Arc::default() }
+        Link { outgoing, incoming, is_excluded: Arc::default(), conditions: self.shared.conditions.clone() }
     }
 
     /// Disconnects `node`. Messages in flight to the node are lost, and so are messages that it

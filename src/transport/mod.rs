@@ -34,11 +34,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 pub use crate::model::Dropped;
 pub(crate) use crate::model::address;
-use crate::raft::Envelope;
+use crate::raft::{Conditions, Envelope};
 
 /// One node's end of the network.
 pub struct Link {
@@ -46,6 +46,8 @@ pub struct Link {
     /// Messages from all peers. The channel closes when the node is detached.
     pub incoming: mpsc::Receiver<Envelope>,
     is_excluded: Arc<AtomicBool>,
+    /// The node enters its own condition here, and the transport those of its peers.
+    pub(crate) conditions: watch::Sender<Conditions>,
 }
 
 impl Link {

@@ -4,7 +4,7 @@
 //! uncommitted bytes and the pending reads. For every node, they cover the length of the log before
 //! a snapshot is taken, and the entries retained behind a snapshot.
 //!
-//! There are five exceptions:
+//! There are six exceptions:
 //!
 //! - A single entry may exceed the remainder of a bound.
 //! - Configuration entries are never refused.
@@ -13,6 +13,7 @@
 //!   snapshot.
 //! - While a snapshot is being sent, no newer one is taken until the log is larger than that
 //!   snapshot and has reached either `snapshot_bytes` or four times `snapshot_entries`.
+//! - On a disk that fills, snapshots may be postponed, and no entries need be retained.
 //!
 //! The bounds come from the node's options, the exceptions from observed events, and the sizes from
 //! the checker's own model of the log.
@@ -38,6 +39,7 @@ pub(super) struct Bounds {
     snapshot_bytes: u64,
     keep_in_memory_bytes: u64,
     limits: FixedLimits,
+    pub(super) may_fill_disk: bool,
 }
 
 /// The size of a node's log in bytes up to various indexes, such as its commit index. Each size
@@ -105,6 +107,7 @@ impl Bounds {
             snapshot_entries: options.snapshot_entries,
             keep_entries: options.keep_entries,
             election_timeout: options.election_timeout_ticks,
+            may_fill_disk: false,
         }
     }
 }
@@ -220,8 +223,10 @@ impl Usage {
         self.check_windows(bounds, id, status)?;
         self.check_uncommitted(bounds, id, status)?;
         self.check_retained(bounds, bytes, status)?;
-        self.check_compaction(bounds, id, status)?;
-        if !is_joining {
+        if !bounds.may_fill_disk {
+            self.check_compaction(bounds, id, status)?;
+        }
+        if !is_joining && !bounds.may_fill_disk {
             self.check_snapshot_due(bounds, node, bytes, status)?;
         }
         self.stored_bytes = 0;

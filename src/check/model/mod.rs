@@ -104,9 +104,10 @@ impl Checker {
 
     /// Overrides the resource bounds of one node. Has no effect before
     /// [`with_bounds`](Self::with_bounds).
-    pub(crate) fn set_node_bounds(&mut self, options: &Options, limits: FixedLimits) {
+    pub(crate) fn set_node_bounds(&mut self, options: &Options, limits: FixedLimits, may_fill_disk: bool) {
         if let Some(bounds) = self.bounds.get_mut(options.id.0 as usize - 1) {
             *bounds = Bounds::new(options, limits);
+            bounds.may_fill_disk = may_fill_disk;
         }
     }
 

@@ -20,7 +20,7 @@ use super::Disks;
 use crate::model::StoredFile;
 use crate::raft::{Epoch, Incarnation, NodeId};
 use crate::session::ClusterError;
-use crate::storage::fjall::{FjallOptions, FjallStorage, Former, node_dir};
+use crate::storage::fjall::{FjallStorage, Former, node_dir};
 use crate::storage::peer_stores::{PeerStore, PeerStores};
 use crate::storage::{Identity, StorageError, damage};
 use crate::util::input;
@@ -188,7 +188,7 @@ impl DataDir {
         let file = Arc::clone(&self.file);
         let stores = Arc::clone(&self.stores);
         move || {
-            let storage = FjallStorage::open(&dir, &identity, FjallOptions { former, ..FjallOptions::default() })?;
+            let storage = FjallStorage::open_for_node(&dir, &identity, former)?;
             let (store, epoch) = storage.store();
             // Only this process starts the node, so `epoch` alone detects a store that was replaced
             // by an older copy. `boot` can stay 0.

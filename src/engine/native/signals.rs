@@ -11,8 +11,7 @@ const fn field(name: &'static str, take: Take) -> Source {
     Source::new("the node's state", name, take)
 }
 
-const GROWTH: Fault =
-    Fault { cause: Cause::Growth, step: "find out what fills the disk of {node}, or enlarge it, before {node} stops" };
+const GROWTH: Fault = Fault { cause: Cause::Growth, step: "find out what fills the disk of {node}, or enlarge it" };
 
 const WAITING: Source = field("timer delay", Take::Sum).time(1.0);
 const PAUSES: Source = field("timer delay", Take::Above(PAUSE)).time(1.0);

@@ -158,7 +158,7 @@ impl Evidence<'_> {
         };
         if let Presence::Silent { for_us } = self.presence(member) {
             // Prefer a specific cause of the silence, such as a stalled disk that the node reports.
-            let excluded = || Some(NodeProblem::Excluded { kind: self.exclusion(node)? });
+            let excluded = || self.exclusion_problem(node);
             let cause = self
                 .disabling_cause(node)
                 .or_else(|| self.blocked_disk_problem(member))
@@ -230,7 +230,7 @@ pub(crate) fn first_of_own_term(leader: &NodeView) -> Option<Index> {
 }
 
 /// Returns a problem if a node's state machine lags far behind its commit index.
-pub(super) fn apply_lag(node: &NodeView) -> Option<NodeProblem> {
+pub(in crate::insight) fn apply_lag(node: &NodeView) -> Option<NodeProblem> {
     let entries = node.commit?.0.saturating_sub(node.applied?.0);
     (entries > APPLY_LAG_MAX).then_some(NodeProblem::Applying { entries })
 }

@@ -11,7 +11,7 @@ pub(in crate::insight) const SPLIT_STEP: &str = "if an endpoint is listed by mis
      their data directories aside, and join them to that cluster";
 
 impl Evidence<'_> {
-    fn has_alarm(&self, node: NodeId, kind: &AlarmKind) -> bool {
+    pub(in crate::insight) fn has_alarm(&self, node: NodeId, kind: &AlarmKind) -> bool {
         self.view.alarms.iter().any(|alarm| alarm.about == node && alarm.kind == *kind)
     }
 

@@ -118,7 +118,7 @@ impl Evidence<'_> {
                     NodeProblem::NoData | NodeProblem::Unknown | NodeProblem::Lost | NodeProblem::Unreachable { .. }
                 )
             })
-            .or_else(|| Some(NodeProblem::Excluded { kind: self.exclusion(node)? }))
+            .or_else(|| self.exclusion_problem(node))
             .or_else(|| self.blocked_disk_problem(member).filter(|_| ignore != Ignore::Disks))
     }
 

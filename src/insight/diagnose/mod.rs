@@ -230,10 +230,7 @@ impl Evidence<'_> {
             {
                 None
             }
-            None => Some(
-                self.presence_problem(member)
-                    .or_else(|| Some(NodeProblem::Excluded { kind: self.exclusion(node)? }))?,
-            ),
+            None => Some(self.presence_problem(member).or_else(|| self.exclusion_problem(node))?),
         };
         if let (None, RunState::Unreachable { reason: cause, .. }) = (&problem, &member.run_state) {
             return Some(Reason::UnreachableFromConsole { node, cause: Some(cause.clone()) });
@@ -255,7 +252,7 @@ impl Evidence<'_> {
             // alarm may have been defragmented since then.
             let databases = self.reporting().filter_map(|node| Some((node.id, node.vitals.database?)));
             let fullest = databases.max_by_key(|(_, database)| (is_nearly_full(database), database.bytes));
-            let (node, database) = fullest.filter(|_| alarm.kind == AlarmKind::NoSpace).unzip();
+            let (node, database) = fullest.filter(|_| alarm.kind == AlarmKind::NoSpace && view.is_polled()).unzip();
             return Reason::BlockedByAlarm {
                 node: node.unwrap_or(alarm.about),
                 kind: alarm.kind.clone(),
@@ -291,6 +288,14 @@ impl Evidence<'_> {
         };
         if self.commit_source().is_none() && !disabled.is_empty() && !view.members.is_majority(is_intact) {
             return Reason::NoViableCandidate { problems: disabled };
+        }
+        if let Some(leader) = self.leader()
+            && self.could_commit()
+            && let Some(status) = leader.status()
+            && (self.stalled_leader().is_some() || (self.uncommitted_us().is_none() && apply_lag(leader).is_some()))
+        {
+            let entries = status.commit.0.saturating_sub(status.applied.0);
+            return Reason::NodeBehind { problems: vec![(leader.id, NodeProblem::Applying { entries })] };
         }
         match self.leader() {
             Some(leader)

@@ -102,6 +102,9 @@ impl Evidence<'_> {
         match reason {
             _ if is_past => None,
             _ if let Some(step) = self.integrity_step() => Some(step),
+            Reason::BlockedByAlarm { kind: AlarmKind::NoSpace, .. } if !self.view.is_polled() => {
+                Some(NextStep::new("make room; writes then resume by themselves. Reads and backups still work"))
+            }
             Reason::BlockedByAlarm { kind: AlarmKind::NoSpace, node, .. } => {
                 let has_space = |member: &NodeView| {
                     member
@@ -198,7 +201,11 @@ impl Evidence<'_> {
     }
 
     fn has_lost_majority(&self, problems: &[(NodeId, NodeProblem)]) -> bool {
-        let is_wiped = |voter| problems.contains(&(voter, NodeProblem::Excluded { kind: AlarmKind::DataDirectory }));
+        let is_wiped = |voter| {
+            problems.iter().any(|(node, problem)| {
+                *node == voter && matches!(problem, NodeProblem::Excluded { kind: AlarmKind::DataDirectory, .. })
+            })
+        };
         problems.iter().any(|(node, _)| is_wiped(*node))
             && self.view.knows_voters()
             && !self.view.members.is_majority(|voter| !is_wiped(voter))
@@ -348,8 +355,10 @@ impl Evidence<'_> {
             NodeProblem::Isolated { leader } => {
                 format!("check the network and the firewall between {node} and {leader}, on their peer ports")
             }
-            NodeProblem::Excluded { kind: AlarmKind::DataDirectory } => return self.procedure(Repair::Replace, node),
-            NodeProblem::Excluded { kind: AlarmKind::Address } => return self.procedure(Repair::MoveMember, node),
+            NodeProblem::Excluded { kind: AlarmKind::DataDirectory, .. } => {
+                return self.procedure(Repair::Replace, node);
+            }
+            NodeProblem::Excluded { kind: AlarmKind::Address, .. } => return self.procedure(Repair::MoveMember, node),
             NodeProblem::Excluded { .. } => {
                 format!("correct the certificate or the settings of {node}; see its alarm for details")
             }
@@ -365,6 +374,9 @@ impl Evidence<'_> {
             NodeProblem::Leaderless => {
                 format!("send clients to the other members, and check the network between {node} and them")
             }
+            NodeProblem::Applying { .. } if self.has_alarm(node, &AlarmKind::Unapplied) => {
+                return Some(self.slow_machine_step(node));
+            }
             NodeProblem::Starting
             | NodeProblem::Diverged
             | NodeProblem::OtherCluster
@@ -377,6 +389,13 @@ impl Evidence<'_> {
             | NodeProblem::Behind { .. }
             | NodeProblem::Applying { .. } => return None,
         }))
+    }
+
+    pub(crate) fn slow_machine_step(&self, node: NodeId) -> NextStep {
+        self.with_other_leader(
+            node,
+            &format!("find out what slows the state machine of {node}, or send fewer commands"),
+        )
     }
 
     fn slow_disk_step(&self, node: NodeId) -> NextStep {
@@ -392,6 +411,7 @@ impl Evidence<'_> {
                     && !other.is_learner
                     && self.can_acknowledge(leader, other.id)
                     && self.disk_problem(other).is_none()
+                    && !self.has_alarm(other.id, &AlarmKind::Unapplied)
                     && self.causes(other).iter().all(|cause| cause.is_secondary())
             };
             self.procedure(Repair::MoveLeader, self.reporting().find(is_fit)?.id)

@@ -36,6 +36,8 @@ pub enum NodeProblem {
     /// An alarm explains why the node cannot communicate with its peers.
     Excluded {
         kind: AlarmKind,
+        /// The peers that have raised the alarm.
+        by: Vec<NodeId>,
     },
     /// The node is running, but its links to and from the leader are both blocked.
     Isolated {

@@ -24,6 +24,14 @@ pub(super) fn of_nodes(evidence: &Evidence<'_>) -> Vec<Finding> {
             AlarmKind::Settings => (Kind::Settings, None),
             AlarmKind::Access => (Kind::Access, None),
             AlarmKind::Disk => (Kind::DiskAlarm, None),
+            AlarmKind::LowSpace => {
+                (Kind::DiskFull, Some(NextStep::new(format!("enlarge the disk of {node}, or delete data"))))
+            }
+            AlarmKind::LowMemory => {
+                (Kind::Memory, Some(NextStep::new(format!("give {node} more memory, or delete data"))))
+            }
+            AlarmKind::Unapplied if evidence.stalled_leader().is_some_and(|leader| leader.id == node) => continue,
+            AlarmKind::Unapplied => (Kind::Backlog, Some(evidence.slow_machine_step(node))),
             AlarmKind::ClientLimit => (
                 Kind::Throttled,
                 Some(NextStep::new("look for an application that connects for each request, or leaks clients")),

@@ -59,10 +59,12 @@ pub(super) fn disk_space(evidence: &Evidence<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for node in evidence.reporting() {
         let Some(disk) = node.environment.disk else { continue };
-        if disk.free_bytes < evidence.view.limits.min_free_bytes() {
+        // The node's own alarm says more, because it knows the size of the state.
+        if disk.free_bytes < evidence.view.limits.min_free_bytes() && !evidence.has_alarm(node.id, &AlarmKind::LowSpace)
+        {
             let id = node.id;
             let text = format!("the disk of {id} has {} left", size(disk.free_bytes));
-            let step = NextStep::new(format!("free space on the disk of {id}, or enlarge it, before {id} stops"));
+            let step = NextStep::new(format!("free space on the disk of {id}, or enlarge it"));
             found.push(Finding::new(Kind::DiskFull, Subject::Member(id), text, step));
         }
     }

@@ -25,7 +25,7 @@ pub(super) fn finding(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProbl
     let step = careful_step.or_else(|| evidence.step_for(node, problem)).unwrap_or_else(|| usual_step(node, kind));
     let mut text = describe_problems(&problems);
     // The alarm says which of several things is wrong, and `check` prints no evidence.
-    if let NodeProblem::Excluded { kind } = problem
+    if let NodeProblem::Excluded { kind, .. } = problem
         && let Some(alarm) = evidence.view.alarms.iter().find(|alarm| alarm.about == node && alarm.kind == *kind)
     {
         let _ = write!(text, " ({})", alarm.text);

@@ -62,12 +62,19 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
         Some(NodeProblem::Unreachable { failure, .. }) => {
             format!("{names} {does} not respond ({})", describe_failure(*failure))
         }
-        Some(NodeProblem::Excluded { kind: AlarmKind::DataDirectory }) => {
+        Some(NodeProblem::Excluded { kind: AlarmKind::DataDirectory, by }) => {
             let its = if is_singular { "its" } else { "their" };
-            format!("a peer of {names} refuses {its} data directory, because it remembers a different one")
+            match by.as_slice() {
+                [] => format!("a peer of {names} refuses {its} data directory, because it remembers a different one"),
+                [peer] => format!("{peer} refuses the data directory of {names}, because it remembers a different one"),
+                peers => format!(
+                    "{} refuse the data directory of {names}, because they remember a different one",
+                    format_node_ids(peers)
+                ),
+            }
         }
-        Some(NodeProblem::Excluded { kind: AlarmKind::Tls }) => format!("TLS fails between {names} and the leader"),
-        Some(NodeProblem::Excluded { kind: AlarmKind::Address }) => {
+        Some(NodeProblem::Excluded { kind: AlarmKind::Tls, .. }) => format!("TLS fails between {names} and the leader"),
+        Some(NodeProblem::Excluded { kind: AlarmKind::Address, .. }) => {
             format!("the leader cannot connect to the address of {names}")
         }
         Some(NodeProblem::Excluded { .. }) => format!("{names} and the leader reject each other's connections"),

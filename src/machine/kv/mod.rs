@@ -68,6 +68,10 @@ impl CommandSet for KvCommands {
         query.map_err(|error| error.message)
     }
 
+    fn adds_data(&self, command: &[u8]) -> bool {
+        !matches!(KvCommand::decode(command), Ok(KvCommand::Delete { .. }))
+    }
+
     /// Joins command-line words into one line. A single word is taken to be the complete line.
     /// Otherwise, words that are empty or contain whitespace are quoted.
     fn join_words(&self, words: &[String]) -> String {

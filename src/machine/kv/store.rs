@@ -21,11 +21,16 @@ use crate::util::mutants;
 /// The maximum width of a key or a value in a sample, in terminal cells.
 const SAMPLE_CELLS: usize = 40;
 
+/// The size of a snapshot's version, entry count and digest.
+const FRAMING_BYTES: u64 = 1 + 8 + 16;
+
 /// The key-value store as a state machine.
 #[derive(Clone, Debug, Default)]
 pub struct KvStore {
     entries: Pages,
     digest: StateDigest,
+    /// The size of the entries in a snapshot.
+    bytes: u64,
 }
 
 impl KvStore {
@@ -58,7 +63,10 @@ impl KvStore {
         match command {
             KvCommand::Set { key, value } => self.set(&key, &value),
             KvCommand::Delete { key } => {
-                let removed = |value: &[u8]| self.digest.remove(&key, value);
+                let removed = |value: &[u8]| {
+                    self.digest.remove(&key, value);
+                    self.bytes -= entry_bytes(&key, value);
+                };
                 KvReply::Deleted(self.entries.remove(&key, removed))
             }
             KvCommand::Cas { key, expected, new } => {
@@ -124,7 +132,11 @@ impl KvStore {
 
     fn put(&mut self, key: &[u8], value: &[u8]) {
         self.digest.insert(key, value);
-        self.entries.insert(key, value, |previous| self.digest.remove(key, previous));
+        self.bytes += entry_bytes(key, value);
+        self.entries.insert(key, value, |previous| {
+            self.digest.remove(key, previous);
+            self.bytes -= entry_bytes(key, previous);
+        });
     }
 }
 
@@ -167,7 +179,7 @@ impl StateMachine for KvStore {
     }
 
     fn snapshot(&self) -> Frozen {
-        let Self { entries, digest } = self.clone();
+        let Self { entries, digest, .. } = self.clone();
         Box::new(move |body| write_snapshot(entries, digest.value(), body))
     }
 
@@ -184,6 +196,10 @@ impl StateMachine for KvStore {
         true
     }
 
+    fn size_bytes(&self) -> Option<u64> {
+        Some(FRAMING_BYTES + self.bytes)
+    }
+
     fn summary(&self) -> String {
         if self.len() == 1 { "1 key".to_owned() } else { format!("{} keys", self.len()) }
     }
@@ -191,6 +207,10 @@ impl StateMachine for KvStore {
     fn commands(&self) -> &'static dyn CommandSet {
         &KvCommands
     }
+}
+
+const fn entry_bytes(key: &[u8], value: &[u8]) -> u64 {
+    (2 * size_of::<u32>() + key.len() + value.len()) as u64
 }
 
 fn write_snapshot(entries: Pages, digest: u128, body: &mut dyn Write) -> io::Result<()> {
@@ -213,6 +233,7 @@ fn read_snapshot(body: &mut dyn Read) -> io::Result<KvStore> {
     let count = u64::from_le_bytes(read_array(&mut body)?);
     let mut entries = PagesBuilder::default();
     let mut digest = StateDigest::default();
+    let mut bytes = 0;
     let mut previous = Vec::new();
     let mut key = Vec::new();
     let mut value = Vec::new();
@@ -223,6 +244,7 @@ fn read_snapshot(body: &mut dyn Read) -> io::Result<KvStore> {
             return Err(invalid_data(format!("key {number} of the snapshot is duplicated or out of order")));
         }
         entries.push(&key, &value);
+        bytes += entry_bytes(&key, &value);
         digest.insert(&key, &value);
         std::mem::swap(&mut previous, &mut key);
     }
@@ -232,7 +254,7 @@ fn read_snapshot(body: &mut dyn Read) -> io::Result<KvStore> {
     if body.read(&mut [0])? != 0 {
         return Err(invalid_data("the snapshot has extra bytes at its end".to_owned()));
     }
-    Ok(KvStore { entries: entries.finish(), digest })
+    Ok(KvStore { entries: entries.finish(), digest, bytes })
 }
 
 fn read_array<const N: usize>(body: &mut impl Read) -> io::Result<[u8; N]> {

@@ -2,5 +2,6 @@
 
 mod contract;
 mod kv_commands;
+mod kv_listing;
 mod kv_store;
 mod sessions;

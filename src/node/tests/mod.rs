@@ -1,5 +1,8 @@
 //! Tests of the `node` module.
 
+mod backlog;
+mod cluster;
+mod full_disks;
 mod installing;
 mod slow_machine;
 mod trace_format;

@@ -156,7 +156,7 @@ pub(crate) fn reply(reply: &mut ControlReply) {
             | ClientOutcome::Unknown { reason }
             | ClientOutcome::ReadFailed { reason },
         ) => {
-            if let FailureReason::Other(message) = reason {
+            if let FailureReason::Other(message) | FailureReason::Coded(_, message) = reason {
                 sanitize_message(message.to_mut());
             }
         }

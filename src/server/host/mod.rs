@@ -15,6 +15,7 @@ mod disk_space;
 mod error;
 mod external_store;
 mod lease_promise;
+mod memory;
 #[cfg(feature = "metrics")]
 mod monitoring;
 mod preflight;
@@ -41,7 +42,7 @@ use crate::node::driver::{self, Observed, Stop};
 pub use crate::node::driver::{Ended, HaltReason};
 use crate::raft::{Options, Remembered};
 use crate::storage::faulty::{FaultHandle, Faulty};
-use crate::storage::fjall::{FjallOptions, FjallStorage};
+use crate::storage::fjall::FjallStorage;
 use crate::storage::peer_stores::PeerStores;
 use crate::storage::preloaded::Preloaded;
 use crate::storage::{Identity, Storage};
@@ -273,7 +274,7 @@ fn driver_spec(
         open: Box::new(move |sleep| {
             let store = match &storage {
                 Some(factory) => external_store::open(factory, &dir, &identity)?,
-                None => Preloaded::new(Box::new(FjallStorage::open(&dir, &identity, FjallOptions::default())?))?,
+                None => Preloaded::new(Box::new(FjallStorage::open_for_node(&dir, &identity, None)?))?,
             };
             let recovered = &store.loaded().expect("it was just loaded").recovered;
             let configuration = recovered.configuration(&identity.configuration);

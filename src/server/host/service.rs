@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::delays::DelayMeter;
 use super::disk_space::SpaceMeter;
+use super::memory::MemoryMeter;
 use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
 use crate::model::request::Nudge;
@@ -211,6 +212,7 @@ pub(crate) struct HostedNode {
     without_sessions_since: Mutex<Option<Instant>>,
     space: Option<SpaceMeter>,
     pub(super) delays: DelayMeter,
+    pub(super) memory: MemoryMeter,
     tail: LogTail,
 }
 
@@ -220,6 +222,7 @@ impl HostedNode {
             space: spec.data_dir.clone().map(SpaceMeter::new),
             spec,
             delays: DelayMeter::default(),
+            memory: MemoryMeter::default(),
             tail: LogTail::default(),
             events: EventBus::default(),
             dropped: Arc::default(),
@@ -365,6 +368,20 @@ impl HostedNode {
             certificate_days: self.spec.renewal.as_ref().and_then(|renewal| renewal.days_left()),
             lease_reads: self.spec.timing.lease_reads,
         }
+    }
+
+    /// Returns the alarms about the node's disk, memory and state machine.
+    fn resource_alarms(&self) -> Vec<Problem> {
+        let Some(report) = self.report() else { return Vec::new() };
+        let mut alarms = report.alarms.clone();
+        // A node without a data directory may be simulated, and must not depend on this machine.
+        if self.spec.data_dir.is_some()
+            && let Some(memory) = self.memory.memory()
+            && let Some(text) = memory.alarm(report.sizes.state_bytes)
+        {
+            alarms.push(Problem::local(AlarmKind::LowMemory, text));
+        }
+        alarms
     }
 
     /// Returns the alarms about this node's own security settings, journal, certificates and
@@ -530,10 +547,10 @@ impl NodeService for HostedNode {
         });
         let links =
             network.map(|network| network.rules().list().map(|(links, rule)| LinkState { links, rule }).collect());
-        let disk_alarms = self.report().filter(|_| run_state == RunState::Running).map(|report| report.alarms.clone());
+        let resource_alarms = if run_state == RunState::Running { self.resource_alarms() } else { Vec::new() };
         let problems = self
             .local_alarms()
-            .chain(disk_alarms.into_iter().flatten().map(|text| Problem::local(AlarmKind::Disk, text)))
+            .chain(resource_alarms)
             .chain(network.map(|network| network.problems()).unwrap_or_default());
         let mut state = NodeState {
             id: self.spec.id,

@@ -81,6 +81,7 @@ impl DrivenPlan {
             replays: false,
             upgrades: false,
             replaces_dir: false,
+            fills_disks: false,
             has_operator: false,
             moves: false,
             beyond_model: false,

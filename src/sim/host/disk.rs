@@ -197,11 +197,17 @@ impl Host {
         frozen: Frozen,
         result: DiskStatus,
     ) -> Checked<Option<Action>> {
+        let free_bytes = self.free_bytes(ctx);
         let Some(incarnation) = &mut self.running else { return Ok(None) };
         incarnation.taking_snapshot = false;
         if result != DiskStatus::Done {
             ctx.coverage.hit(Situation::SnapshotWriteFailed);
             return Ok(Some(self.halt("its snapshot could not be written")));
+        }
+        let needed_bytes = incarnation.node.sizes().state_bytes + ctx.plan.limits.stop_floor_bytes();
+        if free_bytes.is_some_and(|free| free < needed_bytes) {
+            ctx.coverage.hit(Situation::SnapshotAbandoned);
+            return Ok(Some(self.input(NodeInput::SnapshotPostponed)));
         }
         let written = incarnation.snapshots.write(request.last, frozen);
         let Ok((size_bytes, checksum)) = written else {

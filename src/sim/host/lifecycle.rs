@@ -106,7 +106,7 @@ impl Host {
         let node = Node::new(raft, state, ctx.plan.client_timeout_ticks);
         let promise = self.promise.take().filter(|_| is_checked);
         let invariants = Invariants::new((self.options.clone(), ctx.plan.limits), node.status(), clock_us, promise);
-        ctx.checker.set_node_bounds(&self.options, ctx.plan.limits);
+        ctx.checker.set_node_bounds(&self.options, ctx.plan.limits, ctx.plan.fills_disks);
         self.running = Some(Incarnation::new(node, storage, tracer, invariants));
         self.clock.restart(ctx.now_us());
         let first_tick_us = ctx.timing.below(self.clock.tick_us());

@@ -15,6 +15,7 @@ mod lease_settings;
 mod lifecycle;
 mod situations;
 mod turn;
+mod volume;
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
@@ -60,6 +61,7 @@ pub(crate) struct DrivenReport {
     pub data: Option<crate::model::DataSample>,
     pub(crate) histograms: Histograms,
     pub present_version: u16,
+    pub sizes: crate::node::resources::Sizes,
     /// Diagnostic messages from opening the store when the node started.
     pub notes: Arc<[String]>,
     /// The reason why the node cannot continue, if it has stopped itself.
@@ -159,6 +161,7 @@ pub(super) struct Host {
     running: Option<Incarnation>,
     pub(super) disk: MemoryDisk,
     disk_faults: DiskFaults,
+    volume: volume::Volume,
     pub(super) options: Options,
     settings: LeaseSettings,
     /// The promise that this node gave its leader before restarting: not to vote for another node.
@@ -202,6 +205,7 @@ impl Host {
             incarnation: 0,
             running: None,
             disk: MemoryDisk::new(),
+            volume: volume::Volume::new(plan, id),
             disk_faults,
             options: plan.options_of(id),
             settings: LeaseSettings::default(),
@@ -397,6 +401,7 @@ impl Host {
             data: node.data_sample(),
             histograms: node.meters().histograms(),
             present_version: node.required_version(),
+            sizes: node.sizes(),
             notes: Arc::clone(&self.notes),
             ended: node.halt_reason(),
             status,

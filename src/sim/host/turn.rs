@@ -7,6 +7,7 @@ use super::Incarnation;
 use super::{Host, Hosts, node_id};
 use crate::check::{CheckResult, Property, violation};
 use crate::machine::sessions::SessionRequest;
+use crate::model::RefusalCode;
 use crate::node::driver::HaltReason;
 use crate::node::writer::Job;
 use crate::node::{ClientOutcome, NodeInput, NodeOutput};
@@ -65,11 +66,13 @@ impl Host {
         let is_slow = self.work_us > 0;
         let uptime_us = self.clock.uptime_us(now_us);
         let timeout_us = ctx.plan.client_timeout_ticks * TICK_US;
+        let free_bytes = self.free_bytes(ctx);
         let timing = &mut ctx.timing;
         let coverage = &mut ctx.coverage;
         let Some(incarnation) = &mut self.running else { return Ok(()) };
         let Incarnation { node, tracer, invariants, stamps, .. } = incarnation;
         node.set_rejected_by_peer(is_excluded);
+        node.set_free_bytes(free_bytes);
         let inputs = inputs.into_iter().inspect(|input| {
             invariants.input(uptime_us, timeout_us, input);
             if let Some(situation) = Situation::of_input(input) {
@@ -99,7 +102,7 @@ impl Host {
             let surviving = crash_after.map_or(outputs.len(), |left| outputs.len().min(left as usize));
             tracer.outputs(now_us, incarnation.node.causes(), outputs.get(..surviving).unwrap_or_default());
         }
-        Ok(())
+        free_bytes.map_or(Ok(()), |free_bytes| self.check_space(ctx, free_bytes, outputs))
     }
 
     /// Caches and returns the node's status after a batch of inputs. Returns `None` if the only
@@ -136,7 +139,17 @@ impl Host {
         }
         let holds_lease = incarnation.node.holds_lease();
         let held = incarnation.node.collection_sizes();
-        incarnation.invariants.check(&Turn { outputs, status, bytes, may_lead, is_excluded, holds_lease, held })
+        let is_short_of_space = incarnation.node.is_short_of_space();
+        incarnation.invariants.check(&Turn {
+            outputs,
+            is_short_of_space,
+            status,
+            bytes,
+            may_lead,
+            is_excluded,
+            holds_lease,
+            held,
+        })
     }
 
     /// Checks the answers to session commands, even if their clients are no longer waiting.
@@ -151,7 +164,10 @@ impl Host {
             let NodeOutput::Answer(ticket, outcome) = output else { continue };
             match (incarnation.stamps.remove(ticket), outcome) {
                 (Some(stamp), ClientOutcome::SessionExpired) => ctx.checker.sessions().check_expired(stamp)?,
-                (Some(stamp), ClientOutcome::NotApplied { reason }) if !reason.is_transient() => {
+                // A refusal for lack of space concerns only this attempt, like a transient one.
+                (Some(stamp), ClientOutcome::NotApplied { reason })
+                    if !reason.is_transient() && reason.code() != Some(RefusalCode::NoSpace) =>
+                {
                     ctx.checker.sessions().check_not_applied(stamp, applied_before)?;
                 }
                 _ => {}

@@ -84,6 +84,8 @@ struct Transfer {
     ticket: Ticket,
     to: NodeId,
     began_us: u64,
+    /// Whether the connection to `to` has closed, which must end the transfer at the next tick.
+    is_closed: bool,
 }
 
 /// Tracks a node's pending requests for membership changes and leadership transfers.
@@ -110,6 +112,12 @@ fn is_refusal(outcome: &ClientOutcome) -> bool {
 impl Changes {
     pub(super) const fn is_transferring(&self) -> bool {
         self.transfer.is_some()
+    }
+
+    pub(super) const fn record_closed_transfer(&mut self) {
+        if let Some(transfer) = &mut self.transfer {
+            transfer.is_closed = true;
+        }
     }
 
     pub(super) fn input(&mut self, facts: &NodeFacts, leading: Option<&LeaderTerm>, input: &NodeInput) {
@@ -239,7 +247,7 @@ impl Changes {
                 format!("transfers its leadership to {to}, which was not asked for or is not fit to lead")
             })?;
             targets.push(*to);
-            started.push(Transfer { ticket, to: *to, began_us: step.facts.awake_us });
+            started.push(Transfer { ticket, to: *to, began_us: step.facts.awake_us, is_closed: false });
         }
         for output in step.outputs {
             if let NodeOutput::Transferred(ticket, outcome) = output {
@@ -254,6 +262,8 @@ impl Changes {
             "has a request for a transfer that is neither answered nor the one in progress".to_owned()
         })?;
         self.transfer = started.pop();
+        let waits_in_vain = step.facts.inputs.has_tick && self.transfer.is_some_and(|transfer| transfer.is_closed);
+        step.require(RULE, !waits_in_vain, || "goes on with a transfer whose connection has closed".to_owned())?;
         let is_frozen = earlier.is_some() && earlier.map(|it| it.ticket) == self.transfer.map(|it| it.ticket);
         let is_leaving = step.leads_throughout() && !step.before.configuration.is_voter(step.after.id);
         let appends = |output: &NodeOutput| match output {
@@ -295,7 +305,10 @@ fn is_accurate(step: &Step<'_>, transfer: Option<Transfer>, outcome: Result<Node
         (Some(transfer), Err(TransferError::TookTooLong(to))) => {
             let options = &step.facts.options;
             let waited = step.facts.ticks_since(transfer.began_us) + ROUNDING_TICKS + options.heartbeat_ticks;
-            to == transfer.to && (waited >= options.election_timeout_ticks || has_event(EventKind::BecameLeader))
+            to == transfer.to
+                && (transfer.is_closed
+                    || waited >= options.election_timeout_ticks
+                    || has_event(EventKind::BecameLeader))
         }
         (None, Err(TransferError::NotLeader { .. })) => !step.leads_throughout(),
         (Some(_), Err(_)) => false,

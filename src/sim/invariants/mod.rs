@@ -47,6 +47,8 @@ pub(super) struct Turn<'a> {
     /// Whether a peer has refused this node's store in a handshake.
     pub(super) is_excluded: bool,
     pub(super) holds_lease: bool,
+    /// Whether the node refuses commands for lack of disk space.
+    pub(super) is_short_of_space: bool,
     pub(super) held: CollectionSizes,
 }
 
@@ -138,6 +140,11 @@ impl Invariants {
     /// Returns the node's promise not to vote, if it must still hold after a restart.
     pub(super) fn lasting_promise(&self) -> Option<VotingPromise> {
         self.voting.lasting_promise()
+    }
+
+    /// Records that the connection to the target of the node's leadership transfer has closed.
+    pub(super) const fn record_closed_transfer(&mut self) {
+        self.changes.record_closed_transfer();
     }
 
     /// Returns whether the current batch of inputs so far consists only of a tick.

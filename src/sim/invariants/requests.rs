@@ -167,6 +167,13 @@ impl Requests {
             direct.chain(self.forwarded.values_mut()).for_each(|confirmation| confirmation.update(step, leading));
         }
         self.check_forwarded(step, leading)?;
+        if turn.is_short_of_space {
+            // The backlog is then not the only reason to refuse a command.
+            self.command_bytes = None;
+            if is_transferring {
+                self.held = HeldBytes::Unknown;
+            }
+        }
         self.check_admission(step)?;
         for output in step.outputs {
             match output {

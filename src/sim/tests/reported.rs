@@ -80,6 +80,8 @@ pub(super) fn plan(seed: u64) -> RunPlan {
     // Real nodes always run with PreVote and CheckQuorum.
     plan.options.pre_vote = true;
     plan.options.check_quorum = true;
+    // These reports carry no alarms, which are how a console learns of a full disk.
+    plan.fills_disks = false;
     plan
 }
 

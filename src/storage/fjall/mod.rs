@@ -41,7 +41,7 @@ use super::node_dir::{Lock, NodeDir};
 use super::records::{Bounds, check_transition};
 use super::snapshots::SnapshotFiles;
 use super::{Identity, Loaded, Snapshots, Storage, StorageError};
-use crate::raft::{Base, Configuration, Epoch, HardState, NodeId, Persist};
+use crate::raft::{Base, Configuration, Epoch, FixedLimits, HardState, NodeId, Persist};
 use crate::util::mutants::mutant;
 
 /// The default minimum free disk space required for writes: 256 MiB.
@@ -50,7 +50,7 @@ pub const MIN_FREE_BYTES: u64 = 256 << 20;
 /// Options for [`FjallStorage`].
 #[derive(Clone, Debug)]
 pub struct FjallOptions {
-    /// Minimum free disk space required for writes, in bytes.
+    /// Minimum free disk space required for writes, in bytes. A server keeps its reserve on top of this.
     pub min_free_bytes: u64,
     /// The file system layer for the files outside the database, such as snapshots and the term and
     /// vote.
@@ -119,8 +119,16 @@ impl FjallStorage {
     /// another program, node or cluster.
     pub fn open(dir: &Path, identity: &Identity, options: FjallOptions) -> Result<Self, StorageError> {
         let min_free_bytes = options.min_free_bytes;
-        opening::open(dir, identity, options)
+        opening::open(dir, identity, options, min_free_bytes)
             .map_err(|error| explain_full_disk(&NodeDir::new(dir), min_free_bytes, error))
+    }
+
+    /// Opens the store of a node, which keeps most of [`MIN_FREE_BYTES`] as its own reserve.
+    pub(crate) fn open_for_node(dir: &Path, identity: &Identity, former: Option<Former>) -> Result<Self, StorageError> {
+        let min_free_bytes = MIN_FREE_BYTES - FixedLimits::DEFAULT.reserve_bytes;
+        let options = FjallOptions { min_free_bytes, former, ..FjallOptions::default() };
+        opening::open(dir, identity, options, MIN_FREE_BYTES)
+            .map_err(|error| explain_full_disk(&NodeDir::new(dir), MIN_FREE_BYTES, error))
     }
 
     /// Returns the store ID and epoch.

@@ -1,13 +1,13 @@
 //! Opens and recovers a node's directory, in an order that is safe against crashes.
 //!
-//! 1. Check the lock, the free space and the owner of the files. A rejected directory is left
-//!    unchanged.
-//! 2. Initialize the directory if it is new.
+//! 1. Check the lock and the owner of the files. A rejected directory is left unchanged.
+//! 2. Remove temporary files, and initialize the directory if it is new.
 //! 3. Increment the epoch, which counts how often the store was opened.
 //! 4. Open the database, salvaging it if necessary, and verify the log against the last
 //!    acknowledged position.
 //! 5. If acknowledged entries are missing, durably record a quarantine before any repair.
 //! 6. Record the end of the log as acknowledged, and remove unreferenced files.
+//! 7. Check the free space, which those files may have taken.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -61,30 +61,51 @@ struct StoreContents {
     hard_state: HardState,
 }
 
-pub(super) fn open(dir: &Path, identity: &Identity, options: FjallOptions) -> Result<FjallStorage, StorageError> {
-    let mut opening = Opening::begin(dir, identity, options)?;
+/// Opens a store, or creates one if `new_store_bytes` are free.
+pub(super) fn open(
+    dir: &Path,
+    identity: &Identity,
+    options: FjallOptions,
+    new_store_bytes: u64,
+) -> Result<FjallStorage, StorageError> {
+    let mut opening = Opening::begin(dir, identity, options, new_store_bytes)?;
     let (database, mut found) = opening.read()?;
     if let Some(database) = database.as_ref().filter(|_| found.log.quarantine.is_none()) {
         opening.undo_false_quarantine(database, &mut found)?;
     }
-    opening.finish(database, found)
+    let store = opening.finish(database, found)?;
+    store.node_dir.check_space(store.min_free_bytes)?;
+    Ok(store)
 }
 
 impl Opening {
     /// Validates and locks the directory, initializes it if it is new, and increments the epoch.
-    fn begin(dir: &Path, identity: &Identity, options: FjallOptions) -> Result<Self, StorageError> {
+    fn begin(
+        dir: &Path,
+        identity: &Identity,
+        options: FjallOptions,
+        new_store_bytes: u64,
+    ) -> Result<Self, StorageError> {
         let FjallOptions { min_free_bytes, files, former, engine, now: clock } = options;
         let node_dir = NodeDir::new(dir);
         if let Some(former) = former {
             reject_outdated(files.as_ref(), &node_dir, former)?;
         }
         let lock = node_dir.lock()?;
-        node_dir.check_space(min_free_bytes)?;
         let now = clock();
         if matches!(files.open(&node_dir.fence), Err(error) if error.kind() == ErrorKind::NotFound) {
+            node_dir.check_space(new_store_bytes)?;
             Fence::create(files.as_ref(), &node_dir.fence, identity, random::id())?;
         }
         let (mut fence, mut mark) = open_fence_and_mark(files.as_ref(), &node_dir, identity, now)?;
+        let mut snapshots = SnapshotFiles::new(Arc::clone(&files), node_dir.snapshots.clone());
+        snapshots.min_free_bytes = min_free_bytes;
+        let has_snapshots = snapshots.remove_unfinished()?;
+        remove_if_exists(&node_dir.scratch, |path| std::fs::remove_dir_all(path))?;
+        // Only the log can show that a snapshot or the copy of a journal is a leftover.
+        if !has_snapshots && !node_dir.journal_backup.exists() {
+            node_dir.check_space(min_free_bytes)?;
+        }
         let unreadable = fence.unreadable_slot();
         fence.settle()?;
         let mut notes = Vec::new();
@@ -105,7 +126,7 @@ impl Opening {
             record.clean = false;
         })?;
         files.create_dir(&node_dir.snapshots).context("creating", &node_dir.snapshots)?;
-        let snapshots = Arc::new(SnapshotFiles::new(Arc::clone(&files), node_dir.snapshots.clone()));
+        let snapshots = Arc::new(snapshots);
         let fence_was_torn = unreadable.is_some();
         Ok(Self {
             node_dir,

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc::UnboundedReceiver;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::node::writer::{DiskReply, Job, run};
+use crate::node::writer::{DiskReply, FreeSpace, Job, run};
 use crate::raft::rng::Rng;
 use crate::raft::{Entry, Epoch, LogPosition, Persist, Recovered};
 use crate::storage::contract::model::{Log, identity};
@@ -304,7 +304,7 @@ impl Disk {
             let observed = ObservedStore { store, files: observed, groups, jobs: Some(jobs), replies, history };
             Ok(Box::new(observed) as Box<dyn Storage>)
         };
-        run(Box::new(open), &queue, &Arc::new(AtomicBool::new(false)), &reply);
+        run(Box::new(open), &queue, &Arc::new(AtomicBool::new(false)), &FreeSpace::default(), &reply);
         Arc::try_unwrap(history).unwrap_or_else(|_| panic!("the writer should have exited")).into_inner().unwrap()
     }
 

@@ -136,6 +136,8 @@ async fn receive(
     // Give up if the peer has restarted and reconnected since this handshake.
     let Some(connection_id) = peer.open_inbound(&negotiated.peer) else { return };
     peer.set_version(negotiated.version);
+    // The peer may have gone back to a release that sends no condition.
+    local.conditions.send_if_modified(|all| all.remove(&peer.id).is_some());
     reader.set_max_bytes(FRAME_BYTES_MAX);
     reader.expect_bulk();
     reader.set_seed(negotiated.seed);
@@ -191,6 +193,10 @@ async fn read_frames(
             }
             Ok(Some(PeerFrame::Probe(probe))) => {
                 shared.receive_probe(peer, probe);
+                continue;
+            }
+            Ok(Some(PeerFrame::Condition(condition))) => {
+                local.conditions.send_if_modified(|all| all.insert(peer.id, condition) != Some(condition));
                 continue;
             }
             Ok(None) => return "the peer closed it".to_owned(),

@@ -10,12 +10,14 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::handshake::{self, HELLO_BYTES_MAX, HandshakeError, Negotiated, PROBES_SINCE, PeerRefusal};
+use super::handshake::{
+    self, CONDITIONS_SINCE, HELLO_BYTES_MAX, HandshakeError, Negotiated, PROBES_SINCE, PeerRefusal,
+};
 use super::peer::{DialError, Peer, increment};
 use super::redial::{Attempt, Backoff, CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, PAUSE_MAX};
 use super::{LocalNode, Shared};
 use crate::raft::rng::Rng;
-use crate::raft::{Envelope, Epoch, MEMBERS_SINCE, NodeId};
+use crate::raft::{Condition, Envelope, MEMBERS_SINCE, NodeId};
 use crate::transport::address;
 use crate::transport::alarm::{AlarmKind, Problem};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter, frames};
@@ -56,6 +58,8 @@ pub(crate) enum PeerFrame {
     Addresses(Vec<(NodeId, String)>),
     /// A probe that measures the link. Added in peer protocol version 6.
     Probe(Probe),
+    /// The sender's condition, first and whenever it changes. Added in peer protocol version 7.
+    Condition(Condition),
 }
 
 /// The reply to [`PeerFrame::Ping`]. After the handshake, the accepting side of a connection sends
@@ -192,7 +196,7 @@ async fn connect(shared: &Arc<Shared>, local: &LocalNode, peer: &Peer) -> Discon
             }
             _ = restarts.changed() => "the peer restarted".to_owned(),
             () = shared.exclusion.recheck_due() => "reconnecting to check the membership".to_owned(),
-            reason = exchange(shared, peer, local.incarnation.epoch, negotiated.version, reader, writer) => reason,
+            reason = exchange(shared, peer, local, negotiated.version, reader, writer) => reason,
         };
         let reason = format!("connection to {peer_address}: {reason}");
         return if started.elapsed() >= STABLE_AFTER {
@@ -302,14 +306,14 @@ async fn dial(
 async fn exchange(
     shared: &Shared,
     peer: &Peer,
-    epoch: Epoch,
+    local: &LocalNode,
     version: u16,
     reader: FrameReader,
     writer: FrameWriter,
 ) -> String {
     tokio::select! {
         reason = read_pongs(peer, reader) => reason,
-        reason = write_queue(shared, peer, epoch, version, writer) => reason,
+        reason = write_queue(shared, peer, local, version, writer) => reason,
     }
 }
 
@@ -328,12 +332,17 @@ async fn read_pongs(peer: &Peer, mut reader: FrameReader) -> String {
     }
 }
 
-async fn write_queue(shared: &Shared, peer: &Peer, epoch: Epoch, version: u16, mut writer: FrameWriter) -> String {
+async fn write_queue(shared: &Shared, peer: &Peer, local: &LocalNode, version: u16, mut writer: FrameWriter) -> String {
     let mut ping_at = Instant::now();
     let mut pings = 0;
     let mut ping_deadline = pin!(sleep_until(ping_at));
     let mut sent_addresses = Vec::new();
+    let epoch = local.incarnation.epoch;
+    let mut sent_condition = None;
     loop {
+        // A change goes out with the next message or ping. A leader and its followers exchange
+        // messages at every heartbeat.
+        let condition = local.conditions.borrow().get(&shared.spec.node).copied();
         let batch = peer.send_queue.take_batch(BATCH_BYTES);
         let mut probes = peer.send_queue.take_probes();
         probes.retain(|_| version >= PROBES_SINCE);
@@ -358,6 +367,12 @@ async fn write_queue(shared: &Shared, peer: &Peer, epoch: Epoch, version: u16, m
         }
         let before = writer.bytes();
         let written = timeout(WRITE_TIMEOUT, async {
+            if let Some(condition) = condition
+                && version >= CONDITIONS_SINCE
+                && sent_condition.replace(condition) != Some(condition)
+            {
+                writer.feed(&PeerFrame::Condition(condition)).await?;
+            }
             // Skip messages that were queued in an earlier epoch, before this node restarted.
             for envelope in batch.into_iter().filter(|envelope| envelope.epoch == epoch) {
                 let Some(message) = envelope.message.for_version(version) else { continue };

@@ -29,10 +29,13 @@ use crate::util::text::is_safe;
 pub const MAGIC: [u8; 8] = *b"RAFTPEER";
 
 /// The oldest and the newest peer protocol version that this build supports.
-pub const VERSIONS: (u16, u16) = (1, PROBES_SINCE);
+pub const VERSIONS: (u16, u16) = (1, CONDITIONS_SINCE);
 
 /// The first peer protocol version with link probes. This version did not change the log format.
 pub(crate) const PROBES_SINCE: u16 = VERSION + 1;
+
+/// The first peer protocol version in which nodes send their condition. It changed no format either.
+pub(crate) const CONDITIONS_SINCE: u16 = PROBES_SINCE + 1;
 
 /// Longest frame of a handshake, in bytes.
 pub const HELLO_BYTES_MAX: usize = 1024;

@@ -28,7 +28,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -41,7 +41,7 @@ use super::net::{Listener, Net, bind_advice};
 use super::probes::{ClockReading, LinkMeasurements, Probe};
 use super::tls::Tls;
 use super::{Dropped, Link, cluster_id};
-use crate::raft::{Configuration, Envelope, Epoch, Incarnation, MessageKind, NodeId, VERSION};
+use crate::raft::{Conditions, Configuration, Envelope, Epoch, Incarnation, MessageKind, NodeId, VERSION};
 use crate::util::mutants::mutant;
 use crate::util::random;
 use crate::util::sync::lock;
@@ -214,6 +214,7 @@ struct LocalNode {
     store: u128,
     info: NodeInfo,
     inbox: mpsc::Sender<Envelope>,
+    conditions: watch::Sender<Conditions>,
 }
 
 impl LocalNode {
@@ -577,7 +578,8 @@ impl Peers {
         }
         let incarnation = incarnations[incarnations.len() - 1];
         let info = shared.node_info(&incarnations);
-        let local = Arc::new(LocalNode { incarnation, store, info, inbox });
+        let conditions = watch::Sender::default();
+        let local = Arc::new(LocalNode { incarnation, store, info, inbox, conditions: conditions.clone() });
         let mut tasks = lock(&shared.tasks);
         tasks.spawn({
             let shared = Arc::clone(shared);
@@ -596,7 +598,7 @@ impl Peers {
                 shared.delay_line.send(envelope);
             }
         });
-        Link { outgoing, incoming, is_excluded }
+        Link { outgoing, incoming, is_excluded, conditions }
     }
 
     /// Tells the peers why this node halted. Each peer raises an alarm until this node reconnects.

@@ -28,6 +28,7 @@ mod kill;
 mod leadership_transfer;
 mod lifecycle;
 mod lock_service;
+mod many_clients;
 mod members;
 mod membership_under_load;
 #[cfg(target_os = "linux")]

@@ -6,4 +6,5 @@ mod embedded_server;
 mod error_kinds;
 mod headless_machine;
 mod peer_flood;
+mod small_volumes;
 mod ways_back;

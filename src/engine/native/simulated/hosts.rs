@@ -322,6 +322,7 @@ impl Inner {
             required_version: report.present_version,
             notes: report.notes,
             alarms: unsynced.and_then(driver::slow_disk).into_iter().collect(),
+            sizes: report.sizes,
             made_at,
         })));
         if let Some((message, halt_reason)) = report.ended {

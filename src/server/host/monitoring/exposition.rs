@@ -18,6 +18,7 @@ use crate::node::meters::Histogram;
 use crate::raft::{NodeId, Role, TICK_US};
 use crate::server::control::port::NodeService as _;
 use crate::server::control::protocol::NodeState;
+use crate::server::host::memory::Memory;
 use crate::server::host::service::HostedNode;
 use crate::transport::certificate::Expiry;
 
@@ -30,6 +31,7 @@ struct Scrape {
     state: NodeState,
     report: Option<Arc<Report>>,
     certificate: Option<Expiry>,
+    memory: Option<Memory>,
 }
 
 /// A text format for metrics.
@@ -63,7 +65,12 @@ pub(super) fn text(node: &HostedNode, cluster: &str, format: Format) -> Result<S
     let labels = [("node".into(), node.spec.id.to_string().into()), ("cluster".into(), cluster.into())];
     let mut registry = Registry::with_prefix_and_labels(PREFIX, labels.into_iter());
     let certificate = node.spec.renewal.as_ref().and_then(|renewal| renewal.earliest_expiry());
-    registry.register_collector(Box::new(Scrape { state: node.node_state(), report: node.report(), certificate }));
+    registry.register_collector(Box::new(Scrape {
+        state: node.node_state(),
+        report: node.report(),
+        certificate,
+        memory: node.memory.memory(),
+    }));
     let mut text = String::new();
     text::encode(&mut text, &registry)?;
     if format == Format::OpenMetrics {
@@ -188,7 +195,13 @@ impl Collector for Scrape {
             let help = "Time at which the earliest-expiring certificate is due for renewal";
             metrics.gauge_of(&Unit::Seconds, "certificate_renewal_timestamp", help, ends.renew_at())?;
         }
+        if let Some(memory) = self.memory {
+            metrics.gauge_of(&Unit::Bytes, "memory_used", "Memory that the process uses", memory.used_bytes)?;
+            let help = "Tightest memory limit of the process, its container and its machine";
+            metrics.gauge_of(&Unit::Bytes, "memory_limit", help, memory.limit_bytes)?;
+        }
         if let Some(report) = &self.report {
+            sizes(&mut metrics, report)?;
             latencies(&mut metrics, report)?;
         }
         Ok(())
@@ -289,6 +302,15 @@ fn traffic(metrics: &mut Metrics<'_>, own: &NativeReport) -> fmt::Result {
     metrics.counters(("peer_received", help, Some(&Unit::Bytes)), "peer", received)?;
     let help = "Bytes sent to a peer";
     metrics.counters(("peer_sent", help, Some(&Unit::Bytes)), "peer", bytes().map(|(peer, (_, sent))| (peer, sent)))
+}
+
+fn sizes(metrics: &mut Metrics<'_>, report: &Report) -> fmt::Result {
+    metrics.gauge_of(&Unit::Bytes, "state", "Size that a snapshot would have now", report.sizes.state_bytes)?;
+    if let Some(bytes) = report.sizes.headroom_bytes {
+        let help = "Free space beyond a snapshot and the reserve; below 0, there is no room for more data";
+        metrics.gauge_of(&Unit::Bytes, "disk_headroom", help, bytes)?;
+    }
+    Ok(())
 }
 
 fn latencies(metrics: &mut Metrics<'_>, report: &Report) -> fmt::Result {

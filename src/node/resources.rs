@@ -1,0 +1,117 @@
+//! Connects a node's disk space and state machine to the core's limits, and words the alarms about them.
+
+use super::{ClientOutcome, FailureReason, Node};
+use crate::machine::sessions::SessionRequest;
+use crate::raft::{Condition, Conditions, NodeId, Room, SpaceStatus, TICK_US};
+use crate::transport::alarm::{AlarmKind, Problem};
+use crate::util::units::{seconds, size};
+
+/// The sizes by which an operator plans a node's disk and memory.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Sizes {
+    pub(crate) state_bytes: u64,
+    /// See [`SpaceStatus::headroom_bytes`].
+    pub(crate) headroom_bytes: Option<i64>,
+}
+
+impl Node {
+    /// Records the store's free space. Call this before each turn.
+    pub(crate) fn set_free_bytes(&mut self, free_bytes: Option<u64>) {
+        self.raft.set_free_bytes(free_bytes);
+    }
+
+    /// Returns what this node's peers should pass to [`Self::set_conditions`].
+    pub(crate) fn condition(&self) -> Condition {
+        self.raft.condition()
+    }
+
+    pub(crate) fn set_conditions(&mut self, conditions: Conditions) {
+        self.raft.set_conditions(conditions);
+    }
+
+    /// Returns a follower that is fitter to lead. The caller should request a transfer to it.
+    pub(crate) fn take_handover(&mut self) -> Option<NodeId> {
+        self.raft.take_handover()
+    }
+
+    pub(super) fn measure_state(&mut self) {
+        if let Some(machine) = &self.machine {
+            self.raft.set_state_bytes(machine.state().size_bytes());
+        }
+    }
+
+    /// Returns the answer to a command for which the disks have no room.
+    pub(super) fn refusal(&self, adds_data: impl FnOnce() -> bool) -> Option<ClientOutcome> {
+        let shortage = self.raft.shortage()?;
+        if !shortage.refuses_all && !adds_data() {
+            return None;
+        }
+        if self.raft.transfer_in_progress().is_some() {
+            // The client tries again, and the next leader may have room.
+            return Some(ClientOutcome::Busy { uncommitted_bytes: 0 });
+        }
+        Some(ClientOutcome::NotApplied { reason: FailureReason::no_space(&shortage) })
+    }
+
+    pub(super) fn adds_data_in_session(&self, request: &SessionRequest) -> bool {
+        let SessionRequest::Submit { stamp, command } = request else { return false };
+        let is_repeated = self.machine.as_ref().is_some_and(|machine| machine.state().sessions().has_reply(*stamp));
+        !is_repeated && self.commands.adds_data(command)
+    }
+
+    pub(crate) fn sizes(&self) -> Sizes {
+        Sizes {
+            state_bytes: self.raft.state_bytes(),
+            headroom_bytes: self.raft.space_status().map(|space| space.headroom_bytes),
+        }
+    }
+
+    /// Returns the alarms about disk space and about a state machine that is behind.
+    pub(crate) fn alarms(&self) -> Vec<Problem> {
+        let mut alarms = Vec::new();
+        if let Some(shortage) = self.raft.shortage() {
+            alarms.push(Problem::local(AlarmKind::NoSpace, FailureReason::no_space(&shortage).to_string()));
+        }
+        if let Some(space) = self.raft.space_status()
+            && let Some(text) = describe_space(space, self.raft.state_bytes())
+        {
+            alarms.push(Problem::local(AlarmKind::LowSpace, text));
+        }
+        if let Some(stall) = self.raft.stall() {
+            let waited = seconds(stall.ticks * TICK_US);
+            let text = format!(
+                "its state machine is {waited} behind, and has yet to apply {} of the committed entries",
+                stall.entries
+            );
+            alarms.push(Problem::local(AlarmKind::Unapplied, text));
+        }
+        alarms
+    }
+}
+
+/// New data needs its size twice: in the log, and as room for the next snapshot. The warning comes
+/// when the state can grow by less than a quarter.
+fn describe_space(space: SpaceStatus, state_bytes: u64) -> Option<String> {
+    let state = size(state_bytes);
+    let amount = space.headroom_bytes.unsigned_abs();
+    if let Some(bytes) = space.refused_bytes {
+        return Some(format!(
+            "it cannot catch up, because its disk has no room for the leader's snapshot of {}",
+            size(bytes)
+        ));
+    }
+    if space.room < Room::Little {
+        let postponed = if space.is_snapshot_postponed { ", so snapshots are postponed" } else { "" };
+        return Some(format!(
+            "its disk is {} short of room for a snapshot of {state} and the reserve{postponed}",
+            size(amount)
+        ));
+    }
+    if space.is_snapshot_postponed {
+        return Some("its last snapshot did not fit on the disk, and is postponed".to_owned());
+    }
+    if amount < state_bytes / 2 {
+        return Some(format!("its disk has room for only {} more data, beside a state of {state}", size(amount / 2)));
+    }
+    None
+}

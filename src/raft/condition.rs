@@ -1,0 +1,125 @@
+//! What nodes tell each other about their disks and state machines, and what a leader makes of it.
+//!
+//! Conditions travel beside the protocol's messages, and are only advice. One that is late, lost or
+//! wrong can cost time or a refused command, but never safety. A node of an older release sends
+//! none, and counts as being in good condition.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::backlog::Backlog;
+use super::space::Room;
+use super::types::{Index, NodeId, Ticks};
+use super::{Raft, RoleState};
+
+/// The time between two attempts of a leader to hand over on its own.
+const HANDOVER_INTERVAL: Ticks = 100;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Condition {
+    pub(super) room: Room,
+    pub(super) backlog: Backlog,
+    /// The last index of a leader's snapshot that does not fit on this node's disk.
+    pub(super) refused_snapshot: Option<Index>,
+    /// Whether this node leads, and has no majority without the voters whose room is scarce.
+    pub(super) needs_every_voter: bool,
+}
+
+pub(crate) type Conditions = BTreeMap<NodeId, Condition>;
+
+/// Why a leader refuses commands for lack of disk space.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Shortage {
+    pub(crate) nodes: Vec<NodeId>,
+    /// Whether there is not even room for commands that add no data.
+    pub(crate) refuses_all: bool,
+}
+
+impl Raft {
+    /// Returns what this node's peers should know.
+    pub(crate) fn condition(&self) -> Condition {
+        let refused_snapshot = self.refused_snapshot();
+        let room = if refused_snapshot.is_some() { self.room().min(Room::Scarce) } else { self.room() };
+        Condition {
+            room,
+            backlog: self.backlog.level(),
+            refused_snapshot,
+            needs_every_voter: self.lacks_majority_with(Room::Reserve),
+        }
+    }
+
+    /// Replaces what is known of the peers. An entry for this node itself is ignored.
+    pub(crate) fn set_conditions(&mut self, mut conditions: Conditions) {
+        conditions.remove(&self.options.id);
+        self.conditions = conditions;
+    }
+
+    pub(super) fn condition_of(&self, peer: NodeId) -> Condition {
+        self.conditions.get(&peer).copied().unwrap_or_default()
+    }
+
+    /// On a leader, returns the room of a member that responds.
+    pub(super) fn room_of(&self, node: NodeId) -> Option<Room> {
+        let RoleState::Leader(leader) = &self.role else { return None };
+        if node == self.options.id {
+            return Some(self.room());
+        }
+        let is_responsive =
+            leader.progress.get(&node)?.silent_ticks(self.now) < self.options.longest_election_timeout_ticks();
+        is_responsive.then(|| self.condition_of(node).room)
+    }
+
+    /// Whether a majority responds to this leader, but no majority has this much room.
+    fn lacks_majority_with(&self, room: Room) -> bool {
+        if self.room() >= room && self.conditions.values().all(|peer| peer.room >= room) {
+            return false;
+        }
+        let members = self.members.current();
+        members.is_majority(|voter| self.room_of(voter).is_some())
+            && !members.is_majority(|voter| self.room_of(voter) >= Some(room))
+    }
+
+    /// On a leader, returns why it must refuse commands. It needs room itself and on a majority.
+    pub(crate) fn shortage(&self) -> Option<Shortage> {
+        if !self.is_leader() {
+            return None;
+        }
+        for (needed, refuses_all) in [(Room::Scarce, true), (Room::Little, false)] {
+            if self.room() < needed || self.lacks_majority_with(needed) {
+                let mut nodes = self.members.current().members();
+                nodes.retain(|node| self.room_of(*node).is_some_and(|room| room < needed));
+                return Some(Shortage { nodes, refuses_all });
+            }
+        }
+        None
+    }
+
+    /// Returns a follower to which this leader should transfer its leadership now.
+    ///
+    /// A leader gives way if only its own disk keeps the cluster from accepting data. So does one that
+    /// was elected with a backlog, and has yet to reach its own term. A backlog that arises later is
+    /// no reason, because the followers have to apply the same commands.
+    pub(crate) fn take_handover(&mut self) -> Option<NodeId> {
+        if !self.is_leader() || self.now < self.handover_at {
+            return None;
+        }
+        let is_too_small = self.room() < Room::Little
+            && self.members.current().is_majority(|voter| self.room_of(voter) == Some(Room::Plenty));
+        let is_behind = self.backlog.level() == Backlog::Stalled
+            && self.log.term_at(self.applied) < Some(self.hard_state.current_term);
+        if !is_too_small && !is_behind {
+            return None;
+        }
+        let (successor, _) = self.transfer_target(None).ok()?;
+        let theirs = self.conditions.get(&successor)?;
+        if theirs.room < Room::Little
+            || theirs.backlog == Backlog::Stalled
+            || (is_behind && theirs.backlog != Backlog::Small)
+        {
+            return None;
+        }
+        self.handover_at = self.now + HANDOVER_INTERVAL;
+        Some(successor)
+    }
+}
