@@ -60,12 +60,21 @@ groups:
           summary: "A disk sync on {{ $labels.node }} takes {{ $value | humanizeDuration }}"
           action: Give the node a faster disk, or raise --election-timeout on all nodes.
       - alert: RaftDiskFull
-        expr: raft_tui_disk_free_bytes < 2^30 and raft_tui_disk_free_bytes < raft_tui_disk_size_bytes / 2
+        expr: |
+          (raft_tui_disk_free_bytes and raft_tui_disk_headroom_bytes < raft_tui_state_bytes / 2)
+          or (raft_tui_disk_free_bytes < 2^30 and raft_tui_disk_free_bytes < raft_tui_disk_size_bytes / 2)
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} has {{ $value | humanize1024 }}B of disk space left"
-          action: Free some space or grow the volume. A node halts when its disk is full.
+          action: Delete data or grow the volume. A node takes no more data once another snapshot would not fit.
+      - alert: RaftMemoryLow
+        expr: raft_tui_memory_limit_bytes < (raft_tui_memory_used_bytes + raft_tui_state_bytes) / 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} may exceed its {{ $value | humanize1024 }}B of memory during a snapshot"
+          action: Delete data, or give the node more memory.
       - alert: RaftCertificateExpiring
         expr: raft_tui_certificate_expiry_timestamp_seconds and raft_tui_certificate_renewal_timestamp_seconds < time()
         labels: { severity: warning }

@@ -114,6 +114,25 @@ tests:
           - { labels: '{alertname="RaftWritesStall"}', value: 1 }
           - { labels: '{alertname="RaftDiskFull"}', value: 1 }
           - { labels: '{alertname="RaftDiskSlow"}', value: 1 }
+  - name: the same disk and memory are too small for a large state only
+    interval: 1m
+    input_series:
+      - { series: 'raft_tui_state_bytes{job="pods", instance="a1", cluster="a", node="n1"}', values: 4e9x10 }
+      - { series: 'raft_tui_disk_free_bytes{job="pods", instance="a1", cluster="a", node="n1"}', values: 6e9x10 }
+      - { series: 'raft_tui_disk_headroom_bytes{job="pods", instance="a1", cluster="a", node="n1"}', values: 1.7e9x10 }
+      - { series: 'raft_tui_memory_used_bytes{job="pods", instance="a1", cluster="a", node="n1"}', values: 5e9x10 }
+      - { series: 'raft_tui_memory_limit_bytes{job="pods", instance="a1", cluster="a", node="n1"}', values: 8e9x10 }
+      - { series: 'raft_tui_state_bytes{job="pods", instance="a2", cluster="a", node="n2"}', values: 1e9x10 }
+      - { series: 'raft_tui_disk_free_bytes{job="pods", instance="a2", cluster="a", node="n2"}', values: 6e9x10 }
+      - { series: 'raft_tui_disk_headroom_bytes{job="pods", instance="a2", cluster="a", node="n2"}', values: 4.7e9x10 }
+      - { series: 'raft_tui_memory_used_bytes{job="pods", instance="a2", cluster="a", node="n2"}', values: 5e9x10 }
+      - { series: 'raft_tui_memory_limit_bytes{job="pods", instance="a2", cluster="a", node="n2"}', values: 8e9x10 }
+    promql_expr_test:
+      - expr: group by (alertname, node) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="RaftDiskFull", node="n1"}', value: 1 }
+          - { labels: '{alertname="RaftMemoryLow", node="n1"}', value: 1 }
   - name: a node that needs attention
     interval: 1m
     input_series:

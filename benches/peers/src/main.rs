@@ -28,6 +28,7 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::Parser as _;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{SignalKind, signal};
 
 use cluster::System;
@@ -60,6 +61,9 @@ fn run(options: &Options) -> anyhow::Result<bool> {
         return node.run().map(|()| true);
     }
     options.check()?;
+    // Each raft-tui connection has a socket to every node.
+    let files = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files })?;
     let systems = systems(options)?;
     let machine = Machine::inspect(&options.data_dir)?;
     cluster::remove_left_over(&options.data_dir)?;

@@ -90,11 +90,11 @@ impl Bench<'_> {
                 keep(report, &what, took, |report, took| report.failovers.push(took));
             }
         }
-        if let Some(keys) = options.restart_keys {
-            for round in 1..=options.rounds {
+        for round in 1..=options.rounds {
+            for keys in options.restart_keys.iter().copied() {
                 for system in self.servers().filter(|system| system.kind.reads()) {
                     let took = recovery::restart(system, options, keys, round).await;
-                    let what = format!("{}, restart, round {round}", system.name());
+                    let what = format!("{}, restart with {keys} keys, round {round}", system.name());
                     keep(report, &what, took, |report, took| report.restarts.push(took));
                 }
             }

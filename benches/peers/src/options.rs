@@ -107,8 +107,8 @@ pub(crate) struct Options {
     pub(crate) failover: Option<u64>,
 
     /// Also write this many keys, then restart all nodes, restart a follower, and replace one
-    #[arg(long, value_name = "COUNT")]
-    pub(crate) restart_keys: Option<u64>,
+    #[arg(long, value_name = "COUNTS", value_delimiter = ',')]
+    pub(crate) restart_keys: Vec<u64>,
 
     /// Also follow speed, memory and disk over this many writes [default: 2000000]
     #[arg(long, value_name = "WRITES", num_args = 0..=1, default_missing_value = "2000000", value_parser = clap::value_parser!(u64).range(10..))]

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::figures::{Spread, ratios};
 use crate::memory::COMMAND_BYTES;
-use crate::report::{Profile, Report, Restart, Run, table};
+use crate::report::{Profile, Report, Restart, Run, grouped, table};
 use crate::systems::Kind;
 
 const OURS: &str = Kind::RaftTui.name();
@@ -141,13 +141,13 @@ impl Ratios<'_> {
     }
 
     fn restart(&mut self) {
-        let all = &self.report.restarts;
-        let Some(Restart { keys, value_bytes, .. }) = all.first() else { return };
-        for (name, figure) in RESTART_COSTS {
-            let figures = |system| -> Vec<_> {
-                all.iter().filter(|one| one.system == system).map(|one| (one.round, figure(one))).collect()
-            };
-            self.add(format!("{name}, {keys} keys : etcd"), *value_bytes, ratios(&figures(OURS), &figures(ETCD)));
+        for ((keys, value_bytes), all) in grouped(&self.report.restarts, |one| (one.keys, one.value_bytes)) {
+            for (name, figure) in RESTART_COSTS {
+                let figures = |system| -> Vec<_> {
+                    all.iter().filter(|one| one.system == system).map(|one| (one.round, figure(one))).collect()
+                };
+                self.add(format!("{name}, {keys} keys : etcd"), value_bytes, ratios(&figures(OURS), &figures(ETCD)));
+            }
         }
     }
 }

@@ -413,10 +413,11 @@ impl Report {
     }
 
     fn restart_table(&self, text: &mut String) {
-        let Some(Restart { keys, value_bytes, .. }) = self.restarts.first() else { return };
-        let rows = grouped(&self.restarts, |one| one.system.clone()).map(|(system, of)| {
+        let Some(Restart { value_bytes, .. }) = self.restarts.first() else { return };
+        let rows = grouped(&self.restarts, |one| (one.system.clone(), one.keys)).map(|((system, keys), of)| {
             [
                 system,
+                keys.to_string(),
                 spread(&of, |one| one.seconds),
                 spread(&of, |one| one.follower_seconds),
                 spread(&of, |one| one.new_member_seconds),
@@ -428,6 +429,7 @@ impl Report {
         });
         let head = [
             "system",
+            "keys",
             "all nodes s",
             "one follower s",
             "a new member s",
@@ -436,7 +438,7 @@ impl Report {
             "peak MiB per node",
             "MiB on disk per node",
         ];
-        let about = format!("{keys} keys with {value_bytes} B each.");
+        let about = format!("Each key has {value_bytes} B.");
         table(text, "From a restart to the first linearizable read", &about, head, rows);
     }
 
