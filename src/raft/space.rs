@@ -72,6 +72,8 @@ pub(super) struct Space {
     state_bytes: Option<u64>,
     /// The largest `state_bytes` since the last snapshot began.
     peak_bytes: u64,
+    /// The size of the log before room became scarce.
+    usual_log_bytes: u64,
     attempt: Attempt,
     /// The size of the store's file for a leader's snapshot, which outlives an interrupted transfer.
     incoming_bytes: u64,
@@ -113,6 +115,9 @@ impl Raft {
             *free = free.saturating_sub(self.log.bytes_between(self.log.durable(), self.log.last().index));
         }
         self.space.free_bytes = free_bytes;
+        if self.space.room > Room::Scarce || self.log.bytes() < self.space.usual_log_bytes {
+            self.space.usual_log_bytes = self.log.bytes();
+        }
         self.space.room = free_bytes.map_or(Room::Plenty, |free| self.room_with(free));
     }
 
@@ -170,7 +175,7 @@ impl Raft {
         let lasting = self.lasting_free_bytes(free);
         let is_scarce = lasting < self.next_snapshot_bytes().saturating_add(reserve / 2);
         // Without snapshots, the log could fill the memory before it fills the disk.
-        let is_log_too_long = is_scarce && self.log.bytes() > reserve + self.state_bytes() / 2;
+        let is_log_too_long = is_scarce && self.log.bytes() > self.space.usual_log_bytes + reserve;
         if free < self.limits.start_floor_bytes() || is_log_too_long {
             Room::Exhausted
         } else if is_scarce {

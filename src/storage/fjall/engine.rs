@@ -246,7 +246,13 @@ impl KeyValues for Fjall {
         if tree.current_version().iter_tables().all(|table| **table.metadata.key_range.max() > last[..]) {
             return Ok(());
         }
-        tree.drop_range(..=last).map_err(fjall::Error::from).map_err(storage_error("compacting the log"))
+        tree.drop_range(..=last).map_err(fjall::Error::from).map_err(storage_error("compacting the log"))?;
+        // fjall keeps the files for its old versions until the next flush, which never comes while the disk
+        // is full. Only this thread reads, so no old version is in use.
+        if let Err(error) = tree.get_version_history_lock().maintenance(self.log.path(), self.inner.visible_seqno()) {
+            tracing::warn!(%error, "old tables of the log were not removed");
+        }
+        Ok(())
     }
 
     fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, EngineError> {
@@ -263,5 +269,22 @@ impl KeyValues for Fjall {
                 return;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn discarded_tables_leave_the_disk_without_another_write() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Fjall::create(directory.path()).unwrap();
+        store.commit(vec![(Space::Log, Slice::new(&1_u64.to_be_bytes()), Some("entry".into()))]).unwrap();
+        store.log.rotate_memtable_and_wait().unwrap();
+        let tables = store.log.path().join("tables");
+        assert_eq!(tables.read_dir().unwrap().count(), 1);
+        store.discard(1).unwrap();
+        crate::support::wait::until("the removal of the table", || tables.read_dir().unwrap().count() == 0);
     }
 }
