@@ -224,6 +224,23 @@ impl Evidence<'_> {
         ))
     }
 
+    /// A learner remembers the first directory that it saw. If the leader and the other voters accept
+    /// the node, then that was the wrong one.
+    pub(crate) fn refused_directory_step(&self, node: NodeId) -> Option<NextStep> {
+        if let Some(NodeProblem::Excluded { by, .. }) = self.exclusion_problem(node)
+            && self.leader().is_some()
+            && !by.is_empty()
+            && by.iter().all(|peer| !self.view.members.is_voter(*peer))
+        {
+            let learners = format_node_ids(&by);
+            return Some(NextStep::new(format!(
+                "no voter refuses {node}. If it runs on its own data directory, remove {learners} with `member remove`, \
+                 and add a new node instead"
+            )));
+        }
+        self.procedure(Repair::Replace, node)
+    }
+
     fn restore_majority(&self, problems: &[(NodeId, NodeProblem)]) -> NextStep {
         let responds = |problem: &NodeProblem| matches!(problem, NodeProblem::Sealed | NodeProblem::Reported(_));
         // A member that reports `NotReady` is only waiting for a majority, so it needs no repair.
@@ -356,7 +373,7 @@ impl Evidence<'_> {
                 format!("check the network and the firewall between {node} and {leader}, on their peer ports")
             }
             NodeProblem::Excluded { kind: AlarmKind::DataDirectory, .. } => {
-                return self.procedure(Repair::Replace, node);
+                return self.refused_directory_step(node);
             }
             NodeProblem::Excluded { kind: AlarmKind::Address, .. } => return self.procedure(Repair::MoveMember, node),
             NodeProblem::Excluded { .. } => {

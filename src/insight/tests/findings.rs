@@ -4,7 +4,7 @@ use super::outages::polled;
 use crate::insight::{Kind, ProblemLog, Resource, Severity, assess};
 use crate::model::{Alarm, AlarmKind, Cause, ClusterEventKind, ClusterView, Hosting, LinkTraffic, RunState, Topic};
 use crate::raft::NodeId;
-use crate::support::views::{change, healthy};
+use crate::support::views::{change, healthy, replacing};
 
 fn attached() -> ClusterView {
     let mut view = healthy(3);
@@ -166,4 +166,18 @@ fn replica_that_copies_from_the_leader_is_catching_up_although_it_names_no_leade
     assert_eq!(kinds(&view), [Kind::NoLeader]);
     report(&mut view, 1, Cause::CatchingUp);
     assert_eq!(kinds(&view), [Kind::CatchingUp]);
+}
+
+#[test]
+fn node_that_only_a_learner_refuses_is_not_to_be_replaced() {
+    for (refuser, step) in [(6, "remove n6"), (1, "replace it")] {
+        let mut view = replacing(false);
+        let alarm = Alarm::of_kind(NodeId(refuser), AlarmKind::DataDirectory, "another store".into());
+        view.alarms.push(Alarm { about: NodeId(2), ..alarm });
+        change(&mut view.nodes[2], |report| report.status.peers[1].silent_ticks = 10_000);
+        let findings = assess(&view, None).findings;
+        let found = findings.iter().find(|finding| finding.kind == Kind::Excluded).expect("n2 should be excluded");
+        assert!(found.text.contains(&format!("n{refuser} refuses the data directory of n2")), "{}", found.text);
+        assert!(found.next_step.text.contains(step), "{}", found.next_step.text);
+    }
 }
