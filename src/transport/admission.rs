@@ -78,15 +78,14 @@ impl PendingHandshakes {
     /// queues up, while a flood of useless connections soon gets evicted without delay.
     pub(crate) async fn wait_for_room(&self) {
         while self.count() >= self.limits.total {
-            let budget = *lock(&self.patience);
+            let budget = std::mem::take(&mut *lock(&self.patience)).min(PATIENCE_MAX);
             if budget.is_zero() {
                 // Let the handshakes run, so that a flood does not evict them before their first step.
                 return tokio::task::yield_now().await;
             }
             let started = Instant::now();
             let _ = timeout(budget, self.finished.notified()).await;
-            let mut patience = lock(&self.patience);
-            *patience = patience.saturating_sub(started.elapsed());
+            *lock(&self.patience) += budget.saturating_sub(started.elapsed());
         }
     }
 

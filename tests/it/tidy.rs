@@ -108,6 +108,9 @@ const KV_STORE_USERS: &[&str] = &[
     "machine/",
     // This file translates key-value commands into etcd requests.
     "engine/etcd/clients.rs",
+    // These commands list keys in pages.
+    "cli/commands/client.rs",
+    "cli/commands/submit.rs",
     // The history checker and the simulated clients depend on the meaning of key-value commands.
     "check/",
     "sim/",

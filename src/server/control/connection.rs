@@ -38,6 +38,9 @@ use crate::transport::tls::CertificateRejection;
 const OLD_NODE_LEVEL: SubscriptionLevel = SubscriptionLevel::States { interval_ms: 500 };
 /// The timeout for a write to the node.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// After a restart of the node, all its clients queue for their handshakes.
+const QUEUED_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first delay between connection attempts, which grows to `RECONNECT_INTERVAL`. Random
 /// jitter adds up to an eighth to each delay.
 const FIRST_BACK_OFF: Duration = Duration::from_millis(75);
@@ -178,6 +181,7 @@ impl ConnectionTask {
         let mut back_off = FIRST_BACK_OFF;
         loop {
             let mut waiting_since = Instant::now();
+            let mut is_crowded = false;
             let result = match self.connect().await {
                 Ok(connection) => {
                     let result = self.run_connection(connection).await;
@@ -189,12 +193,17 @@ impl ConnectionTask {
                     waiting_since = Instant::now();
                     result
                 }
-                Err(error) => Err(error),
+                Err(error) => {
+                    is_crowded = self.is_returning_client() && error.failure == ConnectFailure::Other;
+                    Err(error)
+                }
             };
             // `Ok` means that all client handles have been dropped.
             let Err(ConnectError { text: why, refused, failure }) = result else { return };
             let failure = (why != Rejection::Starting.to_string()).then_some(failure);
             tracing::debug!(address = ?self.spec.address, %why, "a node is not there");
+            let is_repeated =
+                matches!(&self.snapshot.borrow().connection, ConnectionState::Lost { message, .. } if *message == why);
             self.snapshot.send_modify(|snapshot| {
                 let since = match snapshot.connection {
                     ConnectionState::Lost { since, .. } => since,
@@ -202,12 +211,19 @@ impl ConnectionTask {
                 };
                 snapshot.connection = ConnectionState::Lost { message: why, failure, since, refused };
             });
-            self.changed.notify_waiters();
+            if !is_repeated {
+                self.changed.notify_waiters();
+            }
             if failure == Some(ConnectFailure::Refused) {
                 back_off = back_off.min(self.spec.net.redial_interval());
             }
-            let jitter = f64::from(random_bytes::<1>()[0]) / 2_048.0;
-            tokio::time::sleep_until(waiting_since + back_off.mul_f64(1.0 + jitter)).await;
+            let jitter = f64::from(random_bytes::<1>()[0]) / 256.0;
+            if is_crowded && failure.is_some() {
+                // A node drops handshakes when too many clients return at once, so they must spread out.
+                tokio::time::sleep(back_off.mul_f64(0.5 + 3.0 * jitter)).await;
+            } else {
+                tokio::time::sleep_until(waiting_since + back_off.mul_f64(1.0 + jitter / 8.0)).await;
+            }
             back_off = (back_off * 9 / 4).min(RECONNECT_INTERVAL);
         }
     }
@@ -244,7 +260,8 @@ impl ConnectionTask {
             Err(_) => return Err(ConnectError::lost("no connection within 2 s").with_failure(ConnectFailure::Timeout)),
         };
         let tls = tls.clone();
-        let handshake = timeout(HANDSHAKE_TIMEOUT, async {
+        let limit = if self.is_returning_client() { QUEUED_HANDSHAKE_TIMEOUT } else { HANDSHAKE_TIMEOUT };
+        let handshake = timeout(limit, async {
             let Some(tls) = tls else { return self.handshake(frames(wire, HELLO_BYTES_MAX)).await };
             let (wire, certified) = match tls.connect(wire).await {
                 Ok(connected) => connected,
@@ -268,7 +285,8 @@ impl ConnectionTask {
             Ok(connection)
         });
         let connection = handshake.await.unwrap_or_else(|_| {
-            Err(ConnectError::lost("connected, but no response within 2 s").with_failure(ConnectFailure::NoAnswer))
+            Err(ConnectError::lost(format!("connected, but no response within {} s", limit.as_secs()))
+                .with_failure(ConnectFailure::NoAnswer))
         })?;
         let welcome = Arc::clone(&connection.welcome);
         self.snapshot.send_modify(|snapshot| {
@@ -281,6 +299,10 @@ impl ConnectionTask {
 
     fn is_client(&self) -> bool {
         self.spec.detail == SubscriptionLevel::Leadership
+    }
+
+    fn is_returning_client(&self) -> bool {
+        self.is_client() && self.snapshot.borrow().welcome.is_some()
     }
 
     /// Fails the selected requests if they were sent but not answered.

@@ -613,7 +613,7 @@ async fn connections_that_never_handshake_do_not_lock_out_consoles() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn control_port_enforces_total_and_per_address_connection_limits() {
+async fn consoles_are_limited_in_total_and_not_by_address() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let mut inside = Vec::new();
     for _ in 0..64 {
@@ -624,11 +624,20 @@ async fn control_port_enforces_total_and_per_address_connection_limits() {
     sleep(Duration::from_millis(10)).await;
     let far: IpAddr = "192.0.2.7".parse().unwrap();
     let mut from_far = Vec::new();
-    for _ in 0..8 {
+    for _ in 0..24 {
         from_far.push(Console::connect(fixture.dial_from(far), viewer()).await.unwrap());
     }
-    assert!(Console::connect(fixture.dial_from(far), viewer()).await.is_err());
-    assert!(Console::connect(fixture.dial_from(LOCALHOST), viewer()).await.is_ok());
+    assert!(Console::connect(fixture.dial_from(LOCALHOST), viewer()).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn follower_of_the_leadership_gets_nothing_while_it_lasts() {
+    let fixture = ServerFixture::new(NO_KEYS, None);
+    let mut client = fixture.connect(viewer()).await.unwrap();
+    client.send(&FromConsole::Follow(SubscriptionLevel::Leadership)).await;
+    client.next_state().await;
+    let next = tokio::time::timeout(Duration::from_secs(15), client.receive()).await;
+    assert!(next.is_err(), "{next:?}");
 }
 
 #[tokio::test]

@@ -53,6 +53,13 @@ impl Hub {
             let message = format!("this console has only {has} access: attach with a token for {access}");
             return Err(Refused::new(RefusalCode::AccessDenied, message));
         }
+        if self.config.is_client {
+            // Publishing sends the requests ahead of the client's command, which then has its whole timeout.
+            let until = self.clock.now() + Duration::from_micros(duration_us);
+            self.arming = Arming { current: Some(Armed { access, until, reason }), sent: BTreeMap::new() };
+            self.publish();
+            return Ok(Progress::Done(format!("armed for {access}")));
+        }
         let request = ControlRequest::Arm { access, duration_ms: duration_us / 1000, reason: reason.clone() };
         let requests = self.nodes.ids().into_iter().map(|node| (node, request.clone(), None)).collect();
         let sent = self.send_until_first_success(requests);

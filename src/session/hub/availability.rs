@@ -2,6 +2,8 @@
 //!
 //! These checks use only the reported state of the cluster, and ignore pending operations.
 
+use std::time::Duration;
+
 use crate::model::{AlarmKind, ClusterView, ConnectFailure, RunState, SessionMode};
 use crate::raft::{NodeId, format_node_ids};
 
@@ -57,6 +59,16 @@ pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
         }
         _ => None,
     }
+}
+
+/// Returns how soon a new view is needed, if an unreachable node does not count as gone yet.
+pub(super) fn next_gone_in(view: &ClusterView) -> Option<Duration> {
+    for node in &view.nodes {
+        if matches!(node.run_state, RunState::Unreachable { .. }) && is_gone(view, node.id).is_none() {
+            return Some(Duration::from_micros(GONE_AFTER_US));
+        }
+    }
+    None
 }
 
 /// Returns the refusal of the node `via`, or by default the leader, if it has no room for this client.

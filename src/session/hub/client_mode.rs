@@ -8,15 +8,12 @@ use std::time::Duration;
 use futures_util::future::select_all;
 use tokio::sync::mpsc;
 
-use super::nodes::Node;
-use super::{Hub, VIEW_INTERVAL};
+use super::{Hub, VIEW_INTERVAL, availability};
 use crate::model::exchange::SubscriptionLevel;
 use crate::model::{Operation, Request};
 
-/// The time between two views while all nodes are connected and nothing changes.
-const CONNECTED_INTERVAL: Duration = Duration::from_secs(15);
-/// The same while a node is missing, so that the view shows for how long.
-const DISCONNECTED_INTERVAL: Duration = Duration::from_secs(1);
+/// The time between two views while nothing changes.
+const QUIET_INTERVAL: Duration = Duration::from_secs(15);
 
 const fn needs_states(operation: &Operation) -> bool {
     !matches!(operation, Operation::Submit { .. } | Operation::Read { .. } | Operation::Arm { .. } | Operation::Quit)
@@ -39,8 +36,7 @@ impl Hub {
         self.nodes.follow(SubscriptionLevel::Leadership);
         while !self.ended {
             self.on_tick();
-            let is_connected = self.nodes.all().iter().all(Node::is_live);
-            let interval = if is_connected { CONNECTED_INTERVAL } else { DISCONNECTED_INTERVAL };
+            let interval = availability::next_gone_in(&self.publisher.latest()).unwrap_or(QUIET_INTERVAL);
             let mut wakeups: Vec<_> = self.nodes.all().iter().filter_map(|node| node.handle.changed()).collect();
             // The wakeups miss a change between the tick and their creation, so look once more.
             self.nodes.read_snapshots();

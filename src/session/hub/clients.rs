@@ -27,7 +27,7 @@ use crate::machine::Translation;
 use crate::machine::sessions::SessionRequest;
 use crate::model::exchange::{ControlReply, RequestError};
 use crate::model::request::ControlRequest;
-use crate::model::{Answer, ClientsView, ClusterView, Operation, ReadLevel, RefusalCode, narrate, policy};
+use crate::model::{Access, Answer, ClientsView, ClusterView, Operation, ReadLevel, RefusalCode, narrate, policy};
 use crate::node::meters::{Rate, Samples};
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::{Index, MemberChange, NodeId, SESSIONS_SINCE, Term, Ticks};
@@ -39,6 +39,11 @@ use crate::util::sync::lock;
 
 /// The delay before a client looks for a leader again, in microseconds of cluster time.
 const RETRY_DELAY_US: u64 = 20_000;
+
+/// How long an application's request waits for nothing but its reply.
+const CLIENT_FIRST_CHECK: Duration = Duration::from_millis(100);
+/// After that, the request is woken by each new view, so it needs to check only this often.
+const CLIENT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A request that has waited this long for its reply makes the client check all its connections.
 const SUSPICIOUS_AFTER: Duration = Duration::from_millis(500);
@@ -413,6 +418,7 @@ impl Clients {
         let is_local =
             matches!(request, ControlRequest::Read { level: ReadLevel::Local, .. } | ControlRequest::Translate(_));
         let mut state = RequestState::new(request);
+        let mut views = None;
         let answer = |outcome, node| Answer::Client { outcome, node, elapsed_us: self.now_us() - timer.at_us };
         loop {
             let leads = self.leader();
@@ -428,6 +434,12 @@ impl Clients {
                     return Answer::Refused { code: *code, message: reason.clone() };
                 }
                 match state.next(answered, node) {
+                    // The request has overtaken the `Arm` that the hub sends to each node.
+                    Next::Answer(ClientOutcome::NotApplied { reason })
+                        if reason.code() == Some(RefusalCode::NotArmed) && self.is_armed_client() =>
+                    {
+                        state.last_error = timed_out(format!("{node} did not respond in time"));
+                    }
                     Next::Answer(outcome) => return answer(outcome, Some(node)),
                     Next::Retry { cause, .. } if via.is_some() && !state.is_read => {
                         return answer(ClientOutcome::NotApplied { reason: cause }, Some(node));
@@ -454,15 +466,35 @@ impl Clients {
             if deadline.has_passed(&**clock) {
                 return answer(state.give_up(), last);
             }
-            if hint.is_none() {
-                if last.is_none() {
-                    self.check_connections();
-                }
+            if last.is_none() && self.is_client() {
+                self.check_connections();
+                Box::pin(self.next_view(&mut views, deadline)).await;
+            } else if hint.is_none() {
                 tokio::select! {
                     () = clock.cluster_sleep_until(self.now_us() + RETRY_DELAY_US) => {}
                     () = deadline.sleep_past_grace(&**clock) => {}
                 }
             }
+        }
+    }
+
+    /// Whether this is an application and not a console.
+    fn is_client(&self) -> bool {
+        self.shared.checker.is_none()
+    }
+
+    fn is_armed_client(&self) -> bool {
+        self.is_client() && self.shared.view.borrow().session.mode.allows(Access::Operator)
+    }
+
+    /// Waits for a view that `views` has not seen, for a short while at most.
+    async fn next_view(&self, views: &mut Option<watch::Receiver<Arc<ClusterView>>>, deadline: Deadline) {
+        let clock = &*self.shared.clock;
+        let views = views.get_or_insert_with(|| self.shared.view.clone());
+        tokio::select! {
+            Ok(()) = views.changed() => {}
+            () = clock.sleep_until(deadline.next_check(clock.now(), CLIENT_CHECK_INTERVAL)) => {}
+            () = deadline.sleep_past_grace(clock) => {}
         }
     }
 
@@ -483,17 +515,27 @@ impl Clients {
         let clock = &self.shared.clock;
         let is_repeatable = matches!(request, ControlRequest::Read { .. } | ControlRequest::InSession(_));
         let is_new = |leader: NodeId| leader != node && Some(leader) != before;
-        let interval = clock.to_real(ClusterDuration::from_micros(RETRY_DELAY_US));
+        let interval = if self.is_client() {
+            CLIENT_FIRST_CHECK
+        } else {
+            clock.to_real(ClusterDuration::from_micros(RETRY_DELAY_US))
+        };
         let silent = |reason: String| Err(RequestError { was_sent: true, message: reason });
         let mut pending = handle.send(request.clone(), None);
         let sent_at = clock.now();
+        let mut views = None;
         loop {
-            // Most replies arrive before any of the checks below is due, so the checks share one
-            // timer.
+            // Most replies arrive before any of the checks below is due, so the checks share one timer.
+            let now = clock.now();
+            let next_check: BoxFuture<'_, ()> = if self.is_client() && now >= sent_at + interval {
+                Box::pin(self.next_view(&mut views, deadline))
+            } else {
+                clock.sleep_until(deadline.next_check(now, interval))
+            };
             tokio::select! {
                 biased;
                 answered = &mut pending => return answered,
-                () = clock.sleep_until(deadline.next_check(clock.now(), interval)) => {}
+                () = next_check => {}
             }
             // Let the connection report the timeout, because it knows whether the request was sent.
             if let Some(answered) = deadline.has_passed(&**clock).then(|| pending.give_up()).flatten() {

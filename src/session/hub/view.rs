@@ -81,21 +81,28 @@ impl Hub {
     pub(super) fn publish(&mut self) {
         self.poll();
         let mut view = self.build_view();
-        if let Some(outage) = self.publisher.history.record_view(&mut view) {
-            self.emit_at(outage.ended_us.unwrap_or(view.now_us), ClusterEventKind::Outage(outage.outage(view.now_us)));
-        }
-        if let Some(past) = self.publisher.score.record_view(&mut view) {
-            self.emit_forecast(&past);
-        }
-        self.emit_run_states(&view);
-        // The console reports its own changes to the members of a cluster that it started.
-        let mut events = if self.capabilities.owns_cluster { Vec::new() } else { self.publisher.members.update(&view) };
-        events.extend(self.publisher.problems.update(&mut view));
-        for event in events {
-            self.emit(event);
+        if !self.config.is_client {
+            self.analyze(&mut view);
         }
         self.publisher.published_at = self.clock.now();
         self.publisher.sender.send_replace(Arc::new(view));
+    }
+
+    /// Adds the history and the findings to a new view, and reports what has changed.
+    fn analyze(&mut self, view: &mut ClusterView) {
+        if let Some(outage) = self.publisher.history.record_view(view) {
+            self.emit_at(outage.ended_us.unwrap_or(view.now_us), ClusterEventKind::Outage(outage.outage(view.now_us)));
+        }
+        if let Some(past) = self.publisher.score.record_view(view) {
+            self.emit_forecast(&past);
+        }
+        self.emit_run_states(view);
+        // The console reports its own changes to the members of a cluster that it started.
+        let mut events = if self.capabilities.owns_cluster { Vec::new() } else { self.publisher.members.update(view) };
+        events.extend(self.publisher.problems.update(view));
+        for event in events {
+            self.emit(event);
+        }
     }
 
     pub(super) fn masks_values(&self) -> bool {
@@ -172,7 +179,7 @@ impl Hub {
             doubts: BTreeMap::new(),
             coverage: None,
         };
-        if self.signals.update(&view) {
+        if !self.config.is_client && self.signals.update(&view) {
             self.nodes.all().iter().for_each(|node| node.handle.watch_closely());
         }
         view.coverage = self.signals.coverage();

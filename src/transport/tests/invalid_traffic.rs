@@ -214,7 +214,7 @@ async fn replayed_traffic_is_rejected() {
 async fn repeated_handshake_failures_raise_one_alarm_per_cause() {
     let (one, two) = connected_pair().await;
     for _ in 0..3 {
-        for wrong in [PeerHello { cluster: 9, ..hello(N3, N1) }, PeerHello { versions: (7, 9), ..hello(N3, N1) }] {
+        for wrong in [PeerHello { cluster: 9, ..hello(N3, N1) }, PeerHello { versions: (98, 99), ..hello(N3, N1) }] {
             let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
             assert!(handshake_as(wire, wrong).await.is_err());
         }

@@ -546,7 +546,7 @@ async fn impostor_peer_is_refused_with_alarm_despite_correct_cluster_id() {
         assert_eq!(format!("{itself:?}"), refused(PeerRefusal::NotAMember));
         let wrong_target = refused_handshake(port, PeerHello { to: NodeId(2), ..base.clone() }).await;
         assert_eq!(format!("{wrong_target:?}"), refused(PeerRefusal::WrongNode { here: NodeId(1) }));
-        let future = refused_handshake(port, PeerHello { versions: (7, 9), ..base.clone() }).await;
+        let future = refused_handshake(port, PeerHello { versions: (98, 99), ..base.clone() }).await;
         assert!(matches!(future, HandshakeError::RefusedThere(PeerRefusal::Version { .. })), "{future:?}");
     }
     for number in 100..150 {

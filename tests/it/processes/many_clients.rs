@@ -28,7 +28,19 @@ async fn increment(client: Client) -> i64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a high limit of open files, alone"]
-async fn a_thousand_clients_write_once_each_through_failovers() {
+async fn separate_clients_write_once_each_through_failovers() {
+    write_through_failovers(150).await;
+}
+
+mod nightly {
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    #[ignore = "needs a high limit of open files, alone"]
+    async fn a_thousand_clients_write_once_each_through_failovers() {
+        super::write_through_failovers(1_000).await;
+    }
+}
+
+async fn write_through_failovers(count: i64) {
     if !require(&[Need::OpenFiles(4_096)]) {
         return;
     }
@@ -39,7 +51,7 @@ async fn a_thousand_clients_write_once_each_through_failovers() {
     let mut nodes = Nodes::start(3, &["--tls-ca", &ca, "--tls-cert", &certificate, "--tls-key", &key]);
     let builder = builder(&nodes).tls_ca(&ca);
     let mut clients = Vec::new();
-    for _ in 0..20 {
+    for _ in 0..count / 50 {
         clients.extend(join_all((0..50).map(|_| connect(&builder))).await);
     }
     let mut numbers = join_all(clients.iter().cloned().map(increment)).await;
@@ -56,7 +68,7 @@ async fn a_thousand_clients_write_once_each_through_failovers() {
         numbers.extend(writes.join_all().await);
     }
     numbers.sort_unstable();
-    assert!(numbers.into_iter().eq(1..=3_000), "a write was lost or applied twice");
+    assert!(numbers.into_iter().eq(1..=3 * count), "a write was lost or applied twice");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -81,7 +93,7 @@ async fn client_beyond_the_limit_is_told_so_and_the_operator_gets_in() {
     shell.expect(&format!("raft-tui submit INCR n {flags}"), 5, &[limit]);
     let list = format!(r#"echo '{{"op":1,"f":"list","after":"m"}}' | raft-tui client {flags}"#);
     shell.expect(&list, 0, &[r#""code":"busy""#, limit]);
-    shell.expect(&format!("raft-tui check {flags}"), 1, &[limit]);
+    shell.expect(&format!("raft-tui check --expect 1 {flags}"), 1, &[limit]);
     assert!(nodes.log(1).contains(limit));
 
     clients.truncate(10);

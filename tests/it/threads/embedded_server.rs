@@ -79,7 +79,9 @@ async fn server_with_custom_storage_can_join_lead_restart_and_back_up() -> TestR
     assert!(start(wiped).await.expect_err("a wiped store should be refused").to_string().contains("another store"));
     let restored = builder(7, &shell.path("n7")).peers([(7, "127.0.0.1:0")]);
     restored.restore(shell.path("backup"))?;
-    for builder in [joining(disk).listen("127.0.0.1:0"), restored] {
+    let recovered = builder(2, &shell.path("recovered")).peers([(2, "127.0.0.1:0")]);
+    recovered.recover(&joining(disk.clone()))?;
+    for builder in [joining(disk).listen("127.0.0.1:0"), restored, recovered] {
         let (node, running) = start(builder).await?;
         assert_value(&node.client().await?, "two").await?;
         node.stop();

@@ -303,3 +303,25 @@ async fn a_server_announces_its_events_and_serves_no_diverged_state() -> TestRes
     first.stop();
     Ok(first_running.await??)
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
+async fn writes_are_stalled_while_the_leader_cannot_apply_them() -> TestResult {
+    let shell = Shell::new();
+    let [peer, control] = addresses();
+    let counter = Counter::default();
+    let is_held = Arc::clone(&counter.is_held);
+    let (node, _running) = start(founder(&shell, &peer).control(&control).machine(move || counter.clone())).await?;
+    let client = node.client().await?;
+    client.submit("first").await?;
+    is_held.store(true, Ordering::SeqCst);
+    let held = tokio::spawn(async move { client.submit("second").await });
+
+    until("the verdict", || {
+        shell.run(&format!("raft-tui why --endpoints {control}")).stdout.contains("writes stalled")
+    });
+    shell.expect(&format!("raft-tui check --expect 1 --endpoints {control}"), 2, &["CRITICAL", "n1", "appl"]);
+    is_held.store(false, Ordering::SeqCst);
+    held.await??;
+    Ok(())
+}

@@ -82,7 +82,7 @@ async fn cluster_fills_its_volumes_and_resumes_after_half_of_the_keys_are_delete
         return Ok(());
     }
     let volumes = ["400m"; 3].map(Volume::new);
-    let addresses: Vec<_> = free_ports(6).iter().map(|port| format!("127.0.0.1:{port}")).collect();
+    let addresses: Vec<_> = free_ports(7).iter().map(|port| format!("127.0.0.1:{port}")).collect();
     let mut servers = Vec::new();
     for (id, volume) in (1..).zip(&volumes) {
         let server = builder(id, &volume.path.join("data")).peers((1..=3).zip(&addresses)).bootstrap(true);
@@ -100,6 +100,9 @@ async fn cluster_fills_its_volumes_and_resumes_after_half_of_the_keys_are_delete
     assert!(keys > 600, "only {keys} keys fit");
     let shell = Shell::new();
     client.admin().backup(shell.path("full.backup")).await?;
+    let newcomer = builder(4, &shell.path("n4")).listen(&addresses[6]).join([&addresses[0]]);
+    servers.push(start(newcomer).await?.0);
+    client.admin().add_voter(4, &addresses[6]).await?;
 
     for number in 0..keys / 2 {
         client.submit(KvCommand::Delete { key: entry(number).0 }.encode()).await?;
@@ -128,7 +131,7 @@ async fn server_outlasts_a_full_volume_and_starts_despite_its_leftovers() -> Tes
 
     volume.fill_with("other", 0)?;
     let shell = Shell::new();
-    let check = format!("raft-tui check --endpoints {}", addresses[1]);
+    let check = format!("raft-tui check --expect 1 --endpoints {}", addresses[1]);
     until("the alarm", || shell.run(&check).stdout.contains("out of disk space on n1"));
     shell.expect(&check, 2, &["CRITICAL", "until space is added"]);
     assert_eq!(set(&client, 1).await.map_err(|error| error.kind()), Err(ErrorKind::NoSpace));
