@@ -103,7 +103,7 @@ fn describe_space(space: SpaceStatus, state_bytes: u64) -> Option<String> {
     if space.room < Room::Little {
         let postponed = if space.is_snapshot_postponed { ", so snapshots are postponed" } else { "" };
         return Some(format!(
-            "its disk is {} short of room for a snapshot of {state} and the reserve{postponed}",
+            "its disk is {} short of room for a snapshot of {state} and a reserve of 256 MiB{postponed}",
             size(amount)
         ));
     }

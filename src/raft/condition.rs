@@ -70,14 +70,16 @@ impl Raft {
         is_responsive.then(|| self.condition_of(node).room)
     }
 
+    fn has_majority_with(&self, room: Room) -> bool {
+        self.members.current().is_majority(|voter| self.room_of(voter) >= Some(room))
+    }
+
     /// Whether a majority responds to this leader, but no majority has this much room.
     fn lacks_majority_with(&self, room: Room) -> bool {
         if self.room() >= room && self.conditions.values().all(|peer| peer.room >= room) {
             return false;
         }
-        let members = self.members.current();
-        members.is_majority(|voter| self.room_of(voter).is_some())
-            && !members.is_majority(|voter| self.room_of(voter) >= Some(room))
+        self.members.current().is_majority(|voter| self.room_of(voter).is_some()) && !self.has_majority_with(room)
     }
 
     /// On a leader, returns why it must refuse commands. It needs room itself and on a majority.
@@ -95,17 +97,30 @@ impl Raft {
         None
     }
 
+    /// Whether only this leader's own disk keeps the cluster from accepting data.
+    ///
+    /// Disks of the same size fill together, and the followers report that a moment later. A majority
+    /// with little room must therefore keep it for a while, or the election would gain nothing.
+    fn is_outgrown(&mut self) -> bool {
+        if self.room() >= Room::Little || !self.has_majority_with(Room::Little) {
+            self.outgrown_since = None;
+            return false;
+        }
+        let since = *self.outgrown_since.get_or_insert(self.now);
+        self.has_majority_with(Room::Plenty) || self.now >= since + HANDOVER_INTERVAL
+    }
+
     /// Returns a follower to which this leader should transfer its leadership now.
     ///
     /// A leader gives way if only its own disk keeps the cluster from accepting data. So does one that
     /// was elected with a backlog, and has yet to reach its own term. A backlog that arises later is
     /// no reason, because the followers have to apply the same commands.
     pub(crate) fn take_handover(&mut self) -> Option<NodeId> {
+        let is_too_small = self.is_outgrown();
         if !self.is_leader() || self.now < self.handover_at {
             return None;
         }
-        let is_too_small = self.room() < Room::Little
-            && self.members.current().is_majority(|voter| self.room_of(voter) == Some(Room::Plenty));
+
         let is_behind = self.backlog.level() == Backlog::Stalled
             && self.log.term_at(self.applied) < Some(self.hard_state.current_term);
         if !is_too_small && !is_behind {

@@ -255,6 +255,8 @@ pub struct Raft {
     conditions: Conditions,
     /// The first tick at which this node may try again to hand over on its own.
     handover_at: Ticks,
+    /// Since when this node leads without room for more data, while a majority has some.
+    outgrown_since: Option<Ticks>,
     last_message_number: u64,
     cause: Cause,
     pending_write: PendingWrite,
@@ -377,6 +379,7 @@ impl Raft {
             backlog: backlog::BacklogState::default(),
             conditions: Conditions::new(),
             handover_at: 0,
+            outgrown_since: None,
             last_message_number: 0,
             cause: Cause::Boot,
             pending_write: PendingWrite::default(),

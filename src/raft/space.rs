@@ -40,7 +40,7 @@ pub(crate) enum Room {
     Scarce,
     /// The node is using its reserve.
     Reserve,
-    /// More data fits, but too little to be worth an election.
+    /// More data fits, but not much.
     Little,
     #[default]
     Plenty,

@@ -140,6 +140,8 @@ pub(super) struct Usage {
     applied: bool,
     /// The number of log bytes that the node had evicted from memory, as of its previous status.
     evicted_bytes: u64,
+    /// The start of the log after the previous turn.
+    first_index: Index,
     /// The number of log bytes that all followers had, as of the node's previous status.
     matched_bytes: u64,
     /// Whether the node's previous status showed it in quarantine.
@@ -392,7 +394,9 @@ impl Usage {
         let evicted = bytes.last.saturating_sub(status.log_bytes);
         let evicted_before = std::mem::replace(&mut self.evicted_bytes, evicted);
         let matched_before = std::mem::replace(&mut self.matched_bytes, bytes.matched);
-        if !self.applied || self.snapshot_taken || self.followers_changed {
+        // A node that is short of space compacts its log between snapshots too. That is no eviction.
+        let has_compacted = std::mem::replace(&mut self.first_index, status.first_index) < status.first_index;
+        if !self.applied || self.snapshot_taken || self.followers_changed || has_compacted {
             return Ok(());
         }
         if self.previous_uncommitted.is_some() && evicted > evicted_before.max(matched_before).max(bytes.matched) {

@@ -203,3 +203,13 @@ fn retry_of_an_applied_command_gets_its_reply_from_a_full_cluster() {
     fill(&mut cluster);
     assert_eq!(cluster.ask(|ticket| NodeInput::InSession { ticket, request }), Ok(reply));
 }
+
+#[test]
+fn full_leader_hands_over_to_a_majority_with_little_room() {
+    let mut cluster = Cluster::start([LARGE; 3], store);
+    for (host, spare) in cluster.hosts.iter_mut().zip([0, 9_000, 9_000]) {
+        host.capacity = host.used() + RESERVE + spare - 1_000;
+    }
+    cluster.run(200);
+    set(&mut cluster, 0).unwrap();
+}
