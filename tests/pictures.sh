@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Generates the pictures in docs/, from a seeded simulation and the recordings in tests/fixtures/pictures.
+# docs/demo.svg needs keys to be pressed: BLESS=1 cargo test --lib first_minute
 #
 # Usage: tests/pictures.sh [--check | --record [NAME…]]
 #   --check    changes nothing, and fails if a picture is out of date

@@ -68,10 +68,10 @@ pub struct AppearanceArguments {
     pub keymap: Keymap,
 }
 
-/// Returns the values of `--columns`, including the former name of `applied`.
+/// Returns the values of `--columns`, including their former names.
 fn column_names() -> clap::builder::PossibleValuesParser {
-    let alias = clap::builder::PossibleValue::new("apply").hide(true);
-    tui::filters::COLUMNS.into_iter().map(Into::into).chain([alias]).into()
+    let aliases = tui::filters::COLUMN_ALIASES.map(|(alias, _)| clap::builder::PossibleValue::new(alias).hide(true));
+    tui::filters::COLUMNS.into_iter().map(Into::into).chain(aliases).into()
 }
 
 impl AppearanceArguments {
@@ -188,11 +188,19 @@ impl FrontendArguments {
         }
     }
 
+    fn wants_dashboard(&self) -> bool {
+        !self.plain && !self.output.is_json() && io::stdout().is_terminal()
+    }
+
+    pub(super) fn has_dashboard(&self) -> bool {
+        self.wants_dashboard() && tui::can_draw(std::env::var("TERM").ok().as_deref())
+    }
+
     /// Returns the dashboard's options, or `None` if the output is plain text or JSON. Fails if a
     /// flag would have no effect in the chosen mode.
     fn dashboard(&self) -> anyhow::Result<Option<TuiOptions>> {
         let term = std::env::var("TERM").ok();
-        if !self.plain && !self.output.is_json() && io::stdout().is_terminal() {
+        if self.wants_dashboard() {
             if tui::can_draw(term.as_deref()) {
                 let logs_to_screen =
                     self.log_file.as_deref().is_some_and(telemetry::is_stderr) && io::stderr().is_terminal();

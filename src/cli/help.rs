@@ -25,12 +25,14 @@ const SPECIALIST_COMMANDS: [&str; 5] = ["forecast", "client", "trace", "core", "
 /// The flags that a subcommand's `-h` omits. Each entry is `(marker, flags)`, as in `TOPICS`.
 const SPECIALIST_FLAGS: &[(&str, &str)] = &[
     ("preset", "name tls-server-name metrics-port http-port election-timeout key-prefix no-discover"),
+    ("preset", "tls-skip-verify creds kube-context group"),
+    ("sync-warning", "seen-warning seen-critical certificate-warning sync-warning disk-warning clock-warning"),
     ("shrink", "events shrink mutants only-faults clients operations trace-messages"),
     ("listen", "id-map pace link-delay wire-version seed trace trace-messages"),
     ("layout", "color columns no-motion no-mouse clipboard"),
 ];
 
-const ENGINE_FLAGS: &str = "preset tls-cert tls-key tls-server-name group user password-file metrics-port http-port \
+const ENGINE_FLAGS: &str = "preset tls-cert tls-key tls-server-name tls-skip-verify creds group user password-file metrics-port http-port \
                             election-timeout key-prefix no-discover";
 
 /// Groups the flags in `--help` under headings. Each entry is `(marker, heading, flags)`. `marker`
@@ -47,7 +49,7 @@ const TOPICS: &[(&str, &str, &str)] = &[
         "Thresholds",
         "lag-warning lag-critical seen-warning seen-critical certificate-warning sync-warning disk-warning clock-warning",
     ),
-    ("preset", "Connection", "endpoints context token-file tls-ca access name timeout"),
+    ("preset", "Connection", "endpoints context token-file tls-ca access name timeout proxy kube kube-context"),
     ("preset", "Other engines", ENGINE_FLAGS),
     ("layout", "Dashboard", "theme color ascii layout columns no-motion no-mouse clipboard tour present notes"),
     ("log-file", "Output", "plain output record metrics log-file log-level trace trace-messages"),
@@ -102,23 +104,19 @@ const EXAMPLES: &[(&str, &[&str])] = &[
 /// Maps commands from etcdctl, kubectl and similar tools to the raft-tui command to suggest.
 const HINTS: &[(&str, &str)] = &[
     ("put set write", "submit SET KEY VALUE"),
-    ("get", "read KEY"),
     ("del delete rm", "submit DELETE KEY"),
-    ("members nodes list ls", "member list"),
+    ("list ls", "member list` or `raft-tui read LIST"),
     ("audit log", "journal --data-dir DIR"),
-    ("endpoint leader alarm info describe", "status"),
+    ("endpoint alarm cluster", "status"),
     ("health ping", "check --expect 3"),
-    ("events tail", "watch"),
     ("backup", "snapshot save FILE"),
     ("restore", "snapshot restore FILE --data-dir DIR"),
     ("server serve agent", "node --config node.toml"),
-    ("start run demo up", "--nodes 5"),
-    ("connect dashboard top", "attach HOST:PORT"),
+    ("start run up", "--nodes 5"),
     ("move-leader", "ctl transfer NODE"),
     ("defrag", "ctl defrag"),
+    ("kill", "ctl crash NODE"),
     ("bench benchmark", "load"),
-    ("ctx", "context list"),
-    ("tour tutorial", "--tour"),
 ];
 
 const USAGE: &str = "Usage: raft-tui [OPTIONS]    Start a demo cluster and open its dashboard
@@ -128,6 +126,7 @@ const MAIN_OPTIONS: &str = "Options:
   -n, --nodes <1..25>   Number of nodes [default: 5]
       --tour            Start with a guided tour of Raft
       --pace real       Run at full speed instead of in slow motion
+      --processes       Run each node as a process, over TCP
       --engine <NAME>   Start real servers of another engine: etcd or nats
   -d, --data-dir <DIR>  Keep the cluster for the next run
 
@@ -150,6 +149,15 @@ fn arrange(mut command: Command, path: &str) -> Command {
         let lines: Vec<_> =
             examples.iter().map(|rest| format!("  raft-tui {path} {rest}").trim_end().to_owned()).collect();
         command = command.after_help(format!("Examples:\n{}", lines.join("\n")));
+    }
+    if super::intent::TAKE_ADDRESSES.contains(&path) {
+        let rest = match path {
+            "why" => " [TARGET]",
+            "forecast" => " <OPERATION>",
+            "check" => " --expect <NODES>",
+            _ => "",
+        };
+        command = command.override_usage(format!("raft-tui {path} [ADDRESS]{rest} [OPTIONS]"));
     }
     command.mut_subcommands(|inner| {
         let path = format!("{path} {}", inner.get_name());
@@ -200,6 +208,10 @@ pub(super) fn with_flags_for_words(mut line: Vec<OsString>) -> Vec<OsString> {
 /// Suggests a command for arguments that start with an unknown subcommand.
 pub(super) fn hint(words: &[&str]) -> Option<String> {
     let first = *words.first()?;
+    if first.parse::<u8>().is_ok() {
+        return Some(format!("raft-tui --nodes {first}"));
+    }
+    let first = if words.starts_with(&["endpoint", "health"]) { "health" } else { first };
     if let Some((_, here)) = HINTS.iter().find(|(tried, _)| tried.split(' ').any(|word| word == first)) {
         return Some(format!("raft-tui {here}"));
     }

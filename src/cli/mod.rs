@@ -9,6 +9,7 @@ pub mod exit;
 pub mod frontend;
 pub mod help;
 mod hyphen_values;
+mod intent;
 pub mod lines;
 mod moment;
 pub mod parse;
@@ -42,7 +43,7 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 
 use crate::engine::native;
 use crate::engine::native::{Disks, ProcessSpec, Spec};
-use crate::model::{Pace, values};
+use crate::model::{ElectionRules, Pace, values};
 use crate::server::Timing;
 use crate::util::text::{sanitize_str, without_login};
 use commands::{
@@ -94,7 +95,7 @@ pub struct Arguments {
     #[arg(long, short = 'n', value_name = "1..25", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=25))]
     pub nodes: u64,
 
-    /// Speed of cluster time: real, 1/10, 2 [default: 1/5, slow enough to follow an election]
+    /// Speed of cluster time: real, 1/10, 2 [default: 1/25 on the dashboard; 1/5 with --plain, --present or --processes]
     #[arg(long, value_name = "PACE", value_parser = pace)]
     pub pace: Option<Pace>,
 
@@ -243,12 +244,14 @@ impl Arguments {
         line: impl IntoIterator<Item = impl Into<OsString> + Clone>,
         preferences: &Preferences,
     ) -> Result<Self, Exit> {
+        let mut command = preferences.set_defaults(with_lenient_values(definition()));
         let line = help::with_flags_for_words(line.into_iter().map(Into::into).collect());
+        let line = intent::rewrite(&command, line);
         // `check` acts as a monitoring plugin. Monitoring systems read only standard output, so it
         // must report usage errors there, with the state UNKNOWN.
         let is_plugin =
             line.get(1).is_some_and(|word| word == "check") && !line.iter().any(|word| word == "--sysexits");
-        let mut command = preferences.set_defaults(with_lenient_values(definition()));
+
         let protected = hyphen_values::protect_values(&command, &line)
             .map_err(|message| clap::Error::raw(ErrorKind::InvalidValue, message + "\n"));
         let matches = protected.and_then(|line| command.try_get_matches_from_mut(line));
@@ -324,6 +327,20 @@ impl Arguments {
             ..Spec::new(self.nodes)
         }
     }
+
+    /// Returns the cluster for a person who watches the dashboard in slow motion.
+    fn demo_spec(&self) -> Spec {
+        let spec = self.spec();
+        if !spec.pace.is_slow() || self.present.is_some() || self.keep || self.lease_reads {
+            return spec;
+        }
+
+        // Processes cannot speed up later, as scenes and drills need.
+        if self.processes {
+            return Spec { rules: ElectionRules::Paper, ..spec };
+        }
+        Spec { pace: self.pace.unwrap_or(Pace::DEMO), ..spec.demo() }
+    }
 }
 
 /// The definition of the whole command line.
@@ -342,12 +359,7 @@ fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsStrin
             .ok()
             .map(|()| Exit::Success);
     }
-    let is_for_attach = |word: &&str| matches!(word.split('=').next(), Some("--endpoints" | "--context"));
-    if let Some(flag) = words.iter().copied().find(is_for_attach).filter(|_| first.starts_with('-')) {
-        let flag = flag.split('=').next().unwrap_or_default();
-        stdio::report(&format!("{flag} needs a command: to watch a running cluster, try `raft-tui attach {flag} ...`"));
-        return Some(Exit::Usage);
-    }
+
     let hint = help::hint(&words).filter(|_| !first.starts_with('-'))?;
     stdio::report(&format!("`{first}` is not a command; try `{hint}`"));
     Some(Exit::Usage)
@@ -527,7 +539,8 @@ fn run(arguments: &Arguments) -> anyhow::Result<Exit> {
     let local = arguments.trace.as_deref().filter(|_| !arguments.processes);
     let trace = local.map(|file| TraceFile::open(file, arguments.trace_messages)).transpose()?;
     let begin_trace = trace.as_ref().map(TraceFile::start_signal);
-    let spec = Spec { trace: trace.as_ref().map(TraceFile::sink), ..arguments.spec() };
+    let spec = if arguments.show.has_dashboard() { arguments.demo_spec() } else { arguments.spec() };
+    let spec = Spec { trace: trace.as_ref().map(TraceFile::sink), ..spec };
     let data_dir = arguments.data_dir.as_deref();
     let mut show = arguments.show.clone();
     if let Some(names) = &arguments.present {

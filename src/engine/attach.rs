@@ -194,6 +194,7 @@ impl AttachSpec {
             fault_duration: self.fault_duration,
             client_timeout_ticks: self.client_timeout_ticks,
             is_client,
+            rules: crate::session::hub::RuleChoice::None,
             follow_events: self.follow_events,
             reads_journals: self.follow_events || self.reads_journals,
             // Behind a route, even a loopback address is on another machine.

@@ -30,6 +30,10 @@ impl Supervisor {
         self.children.contains_key(&node)
     }
 
+    pub(super) fn process_ids(&self) -> Vec<u32> {
+        self.children.values().map(Child::id).collect()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.children.is_empty()
     }

@@ -69,7 +69,11 @@ impl HistoryTracker {
                 }
             }
             ClusterEventKind::Node { event: began, .. } if began.kind == EventKind::BecameCandidate => {
-                let elections = &mut Arc::make_mut(&mut self.past).elections;
+                let ClusterHistory { elections, transfers, .. } = Arc::make_mut(&mut self.past);
+                if super::outages::is_transfer(began) {
+                    transfers.push(began.term);
+                    keep_newest(transfers, LEADERS_MAX);
+                }
                 elections.entry(began.term).or_insert(event.at_us);
                 if elections.len() > 2 * LEADERS_MAX && !self.keeps_all {
                     elections.pop_first();

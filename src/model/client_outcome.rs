@@ -150,7 +150,10 @@ impl FailureReason {
 
 impl fmt::Display for FailureReason {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(self.wire_text())
+        formatter.write_str(match self {
+            Self::Replaced => "replaced by a newer leader",
+            _ => self.wire_text(),
+        })
     }
 }
 

@@ -165,6 +165,9 @@ pub struct ClusterView {
     pub pace: Pace,
     /// Whether the cluster's clock is stopped.
     pub stopped: bool,
+    /// The rules of elections, if this console has chosen them.
+    #[serde(skip)]
+    pub rules: Option<operation::ElectionRules>,
     /// The seed of this run.
     pub seed: u64,
     /// The name of the simulation branch, or empty if the cluster is not simulated.
@@ -287,6 +290,7 @@ impl Default for ClusterView {
             forecast_log: Arc::default(),
             limits: Limits::default(),
             doubts: BTreeMap::new(),
+            rules: None,
             coverage: None,
         }
     }

@@ -148,6 +148,8 @@ pub struct ClusterHistory {
     pub leaders: Vec<PastLeader>,
     /// When each observed election began, by term.
     pub elections: BTreeMap<Term, u64>,
+    /// The terms that began with a transfer of leadership.
+    pub transfers: Vec<Term>,
     /// The observed write outages, oldest first.
     pub interruptions: Vec<Interruption>,
     /// The peak lag of each node that is currently behind.
@@ -211,6 +213,7 @@ impl ClusterHistory {
         let fault = |item: &PastFault| PastFault { ended_us: item.ended_us.filter(is_over), ..item.clone() };
         let samples = self.samples.iter().chain(&self.current_sample).take_while(|item| known(item.at_us)).copied();
         Self {
+            transfers: self.transfers.clone(),
             leaders: self.leaders.iter().filter(|item| known(item.since_us)).copied().collect(),
             elections: self.elections.iter().filter(|(_, us)| known(**us)).map(|(term, us)| (*term, *us)).collect(),
             interruptions: self.interruptions.iter().filter(|item| known(item.began_us)).map(interruption).collect(),

@@ -187,6 +187,7 @@ fn after<'a>(view: &'a ClusterView, operation: &Operation) -> Option<Topology<'a
         | Operation::Why(_)
         | Operation::Stop
         | Operation::Resume
+        | Operation::Rules(_)
         | Operation::Pace(_)
         | Operation::Arm { .. }
         | Operation::Disarm
@@ -233,6 +234,7 @@ pub(crate) const fn ends_with_session(operation: &Operation) -> bool {
         | Operation::Why(_)
         | Operation::Stop
         | Operation::Resume
+        | Operation::Rules(_)
         | Operation::Pace(_)
         | Operation::Arm { .. }
         | Operation::Disarm
@@ -326,7 +328,7 @@ pub(crate) fn estimate(view: &ClusterView, operation: &Operation) -> Option<Impa
     } else if projected.stopped.is_empty() {
         "until it is healed (H), expires, or this console exits"
     } else if view.session.hosting == Hosting::Attached {
-        "until it is restarted on its own machine"
+        "until a supervisor or a person restarts it; this console cannot"
     } else {
         "until it is restarted (r)"
     };

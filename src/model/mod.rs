@@ -78,8 +78,8 @@ pub use node_view::{
 };
 pub(crate) use operation::STALLED_US;
 pub use operation::{
-    Access, Capabilities, ClockRate, Condition, LinkRule, Links, MemberOperation, Operation, OperationId, Pace,
-    ReadLevel, Request, StoredFile, Supported, Target,
+    Access, Capabilities, ClockRate, Condition, ElectionRules, LinkRule, Links, MemberOperation, Operation,
+    OperationId, Pace, ReadLevel, Request, StoredFile, Supported, Target,
 };
 pub use recent::{LedTerm, RecentActivity, RefusedVote, ReplacedRun};
 pub(crate) use refusal::NO_LEADER;

@@ -401,6 +401,11 @@ impl From<&NativeReport> for NodeReport {
 }
 
 impl NodeView {
+    /// Returns the number of entries that the log holds. It falls at a snapshot.
+    pub(crate) fn log_length(&self) -> Option<u64> {
+        Some(self.last?.index.0.saturating_add(1).saturating_sub(self.first_index?.0.max(1)))
+    }
+
     /// Creates the view of a member from its latest report.
     pub(crate) fn from_report(id: NodeId, run_state: RunState, report: NodeReport) -> Self {
         Self {

@@ -92,13 +92,33 @@ impl Pace {
 
     /// Cluster time runs like real time.
     pub const REAL: Self = Self { cluster: 1, real: 1 };
-    /// The interactive default, which is slow enough to watch an election.
+    /// The pace of the demo, at which a message takes about half a second.
+    pub const DEMO: Self = Self { cluster: 1, real: 25 };
+    /// The default for scenes, scripts and separate processes.
     pub const INTERACTIVE: Self = Self { cluster: 1, real: 5 };
 }
 
 impl fmt::Display for Pace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.real == 1 { write!(f, "{}x", self.cluster) } else { write!(f, "{}/{}x", self.cluster, self.real) }
+    }
+}
+
+/// The rules by which nodes elect a leader. Both are safe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ElectionRules {
+    /// Any timeout starts an election, and a leader stays until it sees a newer term.
+    Paper,
+    /// With pre-vote and CheckQuorum, which spare a cluster needless elections.
+    Production,
+}
+
+impl ElectionRules {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Paper => "paper",
+            Self::Production => "production",
+        }
     }
 }
 
@@ -284,6 +304,8 @@ pub enum Operation {
     Resume,
     /// Change the speed of the cluster's clock.
     Pace(Pace),
+    /// Change the rules of elections in a demo.
+    Rules(ElectionRules),
     /// Request temporary permission to change an attached cluster.
     Arm {
         access: Access,

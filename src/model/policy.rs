@@ -75,6 +75,7 @@ pub(crate) const fn required_for(operation: &Operation) -> Policy {
         | Operation::Snapshot(_)
         | Operation::Stop
         | Operation::Simulation(_)
+        | Operation::Rules(_)
         | Operation::Pace(_) => Policy::FAULT,
         Operation::Restart(_)
         | Operation::Unpause(_)
@@ -102,7 +103,9 @@ pub const fn support_for(operation: &Operation, capabilities: &Capabilities) -> 
         Operation::FlipByte { .. } => capabilities.files,
         Operation::Stop | Operation::Resume | Operation::Simulation(SimulationOperation::Step) => capabilities.clock,
         Operation::Pace(_) => capabilities.pace,
-        Operation::Snapshot(_) | Operation::Simulation(SimulationOperation::Campaign(_)) => capabilities.nudge,
+        Operation::Rules(_) | Operation::Snapshot(_) | Operation::Simulation(SimulationOperation::Campaign(_)) => {
+            capabilities.nudge
+        }
         Operation::Simulation(_) => capabilities.simulation,
         Operation::Submit { .. } | Operation::Read { .. } | Operation::Load { .. } => capabilities.clients,
         Operation::Transfer(_) | Operation::Members(_) => capabilities.admin,

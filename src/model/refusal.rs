@@ -132,7 +132,7 @@ impl RefusalCode {
             Self::Invalid => "the request is invalid",
             Self::NotReady => "the operation is not possible yet; for example, no other node can become leader",
             Self::NotLeader => "the node is not the leader",
-            Self::Busy => "the node has too many pending requests",
+            Self::Busy => "the node has too many pending requests, or too many clients",
             Self::NotApplied => "the request was not applied and never will be: it is safe to retry",
             Self::Rejected => "the state machine rejected the command and changed nothing",
             Self::Unknown => "the request may or may not take effect: read before you retry",

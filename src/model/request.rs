@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::exchange::Fault;
-use super::{Access, Links, ReadLevel};
+use super::{Access, ElectionRules, Links, ReadLevel};
 use crate::machine::Translation;
 use crate::machine::sessions::SessionRequest;
 use crate::raft::{Index, MemberChange, NodeId};
@@ -82,11 +82,13 @@ pub enum ControlRequest {
     },
 }
 
-/// Something that a node would do by itself later, and that a demonstration needs now.
+/// Something that a demonstration needs a node to do now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Nudge {
     /// Let the election timeout expire.
     Timeout,
     /// Take a snapshot and compact the log.
     Snapshot,
+    /// Follow these rules until the next restart.
+    Rules(ElectionRules),
 }

@@ -41,6 +41,7 @@ use bytes::{Bytes, BytesMut};
 use crate::machine::sessions::SessionRequest;
 use crate::machine::{CommandSet, Frozen, ReplicatedState, StateMachine};
 use crate::model::DataSample;
+use crate::model::ElectionRules;
 use crate::model::RefusalCode;
 use crate::model::request::Nudge;
 pub use crate::model::{ClientOutcome, FailureReason};
@@ -479,6 +480,7 @@ impl Node {
                 match nudge {
                     Nudge::Timeout => self.raft.expire_election_timeout(now_us),
                     Nudge::Snapshot => self.raft.request_snapshot(),
+                    Nudge::Rules(rules) => self.raft.set_election_guards(rules == ElectionRules::Production),
                 }
                 let index = self.raft.applied();
                 emit(NodeOutput::Answer(ticket, ClientOutcome::Value { index, reply: Bytes::new() }));

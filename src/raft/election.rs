@@ -95,6 +95,15 @@ impl Raft {
         self.time_out();
     }
 
+    /// Turns pre-vote and CheckQuorum on or off, for demonstrations. Leases rely on them, so a node
+    /// with leases keeps both.
+    pub(crate) const fn set_election_guards(&mut self, are_on: bool) {
+        if !self.options.leases {
+            self.options.pre_vote = are_on;
+            self.options.check_quorum = are_on;
+        }
+    }
+
     pub(super) fn tick_election(&mut self) {
         if self.election_elapsed() < self.election_timeout {
             return self.resend_vote_requests();

@@ -73,11 +73,12 @@ fn options() -> OpenOptions {
 
 impl Files for OsFiles {
     fn open(&self, path: &Path) -> io::Result<Box<dyn FileHandle>> {
-        Ok(Box::new(OsHandle(options().open(path)?)))
+        Ok(Box::new(OsHandle { file: options().open(path)?, needs_sync: durable::needs_sync(path) }))
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn FileHandle>> {
-        Ok(Box::new(OsHandle(options().create(true).truncate(true).open(path)?)))
+        let file = options().create(true).truncate(true).open(path)?;
+        Ok(Box::new(OsHandle { file, needs_sync: durable::needs_sync(path) }))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -122,12 +123,15 @@ fn boot_uuid() -> Option<String> {
 }
 
 #[derive(Debug)]
-struct OsHandle(File);
+struct OsHandle {
+    file: File,
+    needs_sync: bool,
+}
 
 impl FileHandle for OsHandle {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
-            match FileExt::read_at(&self.0, buffer, offset) {
+            match FileExt::read_at(&self.file, buffer, offset) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 done => return done,
             }
@@ -135,21 +139,21 @@ impl FileHandle for OsHandle {
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.0.write_all_at(bytes, offset)
+        self.file.write_all_at(bytes, offset)
     }
 
     fn sync(&self) -> io::Result<()> {
         // fdatasync also persists the file's length. Timestamps and ownership don't matter here.
-        self.0.sync_data()
+        if self.needs_sync { self.file.sync_data() } else { Ok(()) }
     }
 
     fn free_if_removed(&self) -> io::Result<()> {
-        let metadata = self.0.metadata()?;
+        let metadata = self.file.metadata()?;
         // Only truncate the file once its last link is gone. A copy of the node's directory may
         // still share it through a hard link.
         if metadata.nlink() == 0 {
             for step in (0..metadata.len().div_ceil(FREE_STEP_BYTES)).rev() {
-                self.0.set_len(step * FREE_STEP_BYTES)?;
+                self.file.set_len(step * FREE_STEP_BYTES)?;
                 std::thread::sleep(FREE_PAUSE);
             }
         }

@@ -108,6 +108,7 @@ pub enum BrowseAction {
     Glyphs,
     Motion,
     PauseAtTwoLeaders,
+    Rules,
     Quit,
 }
 
@@ -461,9 +462,9 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Browse / Browse::Clients, "clients", ["g w"], "g w", Nothing, None, "show the results of your reads and writes";
     Browse / Browse::Arm, "arm", ["A"], "A", Arm, Some("arm"), "arm the console to allow changes, or disarm it";
     Browse / Browse::Crash, "crash", ["c"], "c", Crash, Some("crash"), "crash the selected node, as if its process were killed";
-    Browse / Browse::Restart, "restart", ["r"], "r", Restart, Some("restart"), "restart the selected node";
+    Browse / Browse::Restart, "restart", ["r"], "r", Restart, Some("restart"), "restart the selected node, or else the one that is down";
     Browse / Browse::Pause, "pause", ["P"], "P", Pause, Some("freeze"), "freeze the selected node, or thaw it";
-    Browse / Browse::Campaign, "campaign", ["t"], "t", Nudge, Some("timeout"), "expire the selected node's election timeout now";
+    Browse / Browse::Campaign, "campaign", ["t"], "t", Nudge, Some("timeout"), "start an election: expire the selected follower's timeout";
     Browse / Browse::Snapshot, "snapshot", ["Z"], "Z", Nudge, Some("snapshot"), "replace the applied entries of all nodes with a snapshot";
     Browse / Browse::Isolate, "isolate", ["i"], "i", Links, Some("isolate"), "isolate the selected node, or reconnect it";
     Browse / Browse::Partition, "partition", ["p"], "p", Links, Some("partition"), "partition the cluster into groups";
@@ -508,6 +509,7 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Browse / Browse::Theme, "theme", ["o t"], "o t", Nothing, None, "next theme";
     Browse / Browse::Glyphs, "glyphs", ["o g"], "o g", Nothing, None, "toggle ASCII or Unicode";
     Browse / Browse::Motion, "motion", ["o m"], "o m", Nothing, None, "turn message animation in the diagram on or off";
+    Browse / Browse::Rules, "rules", ["o r"], "o r", Nudge, None, "switch between the paper's rules and production's pre-vote and CheckQuorum";
     Browse / Browse::PauseAtTwoLeaders, "two-leaders", ["o l"], "o l", Clock, None, "toggle pausing when two nodes both believe that they lead";
     Browse / Browse::Present, "present", ["f5"], "F5", Nothing, None, "show the scenes: a lecture on Raft, step by step";
     Browse / Browse::Back, "back", ["esc"], "Esc", Nothing, None, "close, unzoom or follow";
@@ -560,7 +562,7 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Partition / Partition::Group, "partition-group", ["a", "b", "c", "d", "e", "f"], "a-c", Nothing, Some("group"), "move the node to this group, and pick the next";
     Partition / Partition::Alone, "partition-alone", ["0"], "0", Nothing, Some("alone"), "isolate the node";
     Partition / Partition::Preset, "partition-preset", ["P", "p"], "p", Nothing, Some("preset"), "next preset: leader in the minority, in the majority, alone; three groups";
-    Partition / Partition::PauseAtTwoLeaders, "partition-two-leaders", ["t"], "t", Clock, None, "toggle pausing at two leaders; slows the clocks on the old leader's side";
+    Partition / Partition::PauseAtTwoLeaders, "partition-two-leaders", ["t"], "t", Clock, None, "toggle pausing at two leaders";
     Partition / Partition::Clear, "partition-clear", ["x"], "x", Nothing, Some("clear"), "put all nodes in one group";
     Partition / Partition::Cancel, "partition-cancel", ["esc", "q"], "Esc", Nothing, Some("cancel"), "close without applying";
     Members / Members::Apply, "members-apply", ["enter"], "Enter", Nothing, Some("apply"), "apply the change; a remote cluster asks for the new node's address";

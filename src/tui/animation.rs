@@ -31,7 +31,7 @@ const READING_MS: u64 = 3_000;
 const STEP_TIMEOUT_MS: u64 = 180_000;
 
 /// The SVG elements of one screen: backgrounds and texts.
-type Frame = [Vec<String>; 2];
+pub(super) type Frame = [Vec<String>; 2];
 
 /// Plays the scenes on a session, and returns them as an animated SVG image. If a step of a scene
 /// does not finish, the error says why.
@@ -79,7 +79,11 @@ pub(crate) async fn record(session: Session, scenes: Vec<Scene>, theme: &Theme) 
         }
         tokio::time::sleep(Duration::from_millis(TICK_MS)).await;
     }
-    Ok(format!("{}{}{}</svg>\n", svg_start(image), layer(&frames, 0), layer(&frames, 1)))
+    Ok(to_svg(image, &frames))
+}
+
+pub(super) fn to_svg(image: Rect, frames: &[Frame]) -> String {
+    format!("{}{}{}</svg>\n", svg_start(image), layer(frames, 0), layer(frames, 1))
 }
 
 /// Renders one SVG layer. Each distinct element is written once, in a group that is visible only

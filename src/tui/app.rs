@@ -387,7 +387,7 @@ impl App {
         self.shown_mut().display.mark_drawn();
         let Self { past, state, theme, screen, .. } = self;
         let state = past.as_ref().map_or(&*state, |past| &past.state);
-        screen.draw(|last, buffer| match last {
+        screen.draw(super::panels::prompt::cursor(state), |last, buffer| match last {
             Some(last) if !is_whole => view::draw_header(state, &theme.active, last, buffer),
             Some(_) | None => view::draw(state, &theme.active, buffer.area, buffer),
         })

@@ -2,6 +2,8 @@
 //!
 //! A copied command may name files that hold secrets, but never includes their contents.
 
+use std::collections::BTreeMap;
+
 use crate::model::{ClusterView, Hosting, Operation, SessionMode, impact};
 use crate::util::text::shell_word;
 
@@ -18,6 +20,8 @@ pub struct Attachment {
     pub is_unverified: bool,
     /// The context of `kubectl` through which the cluster is reached, if any.
     pub kube_context: Option<String>,
+    /// The shell command that restarts each member, from the context's crash hook.
+    pub restart_commands: BTreeMap<String, String>,
     /// The contexts that `:ctx` can switch to.
     pub contexts: Vec<String>,
     /// A message to show when the dashboard opens, such as why `:ctx` failed to switch clusters.

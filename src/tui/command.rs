@@ -18,7 +18,7 @@ use crate::raft::NodeId;
 const PACES: [Pace; 7] = [
     Pace { cluster: 1, real: 100 },
     Pace { cluster: 1, real: 50 },
-    Pace { cluster: 1, real: 20 },
+    Pace::DEMO,
     Pace { cluster: 1, real: 10 },
     Pace { cluster: 1, real: 5 },
     Pace { cluster: 1, real: 2 },

@@ -1,12 +1,13 @@
 //! The column names of the node table, and the word matching that all filters use.
 
 /// The names of the columns that can be chosen for the table of nodes.
-pub(crate) const COLUMNS: [&str; 26] = [
+pub(crate) const COLUMNS: [&str; 27] = [
     "term",
     "vote",
     "follows",
     "first",
-    "log",
+    "length",
+    "last",
     "durable",
     "commit",
     "applied",
@@ -29,6 +30,9 @@ pub(crate) const COLUMNS: [&str; 26] = [
     "database",
     "reads",
 ];
+
+/// The names that columns had in earlier releases, each with the current one.
+pub(crate) const COLUMN_ALIASES: [(&str, &str); 2] = [("apply", "applied"), ("log", "last")];
 
 /// The maximum number of pins per pane. A further pin replaces the oldest.
 const PINS_MAX: usize = 3;

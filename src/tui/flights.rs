@@ -11,6 +11,8 @@ use crate::raft::{Index, MessageKind, NodeId};
 
 /// The minimum and maximum duration of a message's animation, in milliseconds of real time.
 const ANIMATION_MS: (u64, u64) = (400, 1_200);
+/// How much longer than its journey a message stays on the screen, to make up for the frames at both ends.
+const LINGER_MS: u64 = 150;
 /// The duration of a lost message's animation.
 const LOST_MS: u64 = 900;
 /// The animation time of a heartbeat, or of an entry from the load generator. Only a sample of
@@ -103,7 +105,10 @@ impl Flights {
         let duration_ms = match message.due_us {
             None => LOST_MS,
             Some(_) if is_stream => SAMPLE_MS,
-            Some(due_us) => real_ms(view, due_us.saturating_sub(message.sent_us)).clamp(ANIMATION_MS.0, ANIMATION_MS.1),
+            Some(due_us) => {
+                let travel_ms = real_ms(view, due_us.saturating_sub(message.sent_us));
+                (travel_ms + LINGER_MS).clamp(ANIMATION_MS.0, ANIMATION_MS.1)
+            }
         };
         if self.drawn.len() >= FLIGHTS_MAX {
             self.drawn.pop_front();

@@ -10,7 +10,8 @@ use crate::util::text::{nearest, sanitize_str};
 
 /// The actions whose default keys were free in some release. A settings file may use those keys for
 /// something else, so these actions give them up without a warning.
-const YIELDING: [&str; 9] = [
+const YIELDING: [&str; 10] = [
+    "rules",
     "select-leader",
     "two-leaders",
     "partition-two-leaders",
@@ -177,6 +178,12 @@ impl Keymap {
         }
         let starts = |keys: &str| keys.strip_prefix(wanted.as_str()).is_some_and(|rest| rest.starts_with(' '));
         if here().any(|(_, keys)| keys.iter().any(|keys| starts(keys))) { KeyMatch::Prefix } else { KeyMatch::Nothing }
+    }
+
+    /// Returns whether any binding uses a key.
+    pub(crate) fn has_key(&self, key: Key) -> bool {
+        let wanted = key.to_string();
+        self.0.iter().flatten().any(|keys| keys.split(' ').any(|one| one == wanted))
     }
 
     /// Returns whether a key stands for this action on the main screen.

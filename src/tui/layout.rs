@@ -16,7 +16,7 @@ use crate::model::{Hosting, NodeView};
 /// single pane, the full dashboard, full borders, the detail panel and the side panels.
 const SINGLE: (u16, u16) = (40, 10);
 const FULL: (u16, u16) = (60, 16);
-const BOXED: (u16, u16) = (100, 30);
+pub(crate) const BOXED: (u16, u16) = (100, 30);
 const DETAIL: (u16, u16) = (100, 32);
 const SIDE: (u16, u16) = (150, 36);
 
@@ -28,8 +28,15 @@ const TOUR_ROWS: u16 = 5;
 const HEADLINE: u16 = 7;
 /// The height at which most of a node's details fit.
 const DETAIL_FULL: u16 = 14;
-/// The minimum and maximum height of the diagram when another pane is below it.
+/// The minimum and usual height of the diagram when another pane is below it.
 const DIAGRAM_ROWS: (u16, u16) = (14, 23);
+/// The height of the diagram on a large screen, where the cards show their names in large letters.
+const LARGE_DIAGRAM_ROWS: u16 = 32;
+/// The height of the diagram without its frame, which is enough for up to `COMPACT_NODES` nodes.
+const COMPACT_DIAGRAM_ROWS: u16 = 12;
+const COMPACT_NODES: usize = 5;
+/// The minimum width for the logs beside the node table.
+const JOINED_COLUMNS: u16 = 80;
 /// Above a pop-up, the node table is shown only if the diagram keeps this height.
 const DIAGRAM_ROWS_ABOVE_POPUP: u16 = 17;
 /// The height that a docked pop-up may always take, even from the diagram.
@@ -40,7 +47,9 @@ const ENTRIES_COLUMNS: u16 = 60;
 const EVENTS_ROWS: (u16, u16) = (4, 7);
 /// The width of the node table's main columns, assuming short names and numbers.
 const TABLE_COLUMNS: u16 = 62;
-/// Up to this many nodes, the table shows every node, even if that takes rows from the log pane.
+/// The same with abbreviations.
+const SHORT_TABLE_COLUMNS: u16 = 55;
+/// The diagram appears by itself for up to this many nodes.
 const ALL_NODES_UP_TO: u16 = 9;
 /// The minimum height of the events pane when a row of panels is placed above it.
 const EVENTS_BELOW: u16 = 14;
@@ -121,6 +130,8 @@ pub(crate) struct Areas {
     pub tabs: Rect,
     /// Whether the node table and the log share one frame and the same rows.
     pub is_joined: bool,
+    /// Whether the diagram and the events have no frames, so that they fit on a small screen.
+    pub is_compact: bool,
     pub tour: Rect,
     /// The line for toasts, problems and tips.
     pub notice: Rect,
@@ -161,7 +172,7 @@ pub(crate) fn areas_above_popup(width: u16, height: u16, popup_rows: u16, state:
         (w, h) if w < FULL.0 || h < FULL.1 => SizeClass::Single,
         _ => SizeClass::Full,
     };
-    let boxed = width >= BOXED.0 && height >= BOXED.1;
+    let boxed = width >= BOXED.0 && height >= BOXED.1.max(table_rows(state).saturating_add(4));
     let row = |y: u16| Rect { x: 0, y: y.min(height), width, height: u16::from(y < height) };
     let mut areas = Areas {
         class,
@@ -169,6 +180,7 @@ pub(crate) fn areas_above_popup(width: u16, height: u16, popup_rows: u16, state:
         header: row(0),
         tabs: none,
         is_joined: false,
+        is_compact: false,
         tour: none,
         notice: none,
         nodes: none,
@@ -190,7 +202,7 @@ pub(crate) fn areas_above_popup(width: u16, height: u16, popup_rows: u16, state:
         areas.header = Rect { height: height.min(2), ..row(height.saturating_sub(1) / 2) };
         return areas;
     }
-    let has_tabs = class == SizeClass::Full || state.view.session.hosting == Hosting::Attached;
+    let has_tabs = height >= FULL.1 || state.view.session.hosting == Hosting::Attached;
     let heights = [Length(1), Length(has_tabs.into()), Fill(1), Length(1), Length(1)];
     let [_, tabs, body, notice, hints] = split_rows(Rect::new(0, 0, width, height), heights);
     areas.tabs = if tabs.is_empty() { none } else { tabs };
@@ -200,7 +212,7 @@ pub(crate) fn areas_above_popup(width: u16, height: u16, popup_rows: u16, state:
     let tour = if state.tour.is_some() { TOUR_ROWS.min(rows.saturating_sub(2)) } else { 0 };
     areas.body = Rect { height: rows - tour, ..body };
     areas.place_panes(state, height, popup_rows > 0);
-    if popup_rows > 0 && areas.event_rows() == 0 {
+    if areas.event_rows() == 0 {
         areas.events = none;
     }
     areas.insert_tour(tour);
@@ -245,8 +257,9 @@ pub(crate) fn apply_automatic(state: &mut State) {
     if state.layout.is_automatic && active_show(state).is_none() {
         let is_slowed = state.view.pace.is_slow();
         let is_small = state.view.nodes.len() <= usize::from(ALL_NODES_UP_TO);
-        state.layout.shows_diagram =
-            is_slowed && is_small && fits_diagram_and_table(state.display.width(), state.display.height(), state);
+        let (width, height) = (state.display.width(), state.display.height());
+        let fits = fits_diagram_and_table(width, height, state) || fits_compactly(width, height, state);
+        state.layout.shows_diagram = is_slowed && is_small && fits;
     }
 }
 
@@ -261,31 +274,34 @@ fn fits_diagram_and_table(width: u16, height: u16, state: &State) -> bool {
     width >= BOXED.0 && height >= rows.max(BOXED.1)
 }
 
-/// Returns the heights of the node table and the log pane, leaving enough rows for events.
+/// Whether the diagram, the table and the newest event fit without frames.
+fn fits_compactly(width: u16, height: u16, state: &State) -> bool {
+    state.view.nodes.len() <= COMPACT_NODES
+        && width >= JOINED_COLUMNS
+        && height >= table_rows(state) + COMPACT_DIAGRAM_ROWS + 4
+        && !operator_layout::applies(&state.view)
+}
+
+/// Returns the heights of the table or the diagram, and of the log pane below it. The table shows
+/// all nodes before any other pane gets a row.
 fn upper_rows(state: &State, body: u16, frame: u16, has_popup: bool) -> (u16, u16) {
-    let count = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX);
-    let nodes_full = if state.layout.shows_diagram { DIAGRAM_ROWS.0 } else { count.saturating_add(1 + frame) };
-    let log_full = count.saturating_add(1 + frame);
+    let table = table_rows(state) - 2 + frame;
     let events_least = match body {
         _ if state.tour.is_some() || has_popup => 0,
         0..16 => 3 + frame,
-        16..30 => 4 + frame,
-        _ => 7 + frame,
+        _ => 4 + frame,
     };
     let spare = body.saturating_sub(events_least);
-    if nodes_full.saturating_add(log_full) <= spare {
-        let nodes = if state.layout.shows_diagram { (spare - log_full).min(DIAGRAM_ROWS.1) } else { nodes_full };
-        (nodes, log_full)
-    } else if state.layout.shows_diagram && state.layout.focus != Pane::Log {
-        (spare, 0)
-    } else if spare >= 2 * (3 + frame) {
-        let nodes = nodes_full.min((spare - spare / 2).max(ALL_NODES_UP_TO + 1 + frame));
-        let log = log_full.min(spare.saturating_sub(nodes).max(3 + frame));
-        (nodes_full.min(spare - log), log)
-    } else if state.layout.focus == Pane::Log {
-        (0, log_full.min(spare))
-    } else {
-        (nodes_full.min(spare), 0)
+    let upper = if state.layout.shows_diagram { DIAGRAM_ROWS.0 } else { table };
+    if upper.saturating_add(table) <= spare {
+        let nodes = if state.layout.shows_diagram { (spare - table).min(DIAGRAM_ROWS.1) } else { table };
+        return (nodes, table);
+    }
+    match state.layout.focus {
+        Pane::Log => (0, table.min(body)),
+        _ if state.layout.shows_diagram => (spare, 0),
+        Pane::Events => (table.min(spare), 0),
+        Pane::Nodes | Pane::Charts => (table.min(body), 0),
     }
 }
 
@@ -314,15 +330,15 @@ impl Areas {
                 self.diagram = body;
                 return;
             }
-        }
-        let table = table_rows(state);
-        if self.boxed && !state.layout.shows_diagram && table.saturating_mul(2) + EVENTS_ROWS.1 > body.height {
-            // One pane above the other would show only half of the nodes.
-            let table = table.min(body.height.saturating_sub(EVENTS_ROWS.1));
-            [self.nodes, self.events] = split_rows(body, [Length(table), Fill(1)]);
-            return self.join_log(state);
+            if fits_compactly(width, height, state) {
+                return self.place_compactly(state);
+            }
         }
         let (nodes, log) = upper_rows(state, body.height, if self.boxed { 2 } else { 1 }, has_popup);
+        if width >= JOINED_COLUMNS && !state.layout.shows_diagram && nodes.min(log) == 0 {
+            [self.nodes, self.events] = split_rows(body, [Length(nodes.max(log)), Fill(1)]);
+            return self.join_log(state);
+        }
         [self.nodes, self.log, self.events] = split_rows(body, [Length(nodes), Length(log), Fill(1)]);
         let bottom = self.events;
         if state.layout.shows_diagram {
@@ -381,8 +397,8 @@ impl Areas {
         let body = self.body;
         let table = table_rows(state);
         let rest = body.height - table;
-        let usual =
-            rest.saturating_sub(if has_popup { 0 } else { EVENTS_ROWS.1 }).clamp(DIAGRAM_ROWS.0, DIAGRAM_ROWS.1);
+        let most = rest.saturating_sub(DETAIL_ROWS).clamp(DIAGRAM_ROWS.1, LARGE_DIAGRAM_ROWS);
+        let usual = rest.saturating_sub(if has_popup { 0 } else { EVENTS_ROWS.1 }).clamp(DIAGRAM_ROWS.0, most);
         // The diagram also takes rows that are too few to show an event.
         let diagram = if rest < usual + 3 { rest } else { usual };
         [self.diagram, self.nodes, self.events] = split_rows(body, [Length(diagram), Length(table), Fill(1)]);
@@ -392,11 +408,23 @@ impl Areas {
         }
     }
 
+    /// Stacks the same panes on a small screen. The events get the diagram's rows while they have the focus.
+    fn place_compactly(&mut self, state: &State) {
+        let table = table_rows(state) - 1;
+        let rest = self.body.height.saturating_sub(table);
+        self.is_compact = state.layout.focus != Pane::Events;
+        let events = rest.saturating_sub(COMPACT_DIAGRAM_ROWS).div_ceil(3);
+        let diagram = if self.is_compact { (rest - events).min(DIAGRAM_ROWS.1) } else { 0 };
+        [self.diagram, self.nodes, self.events] = split_rows(self.body, [Length(diagram), Length(table), Fill(1)]);
+        self.join_log(state);
+    }
+
     /// Gives the right part of the node table's area to the log.
     fn join_log(&mut self, state: &State) {
         let index = digits(log_end(state));
-        let wider = [3, 6, 7].iter().map(|heading| index.saturating_sub(*heading)).sum::<u16>();
-        let needed = TABLE_COLUMNS + name_width(state).saturating_sub(2) + wider;
+        let wider = [6, 6, 7].iter().map(|heading| index.saturating_sub(*heading)).sum::<u16>();
+        let usual = if self.body.width < BOXED.0 { SHORT_TABLE_COLUMNS } else { TABLE_COLUMNS };
+        let needed = usual + 2 * u16::from(self.boxed) + name_width(state).saturating_sub(2) + wider;
         let is_normal = state.panels.nodes.columns().is_empty();
         let left = if is_normal { needed } else { needed.max(self.body.width / 2) }.min(self.body.width);
         self.is_joined = true;
@@ -440,7 +468,7 @@ impl Areas {
 
     /// Returns the area inside a pane's frame.
     pub(crate) fn inner(&self, pane: Rect) -> Rect {
-        inner(pane, self.boxed)
+        if self.is_compact && [self.diagram, self.events].contains(&pane) { pane } else { inner(pane, self.boxed) }
     }
 
     /// Returns how many nodes fit in the table.

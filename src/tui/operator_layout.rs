@@ -46,7 +46,7 @@ pub(super) fn place(areas: &mut Areas, state: &State) {
         rows
     };
     let table = u16::try_from(view.nodes.len()).unwrap_or(u16::MAX).saturating_add(1 + frame);
-    let nodes = take(0, table.min(body.height * 11 / 20));
+    let nodes = take(0, if focus == Pane::Nodes { table } else { table.min(body.height * 11 / 20) });
     let mut bottom = take(0, if focus == Pane::Events { 4 + frame } else { 0 });
     let mut middle = take(0, if matches!(focus, Pane::Log | Pane::Charts) { CHARTS_SMALL + frame } else { 0 });
     let lines = problem::lines(state, areas.inner(body).width, body.height * 2 / 5).len() as u16;

@@ -200,6 +200,9 @@ impl State {
         let key = self.keymap.key_of(action);
         match node.0 {
             _ if self.panels.nodes.selected() == node => key.to_owned(),
+            _ if action == BrowseAction::Restart && super::update::restart::target(self) == Some(node) => {
+                key.to_owned()
+            }
             1..=10 => format!("{} then {key}", node.0 % 10),
             _ => format!("{key} on {node}"),
         }

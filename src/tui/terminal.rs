@@ -11,15 +11,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use crossterm::cursor::{Hide, Show};
+use crossterm::cursor::{Hide, MoveTo, Show};
 use crossterm::event::{DisableBracketedPaste, EnableBracketedPaste};
-use crossterm::execute;
 use crossterm::style::{ResetColor, force_color_output};
-use crossterm::terminal::{EnterAlternateScreen, LeaveAlternateScreen, disable_raw_mode, enable_raw_mode, size};
-use ratatui::Terminal;
+use crossterm::terminal::{EnterAlternateScreen, LeaveAlternateScreen, disable_raw_mode, enable_raw_mode};
+use crossterm::{execute, queue};
 use ratatui::backend::{Backend, CrosstermBackend};
 use ratatui::buffer::Buffer;
-use ratatui::layout::Rect;
+use ratatui::layout::{Position, Rect};
+use ratatui::{Terminal, TerminalOptions, Viewport};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
@@ -61,7 +61,13 @@ impl Screen {
         // The theme already matches the terminal's color depth, so crossterm must not suppress its
         // colors.
         force_colors();
-        let created = Terminal::new(CrosstermBackend::new(BufWriter::with_capacity(64 * 1024, io::stdout())));
+        let backend = CrosstermBackend::new(BufWriter::with_capacity(64 * 1024, io::stdout()));
+        let created = size().and_then(|(width, height)| {
+            Terminal::with_options(
+                backend,
+                TerminalOptions { viewport: Viewport::Fixed(Rect::new(0, 0, width, height)) },
+            )
+        });
         let terminal = created.inspect_err(|_| restore())?;
         let mut out = io::stdout();
         // The startup queries print Unicode symbols to measure how wide they are. Without UTF-8 the
@@ -105,10 +111,17 @@ impl Screen {
 
     /// Draws a frame, writing only the changed cells. `paint` also receives the previous frame, if
     /// known.
-    pub(crate) fn draw(&mut self, paint: impl FnOnce(Option<&Buffer>, &mut Buffer)) -> io::Result<()> {
+    pub(crate) fn draw(
+        &mut self,
+        cursor: Option<Position>,
+        paint: impl FnOnce(Option<&Buffer>, &mut Buffer),
+    ) -> io::Result<()> {
         // Do the steps of `Terminal::draw` by hand. That method writes cursor commands for every
         // frame, even if nothing has changed.
-        self.terminal.autoresize()?;
+        let area = self.terminal.get_frame().area();
+        if size()? != (area.width, area.height) {
+            self.invalidate()?;
+        }
         let mut frame = self.terminal.get_frame();
         paint(self.shown.as_ref(), frame.buffer_mut());
         // Skip identical frames, because flushing even an empty diff writes a style reset.
@@ -118,6 +131,9 @@ impl Screen {
             let [begins, ends] = if self.is_synchronized { [FRAME_BEGINS, FRAME_ENDS] } else { [""; 2] };
             self.terminal.backend_mut().write_all(begins.as_bytes())?;
             self.terminal.flush()?;
+            if let Some(Position { x, y }) = cursor {
+                queue!(self.terminal.backend_mut(), MoveTo(x, y))?;
+            }
             self.terminal.backend_mut().write_all(ends.as_bytes())?;
             Backend::flush(self.terminal.backend_mut())?;
         }
@@ -276,6 +292,19 @@ impl Drop for Screen {
         self.keys = None;
         restore();
     }
+}
+
+/// Returns the terminal's width and height. A serial console may report 0x0.
+fn size() -> io::Result<(u16, u16)> {
+    let (width, height) = crossterm::terminal::size()?;
+    if width > 0 && height > 0 {
+        return Ok((width, height));
+    }
+    Ok((size_variable("COLUMNS").unwrap_or(80), size_variable("LINES").unwrap_or(24)))
+}
+
+fn size_variable(name: &str) -> Option<u16> {
+    std::env::var(name).ok()?.parse().ok().filter(|cells| (1..=1_000).contains(cells))
 }
 
 fn enter() -> io::Result<()> {

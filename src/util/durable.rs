@@ -9,12 +9,30 @@ use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use tempfile::NamedTempFile;
 
 /// How long to keep retrying a file lock.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
+
+static DISPOSABLE: OnceLock<PathBuf> = OnceLock::new();
+
+/// Declares that nothing in a temporary directory is needed after this process ends, so that its
+/// files need no syncs. Only the first call has an effect.
+pub(crate) fn make_disposable(directory: &tempfile::TempDir) {
+    DISPOSABLE.get_or_init(|| directory.path().to_owned());
+}
+
+/// Returns the disposable directory if `path` is in it.
+pub(crate) fn disposable_root(path: &Path) -> Option<&'static Path> {
+    DISPOSABLE.get().map(PathBuf::as_path).filter(|root| path.starts_with(root))
+}
+
+pub(crate) fn needs_sync(path: &Path) -> bool {
+    disposable_root(path).is_none()
+}
 
 /// Locks a file to mark its directory as in use.
 ///
@@ -104,7 +122,9 @@ impl NewFile {
     /// and `overwrite` is false.
     pub(crate) fn publish(self, overwrite: bool) -> io::Result<()> {
         let Self { file, path } = self;
-        file.as_file().sync_all()?;
+        if needs_sync(&path) {
+            file.as_file().sync_all()?;
+        }
         if overwrite {
             file.persist(&path)?
         } else {
@@ -144,7 +164,7 @@ pub(crate) fn temp_dir() -> PathBuf {
 
 /// Makes the creation, renaming and removal of a directory's entries durable.
 pub(crate) fn sync_dir(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
+    if needs_sync(path) { File::open(path)?.sync_all() } else { Ok(()) }
 }
 
 /// Creates a directory and its missing parents with mode 0700, and makes their names durable.

@@ -2,6 +2,7 @@
 //!
 //! All settings are read and validated before the first connection is made.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
@@ -11,6 +12,7 @@ use crate::cli::connect::addresses::explain_failure;
 use crate::cli::connect::contexts::{ContextsFile, TargetError};
 use crate::cli::connect::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
 use crate::cli::frontend::FrontendArguments;
+use crate::drill::hooks::Hooks;
 use crate::engine::{AttachSpec, attach};
 use crate::model::values;
 use crate::session::{FaultDuration, Guard, Session};
@@ -76,6 +78,11 @@ impl AttachArguments {
     }
 }
 
+fn restart_commands(target: &ClusterTarget) -> BTreeMap<String, String> {
+    let cluster = &target.cluster;
+    Hooks { commands: cluster.hooks.clone(), members: cluster.members.clone(), ..Hooks::default() }.restart_commands()
+}
+
 /// Attaches to the cluster and runs the dashboard until the user quits.
 pub(crate) fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
     let addresses = [&arguments.addresses[..], &arguments.endpoints].concat();
@@ -92,6 +99,7 @@ pub(crate) fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
     let attachment = Attachment {
         arguments: target.arguments(),
         connection_flags: target.connection_flags(),
+        restart_commands: restart_commands(&target),
         is_production,
         is_unverified: spec.is_unverified,
         kube_context: spec.route.kube_context().map(str::to_owned),
@@ -160,6 +168,7 @@ impl AttachArguments {
                     attachment = Attachment {
                         arguments: target.arguments(),
                         connection_flags: target.connection_flags(),
+                        restart_commands: restart_commands(&target),
                         is_production: target.cluster.production,
                         is_unverified: spec.is_unverified,
                         kube_context: spec.route.kube_context().map(str::to_owned),

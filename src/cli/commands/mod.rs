@@ -134,6 +134,7 @@ pub struct Endpoints {
 
     /// Timeout for connecting and for each response [default: 5s]
     #[arg(long, value_name = "TIME", value_parser = time, env = "RAFT_TUI_TIMEOUT", hide_env_values = true)]
+    #[arg(aliases = ["dial-timeout", "command-timeout"], overrides_with = "timeout")]
     pub timeout: Option<Duration>,
 }
 
@@ -192,6 +193,7 @@ pub enum Output {
 pub struct OutputArguments {
     /// Output format
     #[arg(long, short = 'o', value_enum, value_name = "FORM", default_value_t)]
+    #[arg(alias = "write-out", short_alias = 'w')]
     pub output: Output,
 }
 

@@ -20,7 +20,7 @@ use crate::session::handle::is_reached;
 
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
-  raft-tui status --endpoints 10.0.0.1:7101
+  raft-tui status 10.0.0.1:7101
   raft-tui status -o json | jq '.cluster.leader'
 
 The exit code is 5 when no node was reached.";

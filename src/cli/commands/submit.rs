@@ -171,10 +171,7 @@ fn print_outcome(
             {
                 writeln!(out, "{}", commands.print_reply(reply))?;
                 let last = shell_word(&print_word(last, usize::MAX));
-                writeln!(
-                    err,
-                    "for the next page, put `AFTER {last}` behind the prefix ('' for all keys) and the limit"
-                )?;
+                writeln!(err, "the next page is: LIST PREFIX [LIMIT] AFTER {last}  (the prefix '' matches all keys)")?;
             }
             _ => writeln!(out, "{}", commands.print_reply(reply))?,
         },

@@ -26,7 +26,7 @@ use crate::session::handle::is_reached;
 
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
-  raft-tui watch --endpoints 10.0.0.1:7101
+  raft-tui watch 10.0.0.1:7101
   raft-tui watch --record recordings --record-limit 200MiB
   raft-tui watch -o jsonl --for 10s | jq 'select(.e == \"status\")'";
 

@@ -25,6 +25,7 @@ use crate::util::units::duration;
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui why
+  raft-tui why etcd://10.0.0.1
   raft-tui why n2
   raft-tui why entry 132 -o json | jq -r .remedy
   raft-tui why failures

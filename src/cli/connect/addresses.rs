@@ -56,6 +56,19 @@ fn complete(address: &str, default_port: u16) -> Option<String> {
     address::check(&address, Purpose::Connect).is_ok().then_some(address)
 }
 
+/// Gives an engine's own client URL, such as `https://HOST:2379`, the scheme that its port implies.
+pub(super) fn with_engine_scheme(endpoint: &str) -> Option<String> {
+    let (scheme @ ("http" | "https"), rest) = split_scheme(endpoint) else { return None };
+    let address = rest.trim_end_matches('/');
+    if address.contains(['@', '/']) {
+        return None;
+    }
+    let port = port(address)?;
+    let engine =
+        EngineDescriptor::matching(|it| it.default_port == port || it.addressing.tls_port == Some(port)).next()?;
+    Some(format!("{}{address}", Scheme { engine, tls: scheme == "https" }))
+}
+
 fn unknown_scheme(endpoint: &str) -> TargetError {
     let scheme = split_scheme(endpoint).0.to_ascii_lowercase();
     let advice = match scheme.as_str() {
@@ -199,7 +212,8 @@ pub(in crate::cli) fn with_hint(error: anyhow::Error, hint: &str) -> anyhow::Err
 /// If `error` is a failure to connect to `endpoints`, adds hints about addresses and variables.
 pub(in crate::cli) fn explain_failure(error: anyhow::Error, endpoints: &[String]) -> anyhow::Error {
     let is_denied = matches!(error.downcast_ref(), Some(ClusterError::AccessDenied { .. }));
-    if !is_denied && Exit::from_error(&error) != Exit::Unreachable {
+    let is_full = matches!(error.downcast_ref(), Some(ClusterError::Full { .. }));
+    if is_full || (!is_denied && Exit::from_error(&error) != Exit::Unreachable) {
         return error;
     }
     let hints = match parse_endpoints(endpoints) {

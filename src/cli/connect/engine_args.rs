@@ -32,11 +32,11 @@ pub struct EngineArgs {
     pub preset: Option<&'static Preset>,
 
     /// Client certificate for another engine [env: as for its own client]
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, alias = "cert", value_name = "FILE")]
     pub tls_cert: Option<PathBuf>,
 
     /// Key of the client certificate [env: as for the engine's own client]
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, alias = "key", value_name = "FILE")]
     pub tls_key: Option<PathBuf>,
 
     /// Name to verify in the server certificates of another engine [default: the host]
@@ -44,7 +44,7 @@ pub struct EngineArgs {
     pub tls_server_name: Option<String>,
 
     /// Accept any server certificate of another engine (insecure)
-    #[arg(long)]
+    #[arg(long, alias = "insecure-skip-tls-verify")]
     pub tls_skip_verify: bool,
 
     /// NATS: a user's .creds file or NKey seed file [env: `NATS_CREDS`, `NATS_NKEY`]

@@ -55,7 +55,7 @@ pub struct ConnectArgs {
     pub token_file: Option<PathBuf>,
 
     /// Use TLS and verify nodes against this CA certificate [etcd: also `ETCDCTL_CACERT`]
-    #[arg(long, value_name = "FILE", env = "RAFT_TUI_TLS_CA", hide_env_values = true)]
+    #[arg(long, alias = "cacert", value_name = "FILE", env = "RAFT_TUI_TLS_CA", hide_env_values = true)]
     pub tls_ca: Option<PathBuf>,
 
     /// Highest access level to request [default: the token's level; operator without a token; viewer for other engines]
@@ -134,7 +134,8 @@ impl Environment {
 }
 
 pub(super) fn split_endpoints<'a>(endpoints: impl IntoIterator<Item = &'a str>) -> Vec<String> {
-    endpoints.into_iter().flat_map(list_parts).map(str::to_owned).collect()
+    let parts = endpoints.into_iter().flat_map(list_parts);
+    parts.map(|part| addresses::with_engine_scheme(part).unwrap_or_else(|| part.to_owned())).collect()
 }
 
 /// The cluster that a command will connect to.

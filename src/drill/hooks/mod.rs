@@ -158,6 +158,18 @@ impl Hooks {
         )
     }
 
+    /// Returns the shell command that undoes a crash of each member.
+    pub(crate) fn restart_commands(&self) -> BTreeMap<String, String> {
+        let mut commands = BTreeMap::new();
+        for member in self.members.keys() {
+            let target = HookTarget { kind: HookKind::Crash, member: member.clone(), peer: None, seconds: 0 };
+            if let Ok(Some(call)) = self.call_on(format!("crash {member}"), &target) {
+                commands.insert(member.clone(), shell_words(&call.undo));
+            }
+        }
+        commands
+    }
+
     pub(crate) fn call_on(&self, fault: String, on: &HookTarget) -> Result<Option<HookCall>, String> {
         let Some(hook) = self.commands.get(&on.kind) else { return Ok(None) };
         if hook.run.is_empty() || hook.undo.is_empty() {

@@ -432,7 +432,7 @@ impl<'a> Runner<'a> {
         if let Some(violation) = self.safety.violation() {
             finding = finding.or_worse(violation);
         }
-        self.setup.restore_pace(&self.session, self.settings).await;
+        self.setup.restore_demo(&self.session, self.settings).await;
         let mut report = DrillReport { verdict: finding.verdict, reason: finding.reason, ..self.current_report() };
         report.forecasts = ForecastScore::from_steps(&report.steps);
         report.safety = was_admitted.then(|| self.safety.coverage(&self.session.latest()));

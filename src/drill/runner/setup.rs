@@ -5,7 +5,7 @@
 
 use super::DrillSettings;
 use crate::drill::report::verdict::{DrillVerdict, Finding};
-use crate::model::{Access, Hosting, Operation, Pace};
+use crate::model::{Access, ElectionRules, Hosting, Operation, Pace};
 use crate::session::Session;
 
 /// After a prompt, the session's permission to change an attached cluster is renewed for this long.
@@ -16,11 +16,12 @@ pub(super) struct SessionSetup {
     access: Access,
     was_armed: bool,
     original_pace: Pace,
+    had_paper_rules: bool,
 }
 
 impl SessionSetup {
     pub(super) const fn new(access: Access) -> Self {
-        Self { access, was_armed: false, original_pace: Pace::REAL }
+        Self { access, was_armed: false, original_pace: Pace::REAL, had_paper_rules: false }
     }
 
     pub(super) const fn access(&self) -> Access {
@@ -31,6 +32,10 @@ impl SessionSetup {
         self.was_armed = session.latest().session.mode.allows(self.access);
         let arming = session.arm(self.access, &settings.reason, settings.request_timeout).await;
         arming.map_err(|refused| Finding::new(DrillVerdict::Refused, refused.message))?;
+        self.had_paper_rules = session.latest().rules == Some(ElectionRules::Paper);
+        if self.had_paper_rules {
+            let _ = session.request(Operation::Rules(ElectionRules::Production), Some(settings.request_timeout)).await;
+        }
         self.original_pace = session.latest().pace;
         set_pace(session, settings, Pace::REAL).await;
         Ok(())
@@ -50,9 +55,12 @@ impl SessionSetup {
         }
     }
 
-    pub(super) async fn restore_pace(&self, session: &Session, settings: &DrillSettings) {
+    pub(super) async fn restore_demo(&self, session: &Session, settings: &DrillSettings) {
         if self.original_pace != Pace::REAL {
             set_pace(session, settings, self.original_pace).await;
+        }
+        if self.had_paper_rules {
+            let _ = session.request(Operation::Rules(ElectionRules::Paper), Some(settings.request_timeout)).await;
         }
     }
 

@@ -126,11 +126,14 @@ impl DataDir {
         match disks {
             Disks::Memory => Ok(None),
             Disks::Directory(path) => Self::open_at(path.clone(), nodes, None).map(Some),
-            Disks::Temporary => {
+            Disks::Temporary | Disks::Disposable => {
                 // Stale temporary directories are removed in the background, ignoring errors.
                 let temporary = durable::temp_dir();
                 let made = tempfile::Builder::new().prefix(TEMP_DIR_PREFIX).tempdir_in(&temporary);
                 let made = made.map_err(io_error("creating a temporary directory in", &temporary))?;
+                if *disks == Disks::Disposable {
+                    durable::make_disposable(&made);
+                }
                 std::thread::spawn(move || remove_stale_temp_dirs(&temporary));
                 Self::open_at(made.path().to_owned(), nodes, Some(made)).map(Some)
             }

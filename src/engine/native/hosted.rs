@@ -13,13 +13,13 @@ use super::Spec;
 use super::member::Direct;
 use crate::machine::CommandSet;
 use crate::model::policy::ChaosFlags;
-use crate::model::{Access, EngineInfo, LinkMeasurements};
+use crate::model::{Access, ElectionRules, EngineInfo, LinkMeasurements};
 use crate::raft::NodeId;
 use crate::server::Timing;
 use crate::server::control::audit::Audit;
 use crate::server::control::port::{ControlConfig, LocalConsole, ServerState};
 use crate::server::host::service::{HostedNode, HostedNodeSpec, Network};
-use crate::session::hub::{FaultDuration, HubConfig};
+use crate::session::hub::{FaultDuration, HubConfig, RuleChoice};
 use crate::storage::faulty::FaultHandle;
 use crate::transport::clock::ClusterClock;
 use crate::transport::faults::{LinkRule, Links, Rules};
@@ -117,6 +117,7 @@ pub(super) fn hub_config(spec: &Spec, session: u128, commands: &'static dyn Comm
         fault_duration: FaultDuration::Default,
         client_timeout_ticks: spec.client_timeout_ticks,
         is_client: false,
+        rules: if spec.rules == ElectionRules::Paper { RuleChoice::Fixed(spec.rules) } else { RuleChoice::None },
         follow_events: spec.follow_events,
         reads_journals: spec.follow_events,
         mask_values: Some(false),

@@ -92,7 +92,8 @@ pub fn start(spec: Spec) -> Result<(Session, Guard), ClusterError> {
     }
     let data_dir = DataDir::open(&spec.disks, spec.nodes)?;
     let mut tasks = InProcessCluster::new(spec, data_dir, random_session());
-    let hub = hosted::hub_config(&tasks.spec, tasks.session, tasks.commands);
+    let mut hub = hosted::hub_config(&tasks.spec, tasks.session, tasks.commands);
+    hub.rules = tasks.spec.rule_choice();
     for node in tasks.nodes() {
         tasks.start(node);
     }

@@ -9,7 +9,7 @@ use std::fs::{self, OpenOptions};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -100,6 +100,8 @@ pub(crate) struct ProcessSpec {
 pub(crate) struct AttachHint {
     pub addresses: Vec<String>,
     pub token_file: PathBuf,
+    /// The processes that were left running, once the session has ended.
+    pub kept: Arc<OnceLock<Vec<u32>>>,
 }
 
 impl std::fmt::Display for AttachHint {
@@ -109,7 +111,11 @@ impl std::fmt::Display for AttachHint {
             "raft-tui attach {} --token-file {}",
             self.addresses.join(","),
             crate::util::text::shell_path(&self.token_file)
-        )
+        )?;
+        if let Some(kept) = self.kept.get().filter(|kept| !kept.is_empty()) {
+            write!(f, "\nto stop them: kill {}", kept.iter().map(u32::to_string).collect::<Vec<_>>().join(" "))?;
+        }
+        Ok(())
     }
 }
 
@@ -135,10 +141,12 @@ pub(crate) async fn start(spec: ProcessSpec) -> Result<(Session, Guard, AttachHi
         ..AttachSpec::new(Arc::new(Tcp), Vec::new())
     };
     let (dial, hub) = attach_spec.dialer_and_config();
-    let hub = HubConfig { outlives_session: spec.keep, signals: &crate::model::signal::SignalTable::EMPTY, ..hub };
+    let rules = if spec.keep { hub.rules } else { spec.cluster.rule_choice() };
+    let hub =
+        HubConfig { rules, outlives_session: spec.keep, signals: &crate::model::signal::SignalTable::EMPTY, ..hub };
     let mut cluster = ProcessCluster::new(spec, data_dir, token_file.clone(), dial);
     cluster.start_all().await?;
-    let attach = AttachHint { addresses: cluster.control_addresses(), token_file };
+    let attach = AttachHint { addresses: cluster.control_addresses(), token_file, kept: Arc::clone(&cluster.kept) };
     let (session, guard) = Hub::new(hub, Box::new(cluster)).serve();
     Ok((session, guard, attach))
 }
@@ -190,6 +198,7 @@ struct ProcessCluster {
     ports: Ports,
     processes: BTreeMap<NodeId, Process>,
     supervisor: Supervisor,
+    kept: Arc<OnceLock<Vec<u32>>>,
     dial: Dial,
     clock: ClusterClock,
     started: Instant,
@@ -210,6 +219,7 @@ impl ProcessCluster {
             ports: Ports::default(),
             processes,
             supervisor: Supervisor::default(),
+            kept: Arc::default(),
             dial,
             clock: ClusterClock::new(pace.cluster, pace.real),
             started: Instant::now(),
@@ -449,6 +459,7 @@ impl ProcessCluster {
             self.supervisor.set_paused(*node, false);
         }
         if self.spec.keep {
+            self.kept.get_or_init(|| self.supervisor.process_ids());
             return "the processes keep running".to_owned();
         }
         for node in &running {

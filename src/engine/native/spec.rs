@@ -4,16 +4,19 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::machine::{DefaultMachine, StateMachine};
-use crate::model::Pace;
+use crate::model::{ElectionRules, Pace};
 use crate::node::driver::MachineFactory;
 use crate::node::tracer::TraceSink;
 use crate::server::Timing;
+use crate::session::hub::RuleChoice;
 
 /// Where nodes keep their logs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Disks {
     /// Nodes store their data in a temporary directory that is removed on exit.
     Temporary,
+    /// Like `Temporary`, but only the log is synced, so that a demo starts quickly on a slow disk.
+    Disposable,
     /// Nodes store their data in the given directory, which is kept on exit.
     Directory(PathBuf),
     /// Nodes store their data in memory. Synced data survives a node crash, but not the end of the
@@ -32,6 +35,8 @@ pub struct Spec {
     pub link_delay_us: u64,
     /// The election timeout and heartbeat interval.
     pub timing: Timing,
+    /// The rules of elections at the start.
+    pub rules: ElectionRules,
     /// The seed for all randomness, including election timeouts and faults.
     pub seed: u64,
     /// Where the nodes store their logs.
@@ -55,7 +60,7 @@ pub struct Spec {
 }
 
 impl Spec {
-    /// Returns the demo defaults. The cluster runs a key-value store in slow motion, and keeps its
+    /// Returns the defaults. The cluster runs a key-value store in slow motion, and keeps its
     /// data in a temporary directory.
     #[must_use]
     pub fn new(nodes: u64) -> Self {
@@ -64,6 +69,7 @@ impl Spec {
             pace: Pace::INTERACTIVE,
             link_delay_us: 15_000,
             timing: Timing::PAPER,
+            rules: ElectionRules::Production,
             seed: 0,
             disks: Disks::Temporary,
             snapshot_entries: 50_000,
@@ -74,6 +80,18 @@ impl Spec {
             follow_events: true,
             wants_commands: None,
         }
+    }
+
+    /// Runs the Raft of the paper, slowly enough to follow each message. A message takes just under two
+    /// ticks, because a longer delay would split many more votes.
+    #[must_use]
+    pub fn demo(self) -> Self {
+        let disks = if self.disks == Disks::Temporary { Disks::Disposable } else { self.disks };
+        Self { pace: Pace::DEMO, link_delay_us: 18_000, rules: ElectionRules::Paper, disks, ..self }
+    }
+
+    pub(super) const fn rule_choice(&self) -> RuleChoice {
+        if self.timing.lease_reads { RuleChoice::None } else { RuleChoice::Open(self.rules) }
     }
 
     /// Runs in real time without link delays. By default, election timeouts are then 150 to 300 ms

@@ -8,7 +8,7 @@ use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::Evidence;
 use crate::insight::outages::{is_transfer, outage_cause};
 use crate::insight::verdict::{Verdict, verdict};
-use crate::model::{ClusterEventKind, ClusterView, Hosting, OutagePhases};
+use crate::model::{ClusterEventKind, ClusterView, ElectionRules, Hosting, OutagePhases, SessionMode};
 use crate::raft::event::StepDownReason;
 use crate::raft::{Event, EventKind, NodeId, Term};
 
@@ -68,10 +68,45 @@ impl Evidence<'_> {
             .collect()
     }
 
-    /// Returns how long ago each leader change in the last `window_us` happened. The first known
-    /// election does not count as a change.
+    /// Returns how long ago each leader change in the last `window_us` happened, unless somebody
+    /// provoked it. The first known election does not count as a change.
     fn changes_within(&self, window_us: u64) -> Vec<u64> {
-        self.elections().values().skip(1).map(|election| election.ago_us).filter(|us| *us < window_us).collect()
+        let mut changes = Vec::new();
+        for (term, election) in self.elections().into_iter().skip(1) {
+            if election.ago_us < window_us && !self.is_provoked(term) {
+                changes.push(election.ago_us);
+            }
+        }
+        changes
+    }
+
+    /// Whether an election that this console saw follows from a command.
+    ///
+    /// A crash, a freeze or a partition explains one election when it begins, and one when it ends.
+    /// Further elections are still worth a warning. A demo has no real faults, so there all elections
+    /// are provoked unless an injected fault is active.
+    fn is_provoked(&self, term: Term) -> bool {
+        let view = self.view;
+        let history = &view.history;
+        let Some([previous, elected]) = history.leaders.windows(2).find(|pair| pair[1].term == term) else {
+            return false;
+        };
+        let is_owner = view.session.mode == SessionMode::Owner;
+        let between = previous.since_us..=elected.since_us;
+        let mut is_impaired = false;
+        for fault in &history.faults {
+            let splits = fault.text.starts_with("partition") || fault.text.starts_with("isolate");
+            let stops = fault.text.ends_with(" crashed") || fault.text.ends_with(" paused");
+            if splits || (stops && (is_owner || !view.is_polled())) {
+                if between.contains(&fault.began_us) || fault.ended_us.is_some_and(|us| between.contains(&us)) {
+                    return true;
+                }
+            } else if fault.began_us <= elected.since_us && fault.ended_us.is_none_or(|us| us >= previous.since_us) {
+                is_impaired = true;
+            }
+        }
+        let is_demo = view.rules.is_some_and(|rules| rules == ElectionRules::Paper || view.pace.is_slow());
+        history.transfers.contains(&term) || (is_demo && !is_impaired)
     }
 
     /// Each member counts the leader changes since its process started. Returns the highest count,

@@ -439,7 +439,9 @@ impl Evidence<'_> {
         let stale = |node: &NodeView| {
             let is_stale = node.id != leader.id && node.role == Some(Role::Leader) && self.is_reporting(node);
             let since_us = node.vitals.since_leader_us.unwrap_or(0);
-            is_stale.then_some((node.id, node.term?, self.max_election_timeout_us.saturating_sub(since_us)))
+            let has_deadline = self.view.rules != Some(crate::model::ElectionRules::Paper);
+            let left_us = if has_deadline { self.max_election_timeout_us.saturating_sub(since_us) } else { 0 };
+            is_stale.then_some((node.id, node.term?, left_us))
         };
         let stale: Vec<_> = self.view.nodes.iter().filter_map(stale).collect();
         let term = leader.term?;
@@ -450,6 +452,7 @@ impl Evidence<'_> {
     fn explain_reads_wait(&self) -> Option<Reason> {
         let leader = self.leader()?;
         if !self.could_commit()
+            || self.stalled_leader().is_some()
             || self.since_leader_us().is_some_and(|since_us| since_us > self.max_election_timeout_us)
         {
             return None;
@@ -473,6 +476,9 @@ impl Evidence<'_> {
 
     /// Explains why the leader refuses or delays commands. Returns `None` without a working leader.
     fn explain_refused(&self) -> Option<Reason> {
+        if self.stalled_leader().is_some() || self.view.alarms.iter().any(|alarm| alarm.kind.stops_writes()) {
+            return None;
+        }
         let leader = self.leader().filter(|_| self.could_commit())?;
         let recent = &leader.native.as_ref()?.metrics.recent;
         let status = leader.status()?;

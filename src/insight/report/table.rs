@@ -33,7 +33,8 @@ pub(crate) fn table_with(view: &ClusterView, assessment: &Assessment) -> Vec<Str
     lines.extend(wrap("", &format!("{name}: {}", summary_with(view, &format!("writes {}", insight::verdict(view))))));
     lines.extend(session_note(view).into_iter().flat_map(|text| wrap("", &text)));
     lines.extend(safety_note(view).into_iter().flat_map(|text| wrap("", &text)));
-    let heading = ["NODE", "ROLE", "TERM", "LAST", "COMMIT", "APPLIED", "LAG", "SYNC99", "SEEN"].map(str::to_owned);
+    let heading =
+        ["NODE", "ROLE", "TERM", "LENGTH", "LAST", "COMMIT", "APPLIED", "LAG", "SYNC99", "SEEN"].map(str::to_owned);
     let rows: Vec<_> = [heading].into_iter().chain(view.nodes.iter().map(|node| node_row(view, node))).collect();
     lines.extend(align(&rows));
     let mut notes: Vec<String> = view.nodes.iter().flat_map(|node| node_notes(view, node)).collect();
@@ -64,15 +65,24 @@ pub(crate) fn table_with(view: &ClusterView, assessment: &Assessment) -> Vec<Str
 }
 
 /// Aligns the rows in columns. The widths are fixed unless long node names need more space.
-fn align(rows: &[[String; 9]]) -> Vec<String> {
-    const USUAL: [usize; 9] = [4, 13, 6, 9, 9, 9, 7, 6, 6];
-    let needed: [usize; 9] = std::array::from_fn(|at| rows.iter().map(|row| width(&row[at])).max().unwrap_or(0));
-    let widths = if needed[0] > USUAL[0] { needed.map(|cells| cells + 1) } else { USUAL };
-    let line = |row: &[String; 9]| {
-        let cells = row.iter().zip(widths).enumerate().map(|(at, (cell, cells))| {
-            let padding = " ".repeat(cells.saturating_sub(width(cell)));
-            if at < 2 { format!("{cell}{padding}") } else { format!("{padding}{cell}") }
-        });
+fn align(rows: &[[String; 10]]) -> Vec<String> {
+    const LENGTH: usize = 3;
+    const USUAL: [usize; 10] = [4, 13, 5, 6, 7, 7, 7, 6, 6, 6];
+    let needed: [usize; 10] = std::array::from_fn(|at| rows.iter().map(|row| width(&row[at])).max().unwrap_or(0));
+    let widths = if needed[0] > USUAL[0] {
+        needed.map(|cells| cells + 1)
+    } else {
+        std::array::from_fn(|at| needed[at].max(USUAL[at]))
+    };
+    // Other engines do not report the length of their logs.
+    let has_lengths = rows.iter().any(|row| row[LENGTH].parse::<u64>().is_ok());
+    let line = |row: &[String; 10]| {
+        let cells = row.iter().zip(widths).enumerate().filter(|(at, _)| *at != LENGTH || has_lengths).map(
+            |(at, (cell, cells))| {
+                let padding = " ".repeat(cells.saturating_sub(width(cell)));
+                if at < 2 { format!("{cell}{padding}") } else { format!("{padding}{cell}") }
+            },
+        );
         cells.collect::<Vec<_>>().join(" ").trim_end().to_owned()
     };
     rows.iter().map(line).collect()
@@ -99,7 +109,7 @@ fn health_notes(view: &ClusterView, findings: &[Finding]) -> Vec<String> {
     notes
 }
 
-fn node_row(view: &ClusterView, node: &NodeView) -> [String; 9] {
+fn node_row(view: &ClusterView, node: &NodeView) -> [String; 10] {
     let role = match (node.role_name(), presence(view, node)) {
         (_, silent @ Presence::Silent { .. }) if node.is_running() => silent.name(),
         (Some(role), _) if node.is_running() => role,
@@ -110,6 +120,7 @@ fn node_row(view: &ClusterView, node: &NodeView) -> [String; 9] {
         node.id.to_string(),
         role.to_owned(),
         or_dash(node.term),
+        or_dash(node.log_length()),
         or_dash(node.last.map(|last| last.index)),
         or_dash(node.commit),
         or_dash(node.applied),

@@ -102,6 +102,7 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
             let state = if *is_stalled { "stalled".to_owned() } else { format!("slow ({})", age(longest_us)) };
             format!("the {} of {names} {are} {state}", if is_singular { "disk" } else { "disks" })
         }
+        Some(NodeProblem::Snapshot { percent: 0 }) => format!("{names} {are} behind, and waiting for a snapshot"),
         Some(NodeProblem::Snapshot { percent }) => format!("{names} {are} receiving a snapshot ({percent}%)"),
         Some(NodeProblem::Probing { .. }) => format!("{names}: the leader is probing for a matching entry"),
         Some(NodeProblem::WindowFull { entries: lacks }) if is_singular => {

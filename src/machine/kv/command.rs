@@ -426,19 +426,12 @@ fn split_first_word(line: &str) -> Option<((&str, usize), &str)> {
 const COMMANDS: [&str; 4] = ["SET", "DELETE", "CAS", "INCR"];
 pub(super) const QUERIES: [&str; 2] = ["GET", "LIST"];
 
-/// Keywords of other key-value stores and their equivalents here, used for suggestions.
-const FOREIGN_KEYWORDS: [(&str, &str); 10] = [
-    ("PUT", "SET"),
-    ("DEL", "DELETE"),
-    ("REMOVE", "DELETE"),
-    ("RM", "DELETE"),
-    ("SWAP", "CAS"),
-    ("ADD", "INCR"),
-    ("READ", "GET"),
-    ("KEYS", "LIST"),
-    ("SCAN", "LIST"),
-    ("RANGE", "LIST"),
-];
+/// Keywords of other key-value stores and their equivalents here.
+const SYNONYMS: [(&str, &str); 4] = [("PUT", "SET"), ("DEL", "DELETE"), ("REMOVE", "DELETE"), ("RM", "DELETE")];
+
+/// Keywords that mean different things in other stores, and so lead only to a suggestion.
+const FOREIGN_KEYWORDS: [(&str, &str); 6] =
+    [("SWAP", "CAS"), ("ADD", "INCR"), ("READ", "GET"), ("KEYS", "LIST"), ("SCAN", "LIST"), ("RANGE", "LIST")];
 
 /// Parses the arguments that follow the keyword of a command or query.
 struct ArgParser<'a> {
@@ -532,12 +525,14 @@ fn parse_keyword<'a>(
     let Some((first, _)) = words.split_first() else {
         return Err(ParseError { word: 1, message: format!("a {kind} is missing: use one of {all}") });
     };
-    if let Some(keyword) = keywords.iter().copied().find(|keyword| first.is_keyword(keyword)) {
+    let meant = SYNONYMS.iter().find(|(word, _)| first.is_keyword(word)).map(|(_, ours)| *ours);
+    if let Some(keyword) = keywords.iter().copied().find(|keyword| first.is_keyword(keyword) || meant == Some(keyword))
+    {
         let mut rest = words.iter();
         rest.next();
         return Ok(ArgParser { keyword, usage: usage(keyword), rest, previous: None, position: 1 });
     }
-    if let Some(other) = others.iter().find(|other| first.is_keyword(other)) {
+    if let Some(other) = others.iter().find(|other| first.is_keyword(other) || meant == Some(other)) {
         return Err(first.error(format_args!("is a {other_kind}, not a {kind} ({}): use one of {all}", usage(other))));
     }
     let known: Vec<&'static str> = keywords.iter().chain(others).copied().collect();
@@ -547,10 +542,29 @@ fn parse_keyword<'a>(
     Err(first.error(format_args!("is not a {kind}{hint} one of {all}")))
 }
 
+/// Rewrites `x=1`, `x = 1` or `set x=1` as `SET x 1`.
+fn expand_assignment(line: &str) -> Option<String> {
+    let (left, value) = line.split_once('=')?;
+    let key = match left.split_whitespace().collect::<Vec<_>>()[..] {
+        [key] if !COMMANDS.iter().chain(&QUERIES).any(|keyword| key.eq_ignore_ascii_case(keyword)) => key,
+        [verb, key] if verb.eq_ignore_ascii_case("set") || verb.eq_ignore_ascii_case("put") => key,
+        _ => return None,
+    };
+    // `x==1`, `x+=1` and `x!=1` mean something else.
+    let is_plain = key.ends_with(char::is_alphanumeric) && !key.starts_with(['"', '\'']) && !value.starts_with('=');
+    is_plain.then(|| format!("SET {key} {value}"))
+}
+
 impl FromStr for KvCommand {
     type Err = ParseError;
 
     fn from_str(line: &str) -> Result<Self, ParseError> {
+        Self::parse(line).or_else(|error| expand_assignment(line).and_then(|line| Self::parse(&line).ok()).ok_or(error))
+    }
+}
+
+impl KvCommand {
+    fn parse(line: &str) -> Result<Self, ParseError> {
         let words = split_words(line)?;
         let mut args = parse_keyword(&words, ("command", &COMMANDS), ("query", &QUERIES))?;
         let key = args.key("a key")?;

@@ -93,7 +93,7 @@ fn command_parse_errors_show_offending_word_and_usage() {
             "INCR: word 3 `9223372036854775808` is not a 64-bit integer: INCR key [delta]",
         ),
         ("STE k v", 1, "word 1 `STE` is not a command: did you mean SET? Use one of SET, DELETE, CAS, INCR"),
-        ("put k v", 1, "word 1 `put` is not a command: did you mean SET? Use one of SET, DELETE, CAS, INCR"),
+        ("add k 1", 1, "word 1 `add` is not a command: did you mean INCR? Use one of SET, DELETE, CAS, INCR"),
         ("dele k", 1, "word 1 `dele` is not a command: did you mean DELETE? Use one of SET, DELETE, CAS, INCR"),
         ("frobnicate", 1, "word 1 `frobnicate` is not a command: use one of SET, DELETE, CAS, INCR"),
         ("\"SET\" k v", 1, "word 1 `SET` is not a command: did you mean SET? Use one of SET, DELETE, CAS, INCR"),

@@ -16,8 +16,8 @@ use self::vocabulary::{EXAMPLES, HELP, OLDER_VERBS, READ, SUBMIT, SUGGESTIONS, V
 
 use super::address::{self, Purpose};
 use super::operation::{
-    Access, ClockRate, Condition, LinkRule, Links, MemberOperation, Operation, Pace, ReadLevel, STALLED_US, StoredFile,
-    Target,
+    Access, ClockRate, Condition, ElectionRules, LinkRule, Links, MemberOperation, Operation, Pace, ReadLevel,
+    STALLED_US, StoredFile, Target,
 };
 use super::topic::Topic;
 use super::values::{self, ValueError, did_you_mean, print_percent};
@@ -83,6 +83,11 @@ impl Grammar {
 
     pub(crate) const fn commands(self) -> &'static dyn CommandSet {
         self.commands
+    }
+
+    /// Whether the commands are those of the built-in store.
+    pub(crate) fn is_key_value(self) -> bool {
+        machine::is_default(self.commands())
     }
 
     /// Returns the usage and description of every operation.
@@ -179,6 +184,7 @@ impl Grammar {
             "stop" => Operation::Stop,
             "resume" => Operation::Resume,
             "pace" => Operation::Pace(parser.pace()?),
+            "rules" => Operation::Rules(parser.rules()?),
             "arm" => parser.arm()?,
             "disarm" => Operation::Disarm,
             "quit" => Operation::Quit,
@@ -235,6 +241,7 @@ impl Grammar {
             Operation::Resume => "resume".into(),
             Operation::SkewClock { node, rate } => format!("skew-clock {node} {}", print_pace(rate.node, rate.cluster)),
             Operation::FlipByte { node, file } => format!("flip-byte {node} {}", file.name()),
+            Operation::Rules(rules) => format!("rules {}", rules.name()),
             Operation::Pace(Pace { cluster, real }) => format!("pace {}", print_pace(*cluster, *real)),
             Operation::Arm { access, duration_us, reason } => {
                 let text = if *access == Access::Chaos { "drill" } else { "operate" };
@@ -664,6 +671,13 @@ impl<'a> Parser<'a> {
         let named =
             [StoredFile::Log, StoredFile::Snapshot].into_iter().find(|file| word.eq_ignore_ascii_case(file.name()));
         named.ok_or_else(|| self.unexpected(word, expected))
+    }
+
+    fn rules(&mut self) -> Result<ElectionRules, GrammarError> {
+        let word = self.require("paper or production")?;
+        let mut all = [ElectionRules::Paper, ElectionRules::Production].into_iter();
+        all.find(|rules| word.eq_ignore_ascii_case(rules.name()))
+            .ok_or_else(|| self.unexpected(word, "paper or production"))
     }
 
     fn pace(&mut self) -> Result<Pace, GrammarError> {

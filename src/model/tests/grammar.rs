@@ -130,7 +130,7 @@ fn parse_errors_point_at_offending_word_and_say_what_was_expected() {
             "xyzzy",
             0,
             "`xyzzy` is not a command: expected one of submit, read, crash, restart, freeze, thaw, pause, isolate, partition, \
-             cut, delay, loss, duplicate, reorder, corrupt, bandwidth, heal, slow-disk, stall-disk, fill-disk, fail-disk, skew-clock, flip-byte, snapshot, transfer, step-down, member, load, wait, status, why, resume, pace, \
+             cut, delay, loss, duplicate, reorder, corrupt, bandwidth, heal, slow-disk, stall-disk, fill-disk, fail-disk, skew-clock, flip-byte, snapshot, transfer, step-down, member, load, wait, status, why, resume, pace, rules, \
              arm, disarm, step, rewind, branch, compare, break, \
              campaign, crash-after, hold, release, quit",
         ),

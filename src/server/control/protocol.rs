@@ -204,6 +204,7 @@ impl ControlRequest {
     pub(crate) const fn min_version(&self) -> u16 {
         match self {
             Self::Journal => 4,
+            Self::Nudge(crate::model::request::Nudge::Rules(_)) => 7,
             Self::Nudge(_) | Self::SetClock { .. } => 6,
             _ => VERSIONS.0,
         }

@@ -396,6 +396,7 @@ impl HostedNode {
             .map(of_kind(AlarmKind::Access))
             .into_iter()
             .chain(self.events.journal_alarm().map(of_kind(AlarmKind::Disk)))
+            .chain(self.events.client_alarm().map(of_kind(AlarmKind::ClientLimit)))
             .chain(renewal_alarms.map(|(kind, text)| Problem::local(kind, text)))
             .chain(self.tokens.get().and_then(LiveTokens::alarm).map(of_kind(AlarmKind::Access)))
     }

@@ -153,7 +153,7 @@ fn token_file_parses_without_leaking_secrets() {
 }
 
 /// An example command for each operation in the console's command language.
-const EVERY_OPERATION: [&str; 46] = [
+const EVERY_OPERATION: [&str; 47] = [
     "read key",
     "wait leader",
     "status",
@@ -189,6 +189,7 @@ const EVERY_OPERATION: [&str; 46] = [
     "stop",
     "resume",
     "pace real",
+    "rules paper",
     "disarm",
     "step",
     "rewind 1s",

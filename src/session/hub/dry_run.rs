@@ -104,6 +104,7 @@ impl DryRun {
             | Operation::Why(_)
             | Operation::Stop
             | Operation::Resume
+            | Operation::Rules(_)
             | Operation::Pace(_)
             | Operation::Arm { .. }
             | Operation::Disarm

@@ -31,6 +31,7 @@ mod operations;
 mod other_clusters;
 mod pending;
 mod requests;
+mod rules;
 mod safety;
 mod sessions;
 mod signals;
@@ -44,6 +45,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+pub(crate) use self::rules::RuleChoice;
 use super::Guard;
 use super::clock::SessionClock;
 use super::launcher::{Launcher, ProcessControl};
@@ -112,6 +114,7 @@ pub(crate) struct HubConfig {
     pub(crate) client_timeout_ticks: Ticks,
     /// Whether the session follows only the leader and the members, until an operation needs more.
     pub(crate) is_client: bool,
+    pub(crate) rules: RuleChoice,
     /// Whether to subscribe to node events. One node, preferably the leader, also reports every
     /// applied command.
     pub(crate) follow_events: bool,
@@ -146,6 +149,7 @@ pub(crate) struct Hub {
     reported_faults: ReportedFaults,
     load: Option<Load>,
     node_clocks: NodeClocks,
+    rules: rules::Rules,
     elections: LostElections,
     pending: PendingOperations,
     continuations: Continuations,
@@ -181,6 +185,7 @@ impl Hub {
         let nodes = Nodes::new(launcher.dial(), detail, &addresses, started);
         Self {
             capabilities: nodes.all().iter().fold(launcher.capabilities(), |all, node| node.handle.restrict(all)),
+            rules: rules::Rules::new(config.rules),
             clients: Clients::new(
                 Arc::clone(&clock),
                 config.client_timeout_ticks,
@@ -322,6 +327,8 @@ impl Hub {
         self.resolve_steps(ends_step);
         self.load.take_if(|load| load.is_finished());
         self.sync_node_clocks();
+        self.sync_rules();
+        self.hurry_first_election();
         self.renew_faults();
         self.request_journals();
         if self.nodes.take_changed() || any || has_readings || self.publisher.is_stale(self.clock.now()) {

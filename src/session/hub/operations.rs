@@ -129,6 +129,7 @@ impl Hub {
             Operation::Stop => return Ok(self.set_stopped(true)),
             Operation::Resume => return Ok(self.set_stopped(false)),
             Operation::Pace(pace) => return self.set_pace(pace),
+            Operation::Rules(rules) => return self.set_rules(rules),
             Operation::Arm { access, duration_us, reason } => return self.arm(id, access, duration_us, reason),
             Operation::Disarm => return Ok(self.disarm(id)),
             Operation::Simulation(SimulationOperation::Step) => self.begin_step(id),

@@ -10,7 +10,7 @@ use super::{Hub, REQUEST_TIMEOUT};
 use crate::model::narrate::{CLOCK_PACE, CLOCK_RUNS, CLOCK_STOPPED};
 use crate::model::request::{ControlRequest, Nudge};
 use crate::model::{
-    ClusterEventKind, ClusterView, NodeView, OperationId, Pace, RefusalCode, Refused, RunState, Target,
+    ClusterEventKind, ClusterView, ElectionRules, NodeView, OperationId, Pace, RefusalCode, Refused, RunState, Target,
 };
 use crate::raft::{Epoch, NodeId, Role, format_node_ids};
 
@@ -79,7 +79,7 @@ impl Hub {
             return Err(cannot_act(&view, Target::Node(node)));
         };
         let obstacle = match running.role {
-            Some(Role::Leader) => Some("is the leader, so it has no election timer"),
+            Some(Role::Leader) => Some("is the leader, so it has no election timer: choose a follower"),
             Some(Role::PreCandidate | Role::Candidate) => Some("is already campaigning"),
             _ if !view.members.is_voter(node) || running.is_quarantined() => Some("may not lead"),
             _ => None,
@@ -88,7 +88,9 @@ impl Hub {
             return Err(Refused::new(RefusalCode::OutOfBounds, format!("{node} {obstacle}")));
         }
         let mut done = format!("the election timeout of {node} expires{}", when(view.stopped));
-        if let Some(leader) = running.leader.filter(|leader| view.node(*leader).is_some_and(NodeView::is_leader)) {
+        if view.rules != Some(ElectionRules::Paper)
+            && let Some(leader) = running.leader.filter(|leader| view.node(*leader).is_some_and(NodeView::is_leader))
+        {
             done = format!("{done}; nodes that still hear from {leader} will not support it");
         }
         self.send_and_answer(id, vec![(node, ControlRequest::Nudge(Nudge::Timeout), None)], done);

@@ -177,6 +177,7 @@ impl Hub {
             forecast_log: Arc::default(),
             limits: self.config.limits,
             doubts: BTreeMap::new(),
+            rules: self.rules.current(),
             coverage: None,
         };
         if !self.config.is_client && self.signals.update(&view) {

@@ -113,7 +113,11 @@ impl Database {
 
     /// Creates an empty database.
     pub(super) fn create(path: &Path) -> Result<Self, StorageError> {
-        Ok(Self(Box::new(Fjall::create(path)?)))
+        let store = match crate::util::durable::disposable_root(path) {
+            Some(root) => super::template::copy(root, path)?,
+            None => Fjall::create(path)?,
+        };
+        Ok(Self(Box::new(store)))
     }
 
     /// Opens an existing database. A panic in fjall is reported as corruption.

@@ -240,6 +240,12 @@ impl KeyValues for Fjall {
     /// Discards log entries by dropping whole tables. Tombstones would cost a write per entry, and
     /// would make fjall's background worker merge every table with older ones.
     fn discard(&self, last: u64) -> Result<(), StorageError> {
+        // A full journal is deleted only once both keyspaces are flushed, and `meta` rarely fills.
+        if self.inner.journal_count() > 1 {
+            for keyspace in [&self.log, &self.meta] {
+                keyspace.rotate_memtable().map_err(storage_error("flushing the log"))?;
+            }
+        }
         let tree = &self.log.tree;
         let last = last.to_be_bytes();
         // `drop_range` syncs even if there is nothing to drop, so check first.

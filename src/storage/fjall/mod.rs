@@ -21,6 +21,7 @@ mod database;
 pub mod engine;
 mod opening;
 mod salvage;
+mod template;
 #[doc(hidden)]
 pub mod worker_failure;
 

@@ -108,7 +108,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let note = frame_note(state, theme);
     let focused = state.layout.focus() == Pane::Events;
     let frame = PaneFrame { title: "What happened", note: &note, focused, boxed: areas.boxed };
-    let inner = draw_frame(state, theme, area, buf, &frame);
+    let inner = if areas.is_compact { area } else { draw_frame(state, theme, area, buf, &frame) };
     let height = usize::from(inner.height);
 
     // Pinned events and pending requests each take at most half of the free rows, so that other

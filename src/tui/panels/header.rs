@@ -10,6 +10,7 @@ use super::{dialog, health, tabs};
 use crate::insight;
 use crate::model::{Access, ClusterView, Hosting, NodeView, Pace, STALE_US, SessionMode};
 use crate::raft::{NodeId, Term};
+use crate::tui::action::BrowseAction;
 use crate::tui::layout::Areas;
 use crate::tui::seek::{Position, SPEEDS};
 use crate::tui::state::{InputMode, State};
@@ -85,6 +86,11 @@ fn session(state: &State, theme: &Theme) -> Vec<StatusItem> {
     if view.session.hosting == Hosting::Processes {
         let what = if view.is_polled() { sanitize(&view.engine.name) } else { String::from("processes") };
         all.push(status_item(5, vec![span(what, muted)]));
+    }
+    if let Some(rules) = view.rules {
+        let name = span(format!("{} rules", rules.name()), muted);
+        let key = span(format!(" ({})", state.keymap.key_of(BrowseAction::Rules)), muted);
+        all.push(StatusItem { priority: 5, long: vec![name.clone(), key], short: vec![name] });
     }
     if let Some(context) = &attachment.kube_context {
         let context = sanitize(context);
@@ -225,6 +231,20 @@ fn tenths(us: u64) -> String {
     format!("{}.{}", minutes(us), us / 100_000 % 10)
 }
 
+/// Describes the pace, between the keys that change it.
+fn speed(state: &State) -> String {
+    let pace = state.view.pace;
+    let text = match pace {
+        Pace::REAL => "real time".to_owned(),
+        _ if pace.is_slow() => format!("{}/{} speed", pace.cluster, pace.real),
+        _ => format!("{pace} speed"),
+    };
+    if !state.session.capabilities().pace.is_yes() {
+        return text;
+    }
+    format!("{} {text} {}", state.keymap.key_of(BrowseAction::Slower), state.keymap.key_of(BrowseAction::Faster))
+}
+
 /// Returns the right end of the header: the pace, and the cluster's time.
 fn clock(state: &State, theme: &Theme) -> Vec<Span> {
     let view = &state.view;
@@ -237,11 +257,7 @@ fn clock(state: &State, theme: &Theme) -> Vec<Span> {
         }
         None if is_attached => return vec![report_age(state, theme)],
         None if view.stopped => span(" PAUSED ", theme.style(Slot::Stopped)),
-        None if view.pace == Pace::REAL => span("real time", theme.style(Slot::Muted)),
-        None if view.pace.is_slow() => {
-            span(format!("{}/{} speed", view.pace.cluster, view.pace.real), theme.style(Slot::Muted))
-        }
-        None => span(format!("{} speed", view.pace), theme.style(Slot::Muted)),
+        None => span(speed(state), theme.style(Slot::Muted)),
     };
     let name = if is_wide { "clock " } else { "" };
     // At full speed, the header is redrawn only once per second.

@@ -131,7 +131,7 @@ fn symbols(glyphs: &Glyphs) -> [(&'static str, &'static str); 25] {
         ("~", "link: open, with a fault"),
         (glyphs.to, "link: blocked in this direction only"),
         (glyphs.heartbeat, "a heartbeat"),
-        ("*", "entry: internal, such as a new client session; *n4 starts the term of leader n4"),
+        ("*", "entry: internal, such as the start of a term or of a client session"),
     ]
 }
 

@@ -6,7 +6,7 @@ use ratatui::layout::{Position, Rect};
 use super::dialog::Dialog;
 use super::presentation::active_show;
 use super::{prompt, search};
-use crate::model::{Hosting, SessionMode};
+use crate::model::{ElectionRules, Hosting, SessionMode};
 use crate::tui::action::{
     Action, BINDINGS, Binding, BrowseAction, Context, DialogAction, OverlayAction, PresentationAction, ReplayAction,
     TimelineAction,
@@ -89,6 +89,8 @@ fn hinted_actions(state: &State) -> Vec<&'static Binding> {
         () => key_context(&state.mode),
     };
     let is_unused = |row: &Binding| match row.action {
+        // With pre-vote, an early timeout rarely has any effect.
+        Action::Browse(BrowseAction::Campaign) => state.view.rules != Some(ElectionRules::Paper),
         Action::Overlay(OverlayAction::Run) => matches!(state.mode, InputMode::Detail { .. }),
         Action::Dialog(DialogAction::Less | DialogAction::More) => {
             matches!(state.mode, InputMode::Dialog(Dialog::Preview(_)))

@@ -32,11 +32,23 @@ use crate::util::units::{age, counted, duration, percent, rate, short_count, siz
 const ALWAYS: u8 = u8::MAX;
 
 /// The columns that the default layout always shows.
-const MAIN_COLUMNS: [&str; 6] = ["term", "log", "commit", "applied", "sent", "received"];
+const MAIN_COLUMNS: [&str; 6] = ["term", "length", "commit", "applied", "sent", "received"];
 
 /// Columns that only native nodes fill. They stay empty for members that the console polls.
-const STREAMED_ONLY: [&str; 11] =
-    ["data", "first", "durable", "sent", "received", "timer", "in-out", "digest", "snapshot", "epoch", "in-memory"];
+const STREAMED_ONLY: [&str; 12] = [
+    "data",
+    "length",
+    "first",
+    "durable",
+    "sent",
+    "received",
+    "timer",
+    "in-out",
+    "digest",
+    "snapshot",
+    "epoch",
+    "in-memory",
+];
 
 /// The selection, filter and order of the nodes, which also apply to the log pane.
 #[derive(Clone, Debug)]
@@ -94,8 +106,12 @@ impl NodesPanel {
     }
 
     pub(crate) fn set_columns(&mut self, columns: Vec<String>) {
-        // `apply` is an alias from earlier releases.
-        self.columns = columns.into_iter().map(|name| if name == "apply" { "applied".into() } else { name }).collect();
+        self.columns = columns;
+        for name in &mut self.columns {
+            if let Some((_, current)) = filters::COLUMN_ALIASES.iter().find(|(alias, _)| alias == name) {
+                *name = (*current).to_owned();
+            }
+        }
     }
 
     pub(crate) const fn filter_mut(&mut self) -> &mut String {
@@ -288,7 +304,8 @@ fn all_columns(context: &DrawContext<'_>) -> Vec<Column> {
         text_column("vote", name.max(4), 10, |c, n| c.value(n, n.voted_for)),
         text_column("follows", name.max(7), 5, |c, n| c.value(n, n.leader.filter(|_| n.is_running()))),
         number_column("first", 2, index, |c, n| c.value(n, n.first_index)),
-        number_column("log", 19, index, |c, n| {
+        number_column("length", 19, widest(NodeView::log_length), |c, n| c.value(n, n.log_length())),
+        number_column("last", if context.view.is_polled() { 19 } else { 10 }, index, |c, n| {
             // Some engines report a follower's log only through its leader.
             let confirmed = || c.peer(n).filter(|_| n.vitals.polling.is_some())?.match_index.max(n.commit);
             let last = n.last.map(|last| last.index).or_else(confirmed);
@@ -330,7 +347,7 @@ fn all_columns(context: &DrawContext<'_>) -> Vec<Column> {
         all.extend(polled_columns());
     }
     if context.view.session.hosting != Hosting::InProcess {
-        all.push(number_column("age", 11, 5, age_of));
+        all.push(number_column("age", if context.view.is_polled() { 11 } else { 14 }, 5, age_of));
         all.push(number_column("rtt", 3, 6, |c, n| {
             let round_trip = n.connection.as_ref().and_then(|reach| reach.round_trip_us).filter(|_| c.is_fresh(n));
             c.value(n, round_trip.map(duration))
@@ -366,7 +383,7 @@ fn is_polled_default(node: &NodeView, column: &str) -> bool {
     let vitals = &node.vitals;
     match column {
         "commit" | "follows" | "age" => true,
-        "term" | "log" => node.term.is_some(),
+        "term" | "last" => node.term.is_some(),
         "applied" | "lag" => node.applied.is_some(),
         "sent" | "received" => vitals.figures.contains_key(&Figure::SentBytes),
         "sync-p99" => vitals.sync.p99_us.is_some() || vitals.database.is_some(),
@@ -386,6 +403,12 @@ fn fit_columns(context: &DrawContext<'_>, available: u16, is_joined: bool) -> Ve
         });
     } else if chosen.is_empty() && is_joined {
         all.retain(|column| MAIN_COLUMNS.contains(&column.name));
+        if context.state.display.width() < layout::BOXED.0
+            && let Some(received) = all.last_mut()
+        {
+            received.heading = "recv";
+            received.width = 5;
+        }
     } else if chosen.is_empty() && context.state.layout.is_automatic() && context.view.pace.is_slow() {
         // In slow motion without the diagram, the table stands in for the diagram's node cards.
         // Keep the columns that a card would show, such as the timer.
@@ -576,13 +599,14 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     draw_frame(state, theme, whole, buf, &PaneFrame { title, note: &note, focused, boxed: areas.boxed });
     let inner = areas.inner(area);
 
-    let short = inner.width < 78 && !areas.is_joined;
+    let short = if areas.is_joined { whole.width < layout::BOXED.0 } else { inner.width < 78 };
     let role_width = if short { 11 } else { 15 };
     let label = 2 + layout::name_width(state) + 1 + role_width;
-    let columns = fit_columns(&context, inner.width.saturating_sub(label + 1), areas.is_joined);
+    let columns =
+        fit_columns(&context, inner.width.saturating_sub(label + u16::from(!areas.is_joined)), areas.is_joined);
     // Widen the area, so that the selected row's highlight also covers the gap between the table
     // and the log.
-    let inner = Rect { width: inner.width + 2 * u16::from(areas.is_joined), ..inner };
+    let inner = Rect { width: inner.width + 2 * u16::from(areas.is_joined && areas.boxed), ..inner };
     let heading = |text: &'static str| vec![span(text, theme.style(Slot::Heading))];
     let mut header = TableRow { cells: vec![Vec::new(), heading("#"), heading("role")], rest: Vec::new() };
     header.cells.extend(columns.iter().map(|column| heading(column.heading)));

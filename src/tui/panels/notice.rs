@@ -65,6 +65,18 @@ fn tip(state: &State, view: &ClusterView) -> Option<String> {
     if state.view.stopped {
         return Some(format!("The clock is paused. Press {} to resume.", key(BrowseAction::Clock)));
     }
+    if let Some(old) = state.selected_node()
+        && old.is_leader()
+        && !view.members.is_majority(|voter| view.are_connected(old.id, voter))
+    {
+        let has_write = old.last.map(|last| last.index) > old.commit;
+        let heal = format!("{} heals.", key(BrowseAction::Heal));
+        return Some(if has_write {
+            heal
+        } else {
+            format!("Try: {} writes to {}. {heal}", key(BrowseAction::Submit), old.id)
+        });
+    }
     let leader = view.leader().filter(|_| insight::verdict(view).is_healthy())?;
     let crashed = view.nodes.iter().find(|node| matches!(node.run_state, RunState::Crashed { .. }));
     let has_tried = |word: &str| view.history.faults.iter().any(|fault| fault.text.contains(word));

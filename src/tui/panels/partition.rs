@@ -9,9 +9,9 @@ use ratatui::widgets::Widget;
 
 use super::nodes;
 use crate::insight;
-use crate::model::{ClusterView, ExpectedWrites, Hosting, NodeView, Operation};
-use crate::raft::{NodeId, format_node_ids};
-use crate::tui::action::{self, Action, PartitionAction};
+use crate::model::{ClusterView, ElectionRules, ExpectedWrites, Hosting, Operation};
+use crate::raft::NodeId;
+use crate::tui::action::PartitionAction;
 use crate::tui::command;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
@@ -19,7 +19,7 @@ use crate::tui::event::{Key, KeyCode, Mouse, MouseAction};
 use crate::tui::layout::{self, split_rows};
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
-use crate::tui::update::{request_typed, send, toast, two_leaders};
+use crate::tui::update::{request_typed, toast, two_leaders};
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::frame::draw_popup;
 use crate::tui::widgets::text::{sanitize, spacer, span, width};
@@ -203,14 +203,20 @@ impl PartitionDraft {
             .any(|(_, side)| (*side == Side::Alone && self.assignments.len() > 1) || Some(*side) != first)
     }
 
-    /// Returns the running nodes on the leader's side, if another side can elect a new leader.
-    fn old_leaders_side(&self, view: &ClusterView) -> Vec<NodeId> {
-        let sides = self.sides().into_iter().map(|(_, members)| members);
-        let (own, others): (Vec<_>, Vec<_>) = sides.partition(|members| Self::strength(members, view).leads);
-        if !others.iter().any(|members| Self::strength(members, view).has_quorum()) {
-            return Vec::new();
+    /// Returns the draft that Enter would apply.
+    pub(crate) fn effective(&self, view: &ClusterView) -> Self {
+        let mut draft = self.clone();
+        if self.offers_preset(view) {
+            draft.next_preset(view);
         }
-        own.into_iter().flatten().filter(|id| view.node(*id).is_some_and(NodeView::is_running)).collect()
+        draft
+    }
+
+    /// Returns the leader, if the draft takes its majority away.
+    fn stranded_leader(&self, view: &ClusterView) -> Option<NodeId> {
+        let leader = view.leader()?.id;
+        let (_, side) = self.sides().into_iter().find(|(_, members)| members.contains(&leader))?;
+        (!Self::strength(&side, view).has_quorum()).then_some(leader)
     }
 
     /// Returns the voting strength of `members` when cut off from the other nodes.
@@ -312,20 +318,20 @@ pub(crate) fn handle_action(state: &mut State, action: PartitionAction, key: Key
         PartitionAction::Clear => draft.clear(),
         PartitionAction::Cancel => state.mode = InputMode::Browse,
         PartitionAction::Apply => {
-            if draft.offers_preset(&state.view) {
-                draft.next_preset(&state.view);
-            }
+            *draft = draft.effective(&state.view);
             if !draft.cuts() {
                 draft.error = Some("all nodes are in one group: p picks a preset, b moves a node, Esc H heals");
                 return Vec::new();
             }
             let groups = draft.groups();
-            // At normal speed, the old leader often steps down before the new one is elected.
-            let slowed = if state.pauses_at_two_leaders { draft.old_leaders_side(&state.view) } else { Vec::new() };
+            // The next write then goes to the old leader, also once there is a new one.
+            if state.view.rules == Some(ElectionRules::Paper)
+                && let Some(leader) = draft.stranded_leader(&state.view)
+            {
+                state.panels.nodes.select(leader);
+            }
             state.mode = InputMode::Browse;
-            let skews: Vec<_> =
-                two_leaders::slow_clocks(state, &slowed).into_iter().flat_map(|skew| send(state, skew)).collect();
-            return request_typed(state, Operation::Partition(groups)).into_iter().chain(skews).collect();
+            return request_typed(state, Operation::Partition(groups));
         }
     }
     Vec::new()
@@ -335,7 +341,7 @@ pub(crate) fn handle_action(state: &mut State, action: PartitionAction, key: Key
 /// pointer.
 pub(crate) fn on_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
     let InputMode::Partition(draft) = &state.mode else { return Vec::new() };
-    let editor = EditorLayout::new(state, draft, state.areas().body);
+    let editor = EditorLayout::new(state, &draft.effective(&state.view), state.areas().body);
     let InputMode::Partition(draft) = &mut state.mode else { return Vec::new() };
     match mouse.action {
         MouseAction::Up => return handle_action(state, PartitionAction::Up, Key::plain(KeyCode::Other)),
@@ -378,6 +384,8 @@ fn shift(draft: &mut PartitionDraft, right: bool) {
 }
 
 pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let is_offered = draft.offers_preset(&state.view);
+    let draft = &draft.effective(&state.view);
     let context = DrawContext::new(state, theme);
     let EditorLayout { area: place, label, rows: visible, groups, .. } = EditorLayout::new(state, draft, area);
     let muted = theme.style(Slot::Muted);
@@ -403,15 +411,14 @@ pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: R
         draw_side(&context, *side, members, inner, y, buf);
         y += 1;
     }
-    draw_pause_option(&context, draft, &mut LineWriter::new(buf, inner, y, state));
+    if is_offered {
+        let text = "Enter applies this split. b starts your own, and p goes through presets.";
+        LineWriter::new(buf, inner, y, state).skip(2).write(text, theme.style(Slot::Info));
+    }
     y += 1;
     let mut writer = LineWriter::new(buf, inner, y, state);
     if let Some(error) = draft.error {
         writer.skip(2).write(error, theme.style(Slot::Error));
-    } else if draft.offers_preset(&state.view) {
-        writer
-            .skip(2)
-            .write("Enter puts the leader in the minority; p shows this and other presets", theme.style(Slot::Text));
     } else if !draft.cuts() {
         writer.skip(2).write("all nodes are connected", muted);
     } else {
@@ -430,23 +437,6 @@ pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: R
     }
     if let Some(preset) = draft.preset {
         writer.write(&format!("   preset: {}", preset.name()), muted);
-    }
-}
-
-/// Offers to pause at two leaders, if the draft can lead to that.
-fn draw_pause_option(context: &DrawContext<'_>, draft: &PartitionDraft, writer: &mut LineWriter<'_>) {
-    let DrawContext { state, theme, .. } = context;
-    let Some(binding) = action::binding(Action::Partition(PartitionAction::PauseAtTwoLeaders)) else { return };
-    let side = draft.old_leaders_side(context.view);
-    if side.is_empty() || !two_leaders::is_available(state) {
-        return;
-    }
-    let mark = if state.pauses_at_two_leaders { 'x' } else { ' ' };
-    writer.skip(2).write(&state.keymap.key_label(binding), theme.style(Slot::Key));
-    writer.write(&format!(" [{mark}] pause at two leaders"), theme.style(Slot::Text));
-    if !two_leaders::slow_clocks(state, &side).is_empty() {
-        let text = format!("; runs {} at {} speed until healed", format_node_ids(&side), two_leaders::SLOW_RATE);
-        writer.write(&text, theme.style(Slot::Muted));
     }
 }
 
@@ -474,7 +464,7 @@ fn draw_side(context: &DrawContext<'_>, side: Side, members: &[NodeId], inner: R
     let then = match (strength.has_quorum(), strength.leads) {
         (true, true) => "keeps its leader, can commit",
         (true, false) => "elects a leader",
-        (false, true) => "its leader must step down",
+        (false, true) => "its leader cannot commit",
         (false, false) => "cannot elect or commit",
     };
     let names: Vec<String> = members.iter().map(ToString::to_string).collect();

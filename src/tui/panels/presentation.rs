@@ -11,7 +11,7 @@ use ratatui::widgets::Widget;
 
 use super::{diagram, log};
 use crate::drill::scene::{Scene, Show, catalog};
-use crate::model::{Operation, OperationId};
+use crate::model::{ElectionRules, Operation, OperationId, Pace};
 use crate::tui::action::{BrowseAction, PresentationAction};
 use crate::tui::availability;
 use crate::tui::effect::Effect;
@@ -73,7 +73,15 @@ pub(crate) fn open(state: &mut State) -> Vec<Effect> {
     presentation.is_active = true;
     presentation.show.resume(&state.view);
     state.layout.show_diagram(true);
-    step(state)
+    // Scenes are written for the production rules, and for a faster pace than the demo's.
+    let mut effects = step(state);
+    if state.view.rules == Some(ElectionRules::Paper) {
+        effects.extend(send(state, Operation::Rules(ElectionRules::Production)));
+    }
+    if state.view.pace == Pace::DEMO && state.session.capabilities().pace.is_yes() {
+        effects.extend(send(state, Operation::Pace(Pace::INTERACTIVE)));
+    }
+    effects
 }
 
 pub(crate) fn handle_action(state: &mut State, action: PresentationAction, key: Key) -> Vec<Effect> {
@@ -154,7 +162,7 @@ pub(crate) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &
         taken
     };
     draw_title(state, show, theme, take(1), buf);
-    let mut areas = Areas { log: Rect::ZERO, nodes: Rect::ZERO, is_joined: false, ..state.areas() };
+    let mut areas = Areas { log: Rect::ZERO, nodes: Rect::ZERO, is_joined: false, is_compact: false, ..state.areas() };
     if layout::is_popup_docked(state) {
         areas.diagram = take(area.height);
         return diagram::draw(state, theme, &areas, buf);

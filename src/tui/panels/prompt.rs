@@ -3,15 +3,16 @@
 use std::borrow::Cow;
 
 use ratatui::buffer::Buffer;
-use ratatui::layout::Rect;
+use ratatui::layout::{Position, Rect};
 use tui_input::{Input, InputRequest};
 
 use super::search::FilteredList;
 use super::tabs::{self, Tab};
-use crate::model::grammar::Grammar;
-use crate::model::{ClusterView, NodeView};
+
+use crate::model::grammar::{Grammar, GrammarError};
+use crate::model::{ClusterView, NodeView, Operation};
 use crate::raft::MessageKind;
-use crate::tui::action::{BrowseAction, PromptAction};
+use crate::tui::action::PromptAction;
 use crate::tui::command;
 use crate::tui::effect::Effect;
 use crate::tui::elements::{Pane, Tone};
@@ -283,16 +284,9 @@ fn accept(state: &mut State) -> Vec<Effect> {
         prompt.error = Some(format!("{}; clear the line with Ctrl-U and type it again", invisible_char_error(hidden)));
         return Vec::new();
     }
-    match state.session.grammar().parse(&state.view.with_node_numbers(&command_line(kind, &line))) {
+    match parse(state.session.grammar(), &state.view, kind, &line) {
         Err(error) => {
-            let is_read = kind == PromptKind::Submit
-                && line.contains(' ')
-                && state.session.grammar().parse(&command_line(PromptKind::Read, &line)).is_ok();
-            prompt.error = Some(if is_read {
-                format!("this is a read: press Esc, then {}", state.keymap.key_of(BrowseAction::Read))
-            } else {
-                sanitize(&error.message)
-            });
+            prompt.error = Some(sanitize(&error.message));
             Vec::new()
         }
         Ok(operation) => {
@@ -301,6 +295,27 @@ fn accept(state: &mut State) -> Vec<Effect> {
             request_typed(state, operation)
         }
     }
+}
+
+/// Parses a line. A write or a read is also accepted at a prompt that is meant for something else.
+fn parse(grammar: Grammar, view: &ClusterView, kind: PromptKind, line: &str) -> Result<Operation, GrammarError> {
+    let error = match grammar.parse(&view.with_node_numbers(&command_line(kind, line))) {
+        Ok(operation) => return Ok(operation),
+        Err(error) => error,
+    };
+    // Another state machine may take any text, and would run a misspelled operation.
+    if !grammar.is_key_value() || kind == PromptKind::Load {
+        return Err(error);
+    }
+    let mut others = vec![PromptKind::Submit];
+    // A single word would be read as a key.
+    if line.split_whitespace().any(|word| ["get", "list"].contains(&word.to_lowercase().as_str())) {
+        others.push(PromptKind::Read);
+    }
+    others
+        .into_iter()
+        .find_map(|other| grammar.parse(&view.with_node_numbers(&command_line(other, line))).ok())
+        .ok_or(error)
 }
 
 fn push_history(history: &mut Vec<String>, line: String) {
@@ -337,7 +352,7 @@ fn apply_filter(state: &mut State) {
 /// Submits the last command again.
 pub(crate) fn resubmit(state: &mut State) -> Vec<Effect> {
     let last = state.panels.prompt.lines[PromptKind::Submit.slot()].last();
-    match last.map(|line| state.session.grammar().parse(&command_line(PromptKind::Submit, line))) {
+    match last.map(|line| parse(state.session.grammar(), &state.view, PromptKind::Submit, line)) {
         Some(Ok(operation)) => request_typed(state, operation),
         Some(Err(error)) => {
             toast(state, Tone::Warn, sanitize(&error.message));
@@ -390,6 +405,9 @@ pub(crate) fn edit_request(key: Key) -> Option<InputRequest> {
         KeyCode::Char('u') if key.ctrl => InputRequest::DeleteFromStart,
         KeyCode::Char('k') if key.ctrl => InputRequest::DeleteTillEnd,
         KeyCode::Char('w') if key.ctrl => InputRequest::DeletePrevWord,
+        KeyCode::Char('b') if key.alt => InputRequest::GoToPrevWord,
+        KeyCode::Char('f') if key.alt => InputRequest::GoToNextWord,
+        KeyCode::Char('d') if key.alt => InputRequest::DeleteNextWord,
         KeyCode::Char('h') if key.ctrl => InputRequest::DeletePrevChar,
         KeyCode::Char(c) if !key.ctrl && !key.alt && is_safe(c.encode_utf8(&mut [0; 4])) => InputRequest::InsertChar(c),
         KeyCode::Backspace => InputRequest::DeletePrevChar,
@@ -541,11 +559,25 @@ fn draw_completions(state: &State, completions: &Completions, theme: &Theme, row
     }
 }
 
-fn draw_prompt_line(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, buf: &mut Buffer) {
-    let label = match prompt.kind.label() {
+fn full_label(kind: PromptKind) -> String {
+    match kind.label() {
         ":" => String::from(":"),
         label => format!("{label}> "),
-    };
+    }
+}
+
+/// Returns where the next character of an open prompt appears. Input methods compose their text there.
+pub(crate) fn cursor(state: &State) -> Option<Position> {
+    let InputMode::Prompt(prompt) = &state.mode else { return None };
+    let row = state.areas().hints;
+    let start = 1 + width(&full_label(prompt.kind));
+    let available = row.width.checked_sub(start + 2)?.max(1);
+    let offset = prompt.input.visual_cursor().saturating_sub(prompt.input.visual_scroll(available.into()));
+    Some(Position::new(start + offset as u16, row.y))
+}
+
+fn draw_prompt_line(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let label = full_label(prompt.kind);
     let mut writer = LineWriter::new(buf, area, 0, state);
     writer.skip(1).write(&label, theme.style(Slot::Key));
     draw_input(&mut writer, &prompt.input, theme);

@@ -220,7 +220,7 @@ fn texts(state: &State, tour: &Tour) -> (String, String, Option<NodeId>) {
         }
         (TourStep::Partition, _) => (
             format!("{}Now split the network, with the leader {id} on the smaller side.", if view.stopped { "The clock is paused, to give you time. " } else { "" }),
-            format!("Press {}, then p, then Enter.", key(BrowseAction::Partition)),
+            format!("Press {}, then Enter.", key(BrowseAction::Partition)),
             Some(id),
         ),
         (TourStep::MinorityWrite, _) if view.stopped && id == old => {

@@ -328,7 +328,7 @@ fn crashing_leader_requires_typing_its_name() {
     let mut screen = armed("3c");
     assert_eq!(screen.take_requests(), []);
     let rendered = screen.text();
-    for text in ["crash n3", "loses the leader", "1 of 5 nodes", "prod-eu", "until it is restarted", "type n3"] {
+    for text in ["crash n3", "loses the leader", "1 of 5 nodes", "prod-eu", "until a supervisor", "type n3"] {
         assert!(rendered.contains(text), "{text} is missing:\n{rendered}");
     }
     assert!(rendered.contains("one of n1 n2 n4 n5 takes over"), "{rendered}");
@@ -602,7 +602,7 @@ fn text_and_json_status_show_stale_paused_and_unreachable_nodes() {
     assert!(said.contains("armed: drill for 9m58s more"), "{said}");
     let never = status(LineFormat::Text, views::never_reached());
     let row = never.lines().find(|line| line.contains("= n5")).unwrap_or_default();
-    assert_eq!(row.matches('–').count(), 7, "{row}");
+    assert_eq!(row.matches('–').count(), 8, "{row}");
     let json = |view| -> serde_json::Value {
         serde_json::from_str(&status(LineFormat::Json, view)).unwrap_or_else(|error| panic!("{error}"))
     };
@@ -663,7 +663,7 @@ fn unsupported_actions_have_no_hint_and_short_message() {
         assert!(!screen.text().lines().last().is_some_and(|line| line.contains('…')), "{}", screen.text());
     }
     let mut confirm = armed("3c");
-    assert!(confirm.shows(&["until it is restarted on its own machine"]), "{}", confirm.text());
+    assert!(confirm.shows(&["until a supervisor or a person restarts it"]), "{}", confirm.text());
     confirm.keys("<esc>");
 }
 

@@ -18,7 +18,8 @@ fn cluster(count: u64, pace: Pace, scale: u64) -> (ClusterView, Vec<[String; 7]>
         let sent = 200 + node.id.0;
         let received = 300 + node.id.0;
         views::change(node, |own| {
-            own.status.last = LogPosition::new(log, own.status.last.term.0);
+            own.status.last = LogPosition::new(log + 9, own.status.last.term.0);
+            own.status.first_index = Index(10);
             own.status.commit = Index(commit);
             own.status.applied = Index(applied);
             own.metrics.messages_out = sent * scale;
@@ -43,11 +44,12 @@ fn first_screen(width: u16, height: u16, view: &ClusterView) -> Screen {
 
 /// Asserts that the table has each value of `rows` below its label.
 fn assert_table(screen: &Screen, rows: &[[String; 7]]) {
-    const LABELS: [&str; 7] = ["role", "term", "log", "commit", "applied", "sent", "received"];
+    const LABELS: [&str; 7] = ["role", "term", "length", "commit", "applied", "sent", "received"];
     let text = screen.text();
     let mut lines = text.lines().skip_while(|line| !line.contains("#  role"));
     let heading: Vec<char> = lines.next().unwrap_or_else(|| panic!("there is no table:\n{text}")).chars().collect();
     let end_of = |label: &str| {
+        let label = if label == "received" && text.contains(" recv") { "recv" } else { label };
         let word: Vec<char> = format!(" {label}").chars().collect();
         let start = heading.windows(word.len()).position(|window| window == word);
         start.unwrap_or_else(|| panic!("there is no column `{label}`:\n{text}")) + word.len()
@@ -78,6 +80,35 @@ fn small_terminal_hides_diagram_unless_user_chose_it() {
     assert_table(&screen, &rows);
     screen.keys("gc").event(UiEvent::Resize { width: 80, height: 25 });
     assert!(screen.shows(&["Cluster"]));
+}
+
+#[test]
+fn diagram_and_figures_of_up_to_five_nodes_fit_80x24() {
+    for count in 1..=5 {
+        let (view, rows) = cluster(count, Pace::DEMO, 1);
+        let screen = first_screen(80, 24, &view);
+        assert_table(&screen, &rows);
+        assert_eq!(screen.state.areas().inner(screen.state.areas().diagram).height.min(12), 12);
+        assert!(screen.shows(&["c crash", "r restart", "p partition", "s submit"]), "{}", screen.text());
+        assert!(screen.shows(&["< 1/25 speed >"]), "{}", screen.text());
+    }
+}
+
+#[test]
+fn larger_window_never_shows_fewer_nodes() {
+    for view in [5, 9, 25].map(views::healthy).into_iter().chain([views::attached()]) {
+        let mut screen = first_screen(80, 24, &view);
+        let mut narrower = [0; 42];
+        for width in [40, 59, 60, 79, 80, 99, 100, 160] {
+            for height in 10..42_u16 {
+                screen.event(UiEvent::Resize { width, height });
+                let shown = usize::from(screen.state.areas().node_rows()).min(view.nodes.len());
+                let at = usize::from(height);
+                assert!(shown >= narrower[at].max(narrower[at - 1]), "{width}x{height}:\n{}", screen.text());
+                narrower[at] = shown;
+            }
+        }
+    }
 }
 
 mod sweeps {

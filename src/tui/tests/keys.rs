@@ -231,7 +231,7 @@ fn clock_keys_pause_and_change_pace() {
     assert_eq!(screen.take_requests(), [Operation::Stop]);
     screen.keys("<<");
     let pace = |real| Operation::Pace(Pace { cluster: 1, real });
-    assert_eq!(screen.take_requests(), [pace(10), pace(20)], "two quick presses are two steps");
+    assert_eq!(screen.take_requests(), [pace(10), pace(25)], "two quick presses are two steps");
     let mut view = views::stopped();
     view.pace = Pace::REAL;
     let mut screen = Screen::new(80, 24, view);

@@ -1,6 +1,6 @@
 //! Tests of what a live demonstration needs: a visible diagram, complete text and few keys.
 
-use crate::model::{EntryContent, LogEntry, Operation, grammar};
+use crate::model::{ClusterView, ElectionRules, EntryContent, LogEntry, Operation, Pace, grammar};
 use crate::support::screen::Screen;
 use crate::support::views;
 use crate::tui::keymap::Keymap;
@@ -32,9 +32,12 @@ fn docked_popups_keep_their_frame_at_any_height() {
 }
 
 #[test]
-fn large_screen_gives_its_extra_rows_to_events_and_entries() {
+fn large_screen_gives_its_extra_rows_to_cards_and_entries() {
     let areas = Screen::new(160, 50, views::healthy(5)).keys("gc").state.areas();
-    assert!(areas.event_rows() >= 13 && areas.contents.height == areas.events.height, "{areas:?}");
+    assert!(
+        areas.diagram.height >= 26 && areas.event_rows() >= 8 && areas.contents.height == areas.events.height,
+        "{areas:?}"
+    );
 }
 
 #[test]
@@ -94,16 +97,45 @@ fn second_leader_pauses_the_clock_once_if_requested() {
 }
 
 #[test]
-fn pausing_at_two_leaders_slows_clocks_only_if_the_leader_will_be_replaced() {
-    for (keys, expected) in
-        [("ppt", &["n2", "n3"][..]), ("pp", &[]), ("pppt", &[]), ("ppppt", &["n3"]), ("pppppt", &[])]
-    {
-        let sent = requests(Screen::new(80, 24, views::healthy(5)).keys(keys).keys("<enter>"));
-        let slowed: Vec<_> =
-            sent.iter().filter_map(|line| line.strip_prefix("skew-clock ")?.split(' ').next()).collect();
-        assert_eq!(slowed, expected, "{keys}");
-        assert_eq!(sent.len(), slowed.len() + 1, "{keys}");
+fn partition_editor_opens_on_the_split_that_enter_applies() {
+    for keys in ["p", "pp", "ppt"] {
+        let mut screen = Screen::new(80, 24, views::healthy(5));
+        let shown = screen.keys(keys).text();
+        let sent = requests(screen.keys("<enter>"));
+        assert!(sent.len() == 1 && shown.contains(&sent[0]), "{sent:?}\n{shown}");
     }
+}
+
+#[test]
+fn prompts_do_what_was_plainly_meant() {
+    for (keys, meant) in [
+        ("sput a 1", Some("submit SET a 1")),
+        ("sx=1", Some("submit SET x 1")),
+        ("svia n2 x = 1", Some("submit via n2 SET x 1")),
+        ("sset a=b c", Some("submit SET a=b c")),
+        ("sdel a", Some("submit DELETE a")),
+        ("sget a", Some("read a")),
+        (":set a 1", Some("submit SET a 1")),
+        (":get a", Some("read a")),
+        (":crsh", None),
+        ("sx+=1", None),
+        ("sOslo", None),
+    ] {
+        let sent = Screen::new(80, 24, views::healthy(5)).keys(keys).keys("<enter>").take_requests();
+        assert_eq!(sent, Vec::from_iter(meant.map(|line| grammar::parse(line).unwrap())), "{keys}");
+    }
+}
+
+#[test]
+fn escape_and_a_key_that_arrive_together_both_count() {
+    assert_eq!(requests(Screen::new(80, 24, views::healthy(5)).keys("?<alt-2>c")), ["crash n2"]);
+}
+
+#[test]
+fn scenes_switch_the_demo_to_their_own_rules_and_pace() {
+    let view = ClusterView { pace: Pace::DEMO, rules: Some(ElectionRules::Paper), ..views::healthy(5) };
+    let sent = requests(Screen::new(80, 24, view).keys("<f5>"));
+    assert!(sent.ends_with(&["rules production".into(), "pace 1/5".into()]), "{sent:?}");
 }
 
 #[test]
@@ -124,11 +156,9 @@ fn key_bindings_that_were_valid_in_earlier_releases_stay_valid() {
 #[test]
 fn log_cells_abbreviate_everything_but_the_users_writes() {
     let command = |text: &str| EntryContent::Command { label: "Oslo".into(), text: text.into() };
-    for (content, cell) in [
-        (EntryContent::NewClient, "t7 * "),
-        (command("DELETE drill-1"), "t7 * "),
-        (command("SET city Oslo"), "t7 Oslo "),
-    ] {
+    for (content, cell) in
+        [(EntryContent::NewClient, " * "), (command("DELETE drill-1"), " * "), (command("SET city Oslo"), "t7 Oslo ")]
+    {
         let mut view = views::healthy(3);
         view.load = None;
         let position = view.nodes[0].last.expect("the log should have entries");

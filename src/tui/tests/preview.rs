@@ -24,7 +24,7 @@ fn armed(script: &str) -> Screen {
 #[test]
 fn fault_key_shows_preview_until_enter() {
     for (keys, operation, words) in [
-        ("1c", Operation::Crash(n(1)), ["crash n1", "1 of 5 nodes", "until it is restarted"]),
+        ("1c", Operation::Crash(n(1)), ["crash n1", "1 of 5 nodes", "until a supervisor"]),
         ("2i", Operation::Isolate(n(2)), ["isolate n2", "n2: 8 links", "until it is healed (H)"]),
     ] {
         let mut screen = armed(keys);

@@ -164,7 +164,7 @@ fn clock_speed_steps_between_one_hundredth_and_real_time() {
         steps.push(slower.real);
         pace = slower;
     }
-    assert_eq!(steps, [2, 5, 10, 20, 50, 100]);
+    assert_eq!(steps, [2, 5, 10, 25, 50, 100]);
     assert_eq!(next_pace(Pace { cluster: 1, real: 7 }, true), Some(Pace { cluster: 1, real: 5 }));
     assert_eq!(next_pace(Pace { cluster: 2, real: 1 }, true), None);
 }

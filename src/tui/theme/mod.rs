@@ -41,7 +41,8 @@ impl Depth {
             return Self::Mono;
         }
         let term = env_var("TERM").unwrap_or_default();
-        let color = env_var("COLORTERM").unwrap_or_default();
+        // GNU screen inherits `COLORTERM` from the outer terminal, but misreads such colors.
+        let color = if is_set("STY") { String::new() } else { env_var("COLORTERM").unwrap_or_default() };
         // Use truecolor only if advertised, because Apple's Terminal before macOS Tahoe garbles it.
         if color == "truecolor" || color == "24bit" || term.ends_with("-direct") {
             Self::True

@@ -1,7 +1,7 @@
 //! Handles the keys of the main screen: navigation, and actions on the selected node.
 
-use super::{request, toast, two_leaders, warn};
-use crate::model::{Links, Operation, Pace, RunState, SimulationOperation, Target};
+use super::{request, restart, toast, two_leaders, warn};
+use crate::model::{ElectionRules, Links, Operation, Pace, RunState, SimulationOperation, Target};
 use crate::raft::NodeId;
 use crate::tui::action::BrowseAction;
 use crate::tui::effect::{ClipboardContent, Effect};
@@ -64,9 +64,8 @@ pub(crate) fn handle_action(state: &mut State, action: BrowseAction, key: Key) -
             state.toast = None;
         }
         BrowseAction::Crash => return request(state, Operation::Crash(Target::Node(state.panels.nodes.selected()))),
-        BrowseAction::Restart => {
-            return request(state, Operation::Restart(Target::Node(state.panels.nodes.selected())));
-        }
+        BrowseAction::Restart => return restart::request_restart(state),
+        BrowseAction::Rules => return switch_rules(state),
         BrowseAction::Pause => return pause(state),
         BrowseAction::Arm => dialog::open_arm(state),
         BrowseAction::Isolate => return isolate(state),
@@ -100,6 +99,11 @@ pub(crate) fn handle_action(state: &mut State, action: BrowseAction, key: Key) -
         BrowseAction::Quit => return quit(state),
     }
     Vec::new()
+}
+
+fn switch_rules(state: &mut State) -> Vec<Effect> {
+    let is_paper = state.view.rules == Some(ElectionRules::Paper);
+    request(state, Operation::Rules(if is_paper { ElectionRules::Production } else { ElectionRules::Paper }))
 }
 
 fn select_leader(state: &mut State) {
@@ -140,6 +144,9 @@ fn simulate(state: &mut State, operation: SimulationOperation) -> Vec<Effect> {
 
 /// Copies the command that is suggested for a problem, or else the selection's details.
 fn copy(state: &State) -> Vec<Effect> {
+    if let Some(command) = restart::offered_command(state) {
+        return vec![Effect::Copy(ClipboardContent::Line(command))];
+    }
     let command =
         problem::suggested_command(state).filter(|_| matches!(state.layout.focus(), Pane::Nodes | Pane::Charts));
     let content = command.map(ClipboardContent::Line).or_else(|| selected_page(state).map(ClipboardContent::Page));

@@ -19,7 +19,7 @@ use crate::tui::panels::{dialog, presentation};
 use crate::tui::requests::PendingOperation;
 use crate::tui::state::{InputMode, State};
 use crate::tui::widgets::text::sanitize;
-use crate::tui::{changes, command, milestones, operator_layout};
+use crate::tui::{changes, command, layout, milestones, operator_layout};
 
 /// The redraw interval for the panels of an idle cluster, in microseconds. The header is redrawn
 /// every second.
@@ -63,7 +63,11 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     }
     state.clock.record_view();
     state.entry_history.reported(&view);
+    let has_other_count = view.nodes.len() != state.view.nodes.len();
     state.view = view;
+    if has_other_count {
+        layout::apply_automatic(state);
+    }
     dialog::refresh_forecast(state);
     let known = &state.events.journal;
     let reported = &state.view.history.journals;

@@ -7,18 +7,19 @@
 pub mod browse;
 mod cluster;
 mod mouse;
+pub mod restart;
 pub mod two_leaders;
 
 use super::action::{self, Action, BrowseAction, Context, GlobalAction, OverlayAction, Requirement};
 use super::effect::Effect;
 use super::elements::{Detail, Toast, Tone};
-use super::event::{Key, UiEvent};
+use super::event::{Key, KeyCode, UiEvent};
 use super::keymap::KeyMatch;
 use super::panels::dialog::{self, Dialog, Question};
 use super::panels::drills::{self, stop_all};
 use super::panels::menu::{self, Menu};
 use super::panels::presentation::{self, active_show};
-use super::panels::{groups, help, members, page, partition, prompt, search, tabs, timeline, tour};
+use super::panels::{groups, help, log, members, page, partition, prompt, search, tabs, timeline, tour};
 use super::state::{InputMode, State};
 use super::{command, layout, replay};
 use crate::model::{Operation, Pace, SimulationOperation, Supported, Topic};
@@ -34,6 +35,10 @@ const PASTE_TAIL_MS: u64 = 50;
 /// Applies an event to the state, and returns the effects to perform.
 pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
     match event {
+        UiEvent::Key(key) if is_escape_and_key(state, key) => {
+            let first = update(state, UiEvent::Key(Key::plain(KeyCode::Esc)));
+            update(state, UiEvent::Key(Key { alt: false, ..key })).into_iter().chain(first).collect()
+        }
         UiEvent::Key(key) => {
             let before = state.panels.nodes.selected();
             let effects = on_key(state, key);
@@ -92,6 +97,15 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
             Vec::new()
         }
     }
+}
+
+/// Terminals send Alt with a key as Esc followed by that key. Unless the combination has a meaning,
+/// these are two keys that have arrived together.
+fn is_escape_and_key(state: &State, key: Key) -> bool {
+    let context = key_context(&state.mode);
+    let is_editing = context == Context::Prompt && prompt::edit_request(key).is_some();
+    let is_bound = state.keymap.has_key(key);
+    key.alt && matches!(key.code, KeyCode::Char(_) | KeyCode::Enter) && !is_editing && !is_bound
 }
 
 /// Returns the key binding context of an input mode.
@@ -159,6 +173,9 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
         KeyMatch::Nothing => {
             match &mut state.mode {
                 InputMode::Prompt(_) => prompt::edit(state, key),
+                InputMode::Help(help) if key == Key::char('?') && help.filter.value().is_empty() => {
+                    state.mode = InputMode::Browse
+                }
                 InputMode::Help(help) | InputMode::Groups(help) => search::edit_filter(help, key),
                 InputMode::Browse => toast(state, Tone::Warn, format!("{key} does nothing here; ? lists the keys")),
                 InputMode::Detail { .. } => return page::on_unbound_key(state, key),
@@ -189,6 +206,9 @@ pub(crate) fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect
     let is_live = !matches!(action, Action::Replay(_)) && need != Requirement::Nothing;
     if is_live && state.replay.is_some() {
         return replay::refuse(state);
+    }
+    if action == Action::Browse(BrowseAction::Restart) && !state.session.capabilities().restart.is_yes() {
+        return restart::offer_command(state);
     }
     if let Supported::No(reason) = need.check(state.session.capabilities(), &state.view.session.mode) {
         toast(state, Tone::Warn, format!("{key}: {reason}"));
@@ -311,6 +331,9 @@ pub(crate) fn request_typed(state: &mut State, operation: Operation) -> Vec<Effe
 pub(crate) fn send(state: &mut State, operation: Operation) -> Vec<Effect> {
     if state.replay.is_some() {
         return replay::refuse(state);
+    }
+    if matches!(operation, Operation::Submit { .. }) {
+        log::jump_to_edge(state, false);
     }
     let line = command::line(state.session.grammar(), &operation);
     state.display.invalidate();

@@ -91,12 +91,7 @@ fn short_help_fits_80x24_and_unknown_commands_get_hints() {
     let short = shell.ok("raft-tui -h");
     assert!(short.lines().count() < 24 && short.lines().all(|line| line.len() <= 80), "{short}");
     assert_eq!(shell.ok("raft-tui help drill run"), shell.ok("raft-tui drill run --help"));
-    for (tried, hint) in [
-        ("put a 1", "submit SET"),
-        ("endpoint health", "status"),
-        ("cut 'n1>n2'", "ctl cut 'n1>n2'"),
-        ("host:7101", "attach host:7101"),
-    ] {
+    for (tried, hint) in [("put a 1", "submit SET"), ("endpoint health", "check"), ("cut 'n1>n2'", "ctl cut 'n1>n2'")] {
         shell.expect(&format!("raft-tui {tried}"), 64, &[&format!("try `raft-tui {hint}")]);
     }
 }

@@ -14,7 +14,7 @@ fn every_command_suggests_the_scheme_for_a_url() {
     {
         for (url, hint) in [
             ("https://ann:hunter2@127.0.0.1:2379/v3", "use etcd+tls://127.0.0.1:2379"),
-            ("http://[::1]:8200", "use vault://[::1]:8200"),
+            ("http://[::1]:8200/v1", "use vault://[::1]:8200"),
             ("etcd://127.0.0.1/v3", "without a user or a path"),
         ] {
             let ran = run(&command.split(' ').chain(["--endpoints", url]).collect::<Vec<_>>());

@@ -288,9 +288,9 @@ fn secret_in_a_rejected_url_or_a_saved_path_is_not_printed() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let config = dir.path().join("contexts.toml");
     for (line, text) in [
-        ("check --expect 1 vault://ann:$@127.0.0.1", "vault://127.0.0.1"),
+        ("check --expect 1 vault://ann:$@127.0.0.1", "without a user"),
         ("status --prxy=socks5://ann:$@127.0.0.1", "--prxy"),
-        ("etcd://ann:$@127.0.0.1", "etcd://127.0.0.1"),
+        ("etcd://ann:$@127.0.0.1", "without a user"),
         ("context set db --endpoints nats://127.0.0.1 --token-file $ --creds $", "there is no file"),
         ("context show", "not shown"),
     ] {

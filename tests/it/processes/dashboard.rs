@@ -11,7 +11,7 @@ use crate::support::terminal::Terminal;
 use crate::support::wait::eventually;
 
 /// Waits until a dialog shows `text` and accepts input. A dialog ignores keys just after it opens.
-fn wait_for_dialog(terminal: &Terminal, text: &str) {
+pub(super) fn wait_for_dialog(terminal: &Terminal, text: &str) {
     terminal.until_shown(text);
     std::thread::sleep(Duration::from_millis(400));
 }

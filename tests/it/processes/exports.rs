@@ -133,7 +133,7 @@ fn html_export_matches_replay_in_a_browser() {
 
 #[test]
 #[ignore = "slow"]
-fn readme_animation_shows_lost_write() {
+fn scene_animation_shows_lost_write() {
     let image = run_ok(&["scene", "animate", "partition", "heal"]);
     assert!(image.starts_with("<svg ") && image.ends_with("</svg>\n"));
     for text in ["<animate ", "EX-LEADER", " Rome ", " Oslo "] {

@@ -117,6 +117,8 @@ snapshot
 stop
 resume
 pace real
+rules paper
+rules production
 disarm
 arm drill 30m once more
 

@@ -14,6 +14,7 @@ mod environment;
 mod exactly_once;
 mod exports;
 #[cfg(target_os = "linux")]
+mod figures_and_keys;
 mod flush_errors;
 mod formats;
 mod headless;

@@ -349,3 +349,13 @@ fn hostile_keys_and_values_are_shown_as_escapes() {
     terminal.press("q");
     assert!(terminal.wait().success());
 }
+
+#[test]
+fn terminal_without_a_size_gets_80x24() {
+    let script = format!("stty rows 0 cols 0 && exec '{PROGRAM}' --memory");
+    let mut terminal = Terminal::start_program(80, 24, "sh", &["-c", &script]);
+    terminal
+        .until("the keys in the last row", |screen| screen.lines().nth(23).is_some_and(|row| row.contains("q quit")));
+    terminal.press("q");
+    assert!(terminal.wait().success());
+}

@@ -96,19 +96,11 @@ fn tutorial_steps_work_on_processes() {
     follow_tutorial(&["--processes", "--pace", "1/5"]);
 }
 
-#[test]
-#[ignore = "real time"]
-fn tutorial_steps_work_in_the_simulator() {
-    follow_tutorial(&["sim", "--screen"]);
-}
-
 fn follow_tutorial(hosting: &[&str]) {
     let mut walkthrough = Walkthrough::start(TUTORIAL, "cargo run -- ", "## The first minute", hosting);
     walkthrough.step(&[]);
     until_nodes_show(&walkthrough.terminal, "city = Oslo", 5);
-    walkthrough.step(&["PAUSED"]);
-    walkthrough.step(&["3 of 5 connected"]);
-    walkthrough.step(&["waiting:"]);
+    walkthrough.step(&["3 of 5 connected", "2 LEADERS"]);
     walkthrough.step(&[]);
     until_nodes_show(&walkthrough.terminal, "!Rome!", 2);
     walkthrough.step(&[]);
@@ -125,6 +117,17 @@ fn until_nodes_show(terminal: &Terminal, text: &str, nodes: usize) {
 
 #[test]
 #[ignore = "real time"]
+fn cut_off_leader_steps_down_once_the_production_rules_apply() {
+    let mut terminal = Terminal::start(120, 40, &["--pace", "1/5"]);
+    for (shown, keys) in [("writes work", "p\r"), ("2 LEADERS", "or"), ("steps down: no majority responded", "q")] {
+        terminal.until_shown(shown);
+        terminal.press(keys);
+    }
+    assert!(terminal.wait().success());
+}
+
+#[test]
+#[ignore = "real time"]
 fn tour_creates_and_resolves_log_conflict() {
     let mut terminal = Terminal::start(80, 24, &["--tour", "--memory", "--seed", "7"]);
     let steps = [
@@ -133,7 +136,7 @@ fn tour_creates_and_resolves_log_conflict() {
         ("Your write is committed", "\r"),
         ("Press c to crash", "c"),
         ("Press r to restart", "r"),
-        ("Press p, then p, then Enter", "pp\r"),
+        ("Press p, then Enter", "p\r"),
         ("Press s, type SET city Rome", "sSET city Rome\r"),
         ("has Rome where", "H"),
         ("replaced Rome", "\r"),

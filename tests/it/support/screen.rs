@@ -145,7 +145,7 @@ pub fn keys(script: &str) -> Vec<Key> {
     keys
 }
 
-fn buffer_text(buffer: &Buffer) -> String {
+pub fn buffer_text(buffer: &Buffer) -> String {
     let mut out = String::new();
     for y in 0..buffer.area.height {
         let mut line = String::new();

@@ -133,6 +133,7 @@ async fn server_outlasts_a_full_volume_and_starts_despite_its_leftovers() -> Tes
     let shell = Shell::new();
     let check = format!("raft-tui check --expect 1 --endpoints {}", addresses[1]);
     until("the alarm", || shell.run(&check).stdout.contains("out of disk space on n1"));
+    shell.expect(&format!("raft-tui why refusals --endpoints {}", addresses[1]), 0, &["out of disk space"]);
     shell.expect(&check, 2, &["CRITICAL", "until space is added"]);
     assert_eq!(set(&client, 1).await.map_err(|error| error.kind()), Err(ErrorKind::NoSpace));
     assert_eq!(list(&client).await?.len(), 1);

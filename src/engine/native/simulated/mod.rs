@@ -258,11 +258,14 @@ impl Simulated {
     }
 
     fn new(spec: Spec, session: u128) -> Self {
+        let mut options = in_process::options(NodeId(1), &spec);
+        options.pre_vote = spec.rules == crate::model::ElectionRules::Production;
+        options.check_quorum = options.pre_vote;
         let world = DrivenWorld::new(&DrivenPlan {
             seed: spec.seed,
             nodes: spec.nodes,
             spares: NODES_MAX - spec.nodes,
-            options: in_process::options(NodeId(1), &spec),
+            options,
             client_timeout_ticks: spec.client_timeout_ticks,
             link_delay_us: spec.link_delay_us,
         });

@@ -14,15 +14,11 @@ pub(super) const CLIENTS_MAX: usize = 4_096;
 /// port and all handshakes.
 const RESERVED_FILES: u64 = 512;
 
-/// How long the alarm about a refused client lasts, in milliseconds.
-const ALARM_MS: u64 = 30_000;
-
 #[derive(Default)]
 pub(super) struct Capacity {
     /// The process's limit on open files, if it has one.
     open_files: Option<u64>,
     connected: BTreeMap<Option<Purpose>, usize>,
-    client_refused_at_ms: Option<u64>,
 }
 
 impl Capacity {
@@ -50,17 +46,14 @@ impl Capacity {
     }
 
     /// Fails if there is no room for another connection with this purpose.
-    pub(super) fn check(&mut self, purpose: Option<Purpose>, now_ms: u64) -> Result<(), Rejection> {
+    pub(super) fn check(&self, purpose: Option<Purpose>) -> Result<(), Rejection> {
         if purpose != Some(Purpose::Client) {
             return if self.count(purpose) < CONSOLES_MAX { Ok(()) } else { Err(Rejection::Full) };
         }
         if self.count(purpose) < self.clients_max() {
             return Ok(());
         }
-        if self.alarm(now_ms).is_none() {
-            tracing::warn!("{}", self.alarm_text());
-        }
-        self.client_refused_at_ms = Some(now_ms);
+
         Err(self.client_rejection())
     }
 
@@ -75,16 +68,6 @@ impl Capacity {
     pub(super) fn consoles(&self) -> usize {
         self.count(Some(Purpose::Console)) + self.count(None)
     }
-
-    /// Returns the text of an alarm if a client was refused recently.
-    pub(super) fn alarm(&self, now_ms: u64) -> Option<String> {
-        let is_recent = now_ms < self.client_refused_at_ms? + ALARM_MS;
-        is_recent.then(|| self.alarm_text())
-    }
-
-    fn alarm_text(&self) -> String {
-        format!("this node has refused a client: {}", self.client_rejection())
-    }
 }
 
 #[cfg(test)]
@@ -93,7 +76,7 @@ mod tests {
 
     fn fill(capacity: &mut Capacity, purpose: Option<Purpose>) -> Rejection {
         loop {
-            if let Err(rejection) = capacity.check(purpose, 0) {
+            if let Err(rejection) = capacity.check(purpose) {
                 return rejection;
             }
             capacity.add(purpose);
@@ -117,10 +100,9 @@ mod tests {
         let mut capacity = Capacity::new(None);
         fill(&mut capacity, Some(Purpose::Client));
         assert_eq!(fill(&mut capacity, None), Rejection::Full);
-        assert_eq!(capacity.check(Some(Purpose::Console), 0), Ok(()));
-        assert!(capacity.alarm(ALARM_MS - 1).unwrap().contains("4096 clients"));
-        assert_eq!(capacity.alarm(ALARM_MS), None);
+        assert_eq!(capacity.check(Some(Purpose::Console)), Ok(()));
+
         capacity.remove(Some(Purpose::Client));
-        assert_eq!(capacity.check(Some(Purpose::Client), 0), Ok(()));
+        assert_eq!(capacity.check(Some(Purpose::Client)), Ok(()));
     }
 }

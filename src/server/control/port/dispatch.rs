@@ -346,6 +346,7 @@ fn describe(request: &ControlRequest) -> String {
         ControlRequest::Crash => "crash".into(),
         ControlRequest::Nudge(Nudge::Timeout) => "campaign".into(),
         ControlRequest::Nudge(Nudge::Snapshot) => "snapshot".into(),
+        ControlRequest::Nudge(Nudge::Rules(rules)) => format!("rules {}", rules.name()),
         ControlRequest::SetClock { is_stopped: true } => "stop".into(),
         ControlRequest::SetClock { is_stopped: false } => "resume".into(),
         ControlRequest::Transfer { to: Some(to) } => format!("transfer {to}"),

@@ -3,18 +3,23 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, broadcast, oneshot};
+use tokio::time::Instant;
 
 use super::EVENT_BUFFER_CAPACITY;
 use crate::model::event::{ClusterEvent, ClusterEventKind};
 use crate::model::journal::{self, JournalPart};
 use crate::raft::NodeId;
 use crate::server::control::journal::Journal;
-use crate::server::control::protocol::SubscriptionLevel;
+use crate::server::control::protocol::{Rejection, SubscriptionLevel};
 use crate::transport::time::ClusterTime;
 use crate::util::sync::lock;
+
+/// How long the alarm about a refused client lasts. The Prometheus rule for alarms needs a minute.
+const CLIENT_ALARM: Duration = Duration::from_mins(2);
 
 /// Broadcasts a node's events to subscribers, and writes the important ones to the on-disk journal.
 #[derive(Clone, Debug)]
@@ -31,6 +36,8 @@ struct Subscribers {
     journal: Mutex<Option<Journal>>,
     /// Notified when the node gains or loses leadership, or follows a different leader.
     leadership: Notify,
+    /// When and why a client was last refused for lack of room.
+    refused_client: Mutex<Option<(Instant, Rejection)>>,
 }
 
 impl Default for EventBus {
@@ -42,11 +49,26 @@ impl Default for EventBus {
             commands: Arc::default(),
             journal: Mutex::default(),
             leadership: Notify::new(),
+            refused_client: Mutex::default(),
         }))
     }
 }
 
 impl EventBus {
+    pub(super) fn record_refused_client(&self, rejection: Rejection) {
+        let is_new = self.client_alarm().is_none();
+        *lock(&self.0.refused_client) = Some((Instant::now(), rejection));
+        if is_new && let Some(text) = self.client_alarm() {
+            tracing::warn!("{text}");
+        }
+    }
+
+    /// Returns the text of an alarm if a client was refused recently.
+    pub(crate) fn client_alarm(&self) -> Option<String> {
+        let (at, rejection) = (*lock(&self.0.refused_client))?;
+        (at.elapsed() < CLIENT_ALARM).then(|| format!("this node has refused a client: {rejection}"))
+    }
+
     /// Broadcasts an event to all subscribers without blocking.
     pub(crate) fn emit(&self, at: ClusterTime, kind: ClusterEventKind) {
         if journal::is_milestone(&kind) {

@@ -24,7 +24,6 @@ use crate::model::policy::Armed;
 use crate::server::control::audit::AuditEntry;
 use crate::server::control::leases::Leases;
 use crate::server::control::protocol::{NodeState, Purpose, Rejection, Welcome};
-use crate::transport::alarm::{AlarmKind, Problem};
 
 /// The maximum number of sessions that a node remembers. All connections can be lost at once, and
 /// still find their sessions when they return.
@@ -175,7 +174,12 @@ impl ServerState {
     ) -> Result<SessionGuard, Rejection> {
         let now_ms = self.now_ms();
         let mut inner = self.lock();
-        inner.capacity.check(purpose, now_ms)?;
+        if let Err(rejection) = inner.capacity.check(purpose) {
+            if purpose == Some(Purpose::Client) {
+                self.spec.events.record_refused_client(rejection);
+            }
+            return Err(rejection);
+        }
         inner.evict_replies(now_ms);
         if !inner.sessions.contains_key(&session) && inner.sessions.len() >= SESSIONS_MAX {
             let disconnected = inner.sessions.iter().filter(|(_, session)| session.connections == 0);
@@ -268,9 +272,7 @@ impl ServerState {
         let mut inner = self.lock();
         state.faults = inner.leases.views(now_ms);
         state.consoles = inner.capacity.consoles() as u32;
-        if let Some(text) = inner.capacity.alarm(now_ms) {
-            state.add_alarm(Problem::local(AlarmKind::ClientLimit, text));
-        }
+
         state.console_bytes = self.console_bytes.load(Ordering::Relaxed);
         let state = Arc::new(state);
         inner.cached_state = Some((Instant::now(), reported_at, Arc::clone(&state)));

@@ -243,7 +243,10 @@ impl Server {
             Ok(Ok(ClientOutcome::Value { .. })) => Ok(()),
             Ok(Ok(ClientOutcome::ReadFailed { reason })) => Err(reason.to_string()),
             Ok(_) => Err("no leader is known to this node".to_owned()),
-            Err(_) => Err(format!("no majority has confirmed a read within {} s", READINESS_TIMEOUT.as_secs())),
+            Err(_) => Err(format!(
+                "a read took over {} s: this node is behind, or reaches no majority",
+                READINESS_TIMEOUT.as_secs()
+            )),
         };
         *last = Some((Instant::now(), result.clone()));
         result

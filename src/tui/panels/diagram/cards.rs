@@ -41,8 +41,8 @@ pub(crate) fn draw_card(context: &DrawContext<'_>, node: &NodeView, card: Rect, 
         LineWriter::new(buf, inner, row, state).write(&line, frame);
     }
     let mut lines = [data::line(context, node), activity(context, node, inner.width)];
-    // If only one line fits, it shows the data, except during an election.
-    if inner.height == 1 && lines[1].is_some() && (context.leader.is_none() || is_campaigning(node)) {
+    // If only one line fits, it shows the data, except before and during an election.
+    if inner.height == 1 && lines[1].is_some() && (context.leader.is_none() || is_in_election(node)) {
         lines.reverse();
     }
     let first = if has_large_name { pixel_size.rows() } else { 0 };
@@ -51,8 +51,12 @@ pub(crate) fn draw_card(context: &DrawContext<'_>, node: &NodeView, card: Rect, 
     }
 }
 
-fn is_campaigning(node: &NodeView) -> bool {
-    matches!(node.role, Some(Role::Candidate | Role::PreCandidate))
+/// Whether a node knows no leader, or has missed its heartbeats for half of a timeout.
+fn is_in_election(node: &NodeView) -> bool {
+    !node.is_leader()
+        && node
+            .status()
+            .is_some_and(|status| status.leader.is_none() || 2 * status.election_elapsed > status.election_timeout)
 }
 
 /// Draws on a card's lower border: the node's side at the left, and its term at the right.

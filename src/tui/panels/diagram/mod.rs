@@ -89,13 +89,14 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     let has_keys = !is_presenting && !layout::is_popup_docked(state);
     let focused = state.layout.focus() == Pane::Nodes && !has_table && has_keys;
     let frame = PaneFrame { title: "Cluster", note: if has_keys { &note } else { &[] }, focused, boxed: areas.boxed };
-    let inner = draw_frame(state, theme, areas.diagram, buf, &frame);
+    let inner = if areas.is_compact { areas.diagram } else { draw_frame(state, theme, areas.diagram, buf, &frame) };
     // Leave the diagram empty behind a pop-up, which would cut the node cards in half.
     if !layout::is_popup_docked(state) && !matches!(state.mode, InputMode::Browse | InputMode::Prompt(_)) {
         return;
     }
     let mut context = DrawContext::new(state, theme);
     if let InputMode::Partition(draft) = &state.mode
+        && let draft = draft.effective(&state.view)
         && draft.cuts()
     {
         context.groups = draft.sides().into_iter().map(|(_, members)| members).collect();

@@ -12,7 +12,7 @@ use crate::model::{ClusterView, NodeView, RunState};
 use crate::raft::NodeId;
 
 /// The possible card sizes, including the frame, largest first.
-const CARDS: [(u16, u16); 4] = [(28, 7), (24, 4), (23, 3), (17, 3)];
+const CARDS: [(u16, u16); 6] = [(36, 7), (28, 7), (24, 4), (23, 3), (19, 3), (17, 3)];
 
 /// The minimum height of the area for the largest cards, which show the name in large letters.
 const LARGE_CARDS_MIN_HEIGHT: u16 = 23;
@@ -89,7 +89,7 @@ pub(crate) fn place_nodes(area: Rect, count: usize) -> Placement {
     if count > TILES_MAX {
         return Placement::Heat(heat(area, count));
     }
-    let sizes = &CARDS[usize::from(area.height < LARGE_CARDS_MIN_HEIGHT)..];
+    let sizes = if area.height < LARGE_CARDS_MIN_HEIGHT { &CARDS[2..] } else { &CARDS };
     let ring = sizes.iter().find_map(|size| ring(area, count, *size)).map(Placement::Ring);
     let grid = || sizes.iter().find_map(|size| grid(area, count, *size)).map(Placement::Grid);
     ring.or_else(grid).unwrap_or_else(|| Placement::Tiles(tiles(area, count)))

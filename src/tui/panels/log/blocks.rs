@@ -20,6 +20,8 @@ pub(super) enum Label {
     /// The node has not reported what the entry contains.
     Unknown,
     Value(String),
+    /// An entry that no user wrote. It takes one cell, unless its column is wider anyway.
+    Internal,
     /// A word of the legend, without a term.
     Legend(&'static str),
 }
@@ -30,13 +32,14 @@ impl Label {
             Self::TermOnly => term.to_string(),
             Self::Unknown => format!("t{term}"),
             Self::Value(value) => format!("t{term} {value}"),
+            Self::Internal => format!("t{term} *"),
             Self::Legend(word) => (*word).to_owned(),
         }
     }
 
     /// Returns the width of the block, including its edges.
     pub(super) fn width(&self, term: u64) -> u16 {
-        width(&self.text(term)) + 2
+        if let Self::Internal = self { 1 } else { width(&self.text(term)) + 2 }
     }
 }
 
@@ -62,21 +65,35 @@ impl<'a> Blocks<'a> {
     /// Formats an entry, or the place where a log lacks it, for a field of `columns` cells.
     pub(super) fn entry(self, cell: Cell, label: &Label, columns: u16) -> Vec<Span> {
         let theme = self.theme;
+        let indent = if columns > 1 { " " } else { "" };
         let (term, slot) = match cell {
             Cell::Unknown | Cell::Snapshot => {
-                return vec![span(format!(" {}", self.glyphs.unknown), theme.style(Slot::Unknown))];
+                return vec![span(format!("{indent}{}", self.glyphs.unknown), theme.style(Slot::Unknown))];
             }
-            Cell::Missing => return vec![span(format!(" {}", self.glyphs.missing), theme.style(Slot::EntryMissing))],
+            Cell::Missing => {
+                return vec![span(format!("{indent}{}", self.glyphs.missing), theme.style(Slot::EntryMissing))];
+            }
             Cell::Conflict(term) => (term, Slot::EntryConflict),
             Cell::Pending(term) => (term, Slot::EntryPending),
             Cell::Committed(term) => (term, Slot::EntryCommitted),
             Cell::Applied(term) => (term, Slot::EntryApplied),
         };
+        if let Label::Internal = label {
+            let full = Label::Value("*".into());
+            return match cell {
+                _ if columns >= full.width(term) => self.entry(cell, &full, columns),
+                Cell::Conflict(_) => vec![span("!", theme.style(slot))],
+                _ if cell.is_committed() => vec![span("*", theme.term(term))],
+                _ => vec![span("*", theme.style(Slot::Muted))],
+            };
+        }
         let style = theme.term(term).patch(theme.style(slot));
         if !self.are_filled {
             let text = match label {
                 Label::Value(value) => cell.marked(Some(value.clone())).map(|marked| format!("t{term}{marked}")),
-                Label::TermOnly | Label::Unknown | Label::Legend(_) => cell.marked(Some(label.text(term))),
+                Label::TermOnly | Label::Unknown | Label::Internal | Label::Legend(_) => {
+                    cell.marked(Some(label.text(term)))
+                }
             };
             return vec![span(text.unwrap_or_default(), style)];
         }

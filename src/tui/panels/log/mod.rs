@@ -11,10 +11,10 @@ use ratatui::style::Modifier;
 use ratatui::widgets::Widget;
 
 use self::blocks::{Blocks, Label};
-use super::nodes;
+use super::{nodes, presentation};
 use crate::drill::verify::ledger;
 use crate::insight::logs::{self, Cell, LogAnomaly, cell, find_anomalies};
-use crate::model::{ClusterView, EntryContent, NodeView, RunState};
+use crate::model::{EntryContent, NodeView, RunState};
 use crate::raft::{Index, NodeId};
 use crate::tui::action::BrowseAction;
 use crate::tui::elements::{Pane, Tone};
@@ -95,17 +95,20 @@ impl LogColumn {
 }
 
 /// Returns the label of an entry's block. Internal entries and the writes of a drill are
-/// abbreviated, so that the user's writes stand out.
-fn block_label(view: &ClusterView, node: &NodeView, index: Index) -> Label {
+/// abbreviated, so that the user's writes stand out. Scenes talk about them, and the zoomed log has room.
+fn block_label(state: &State, node: &NodeView, index: Index) -> Label {
+    let view = &state.view;
+    let is_detailed = state.layout.is_zoomed() || presentation::active_show(state).is_some();
     let is_from_drill = |text: &str| text.split(' ').nth(1).is_some_and(|key| key.starts_with(ledger::PREFIX));
     let label = match node.content_at(index) {
         None => None,
+        Some(EntryContent::Command { text, .. }) if !is_from_drill(text) => logs::label(view, node, index),
+        Some(_) if !is_detailed => return Label::Internal,
         Some(EntryContent::Elected) => {
             let leader = node.term_at(index).and_then(|term| logs::leader_of(view, term));
             Some(leader.map_or_else(|| "*".into(), |id| format!("*{id}")))
         }
-        Some(EntryContent::NewClient) => Some("*".into()),
-        Some(EntryContent::Command { text, .. }) if is_from_drill(text) => Some("*".into()),
+        Some(EntryContent::NewClient | EntryContent::Command { .. }) => Some("*".into()),
         Some(_) => logs::label(view, node, index),
     };
     label.map_or(Label::Unknown, Label::Value)
@@ -119,11 +122,14 @@ fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, mut available:
     let shows_values = logs::shows_values(view);
     let mut columns = Vec::new();
     for index in indexes {
-        let mut widest = narrowest;
+        let mut widest = 0;
         for node in view.nodes.iter().filter(|_| shows_values) {
             if let Some(term) = node.term_at(Index(index)) {
-                widest = widest.max(block_label(view, node, Index(index)).width(term.0));
+                widest = widest.max(block_label(state, node, Index(index)).width(term.0));
             }
+        }
+        if widest != Label::Internal.width(term) {
+            widest = widest.max(narrowest);
         }
         let Some(left) = available.checked_sub(widest + 1) else { break };
         available = left;
@@ -140,8 +146,9 @@ fn snapshot_end(node: &NodeView) -> Option<Index> {
 /// Returns the column for the snapshots, if a node has one and it leaves room for the entries.
 fn snapshot_column(state: &State, available: u16) -> Option<LogColumn> {
     let last = state.view.nodes.iter().filter_map(snapshot_end).max()?;
-    let width = width(&blocks::snapshot_text(state.glyphs(), last)) + 3;
-    (2 * width <= available).then_some(LogColumn { content: Content::Snapshot, width })
+    let widths = [&blocks::snapshot_text(state.glyphs(), last), "snap"].map(|text| width(text) + 3);
+    let width = widths.into_iter().find(|width| 2 * width <= available)?;
+    Some(LogColumn { content: Content::Snapshot, width })
 }
 
 /// Returns the width that is left for entries beside the snapshots.
@@ -458,8 +465,7 @@ impl LogMatrix<'_> {
     }
 
     fn entry(&self, blocks: Blocks<'_>, node: &NodeView, index: Index, columns: u16) -> Vec<Span> {
-        let view = self.context.view;
-        let label = if self.shows_values { block_label(view, node, index) } else { Label::TermOnly };
+        let label = if self.shows_values { block_label(self.context.state, node, index) } else { Label::TermOnly };
         let label = match label {
             Label::Value(value) => Label::Value(value.replace('…', self.context.glyphs.ellipsis)),
             other => other,

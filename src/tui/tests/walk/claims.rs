@@ -217,11 +217,13 @@ fn check_card(node: &NodeView, card: &str, truth: &mut Truth) -> Verdict {
 fn check_table_row(view: &ClusterView, node: &NodeView, row: &str) -> Verdict {
     let Some(status) = node.status() else { return Ok(()) };
     let words: Vec<_> = row.split_whitespace().collect();
-    let [.., term, log, commit, applied, _sent, _received] = words[..] else { return Err(format!("too short: {row}")) };
+    let [.., term, length, commit, applied, _sent, _received] = words[..] else {
+        return Err(format!("too short: {row}"));
+    };
     let leader = node.leader.and_then(|id| view.node(id)?.status()).unwrap_or(status);
     let is_right = |shown: &str, own: Index, cap: Index| [own, own.min(cap)].contains(&Index(number(shown)));
     let holds = Some(Term(number(term))) == node.term
-        && is_right(log, status.last.index, leader.last.index)
+        && status.first_index.0 + number(length) == status.last.index.0 + 1
         && is_right(commit, status.commit, leader.commit)
         && is_right(applied, status.applied, leader.commit);
     require(holds, || format!("the row `{row}`"))
@@ -234,6 +236,11 @@ fn check_cell(view: &ClusterView, node: &NodeView, index: Index, cell: &str, tru
         return require(!cell.trim().starts_with('.'), claim);
     }
     let Some(term) = node.term_at(index) else { return require(cell.trim() == ".", claim) };
+    if cell == "*" || cell == "!" {
+        let has_rival =
+            view.nodes.iter().any(|other| leads(other) && other.term_at(index).is_some_and(|rival| rival != term));
+        return require(truth.command(index, term).is_none() && (cell == "*" || has_rival), claim);
+    }
     let Some(marked) = cell.strip_prefix(&format!("t{term}")) else {
         let leader = node.leader.and_then(|id| view.node(id)?.last);
         let is_newer_than_leader = cell.trim() == "." && leader.is_some_and(|last| last.index < index);

@@ -4,6 +4,7 @@
 //! `WALK_SEED=7 cargo test walk` repeats one walk.
 
 mod claims;
+mod first_minute;
 mod truth;
 
 use std::time::Duration;
@@ -43,15 +44,15 @@ struct Demo {
 }
 
 impl Demo {
-    fn start(nodes: u64, seed: u64) -> Self {
-        let (mut session, guard) = native::start_simulated(&Spec { seed, ..Spec::new(nodes) }).unwrap();
+    fn start(spec: &Spec, width: u16, height: u16) -> Self {
+        let (mut session, guard) = native::start_simulated(spec).unwrap();
         let channels = session.open_channels();
         let view = ClusterView::clone(&session.view.borrow_and_update());
-        let mut screen = Screen::with(180, 44, view, session.capabilities);
+        let mut screen = Screen::with(width, height, view, session.capabilities);
         screen.state.display.set_ascii(true);
         screen.state.layout.set_automatic(true);
         layout::apply_automatic(&mut screen.state);
-        let pressed = vec![format!("seed {seed}:")];
+        let pressed = vec![format!("seed {}:", spec.seed)];
         let truth = Truth::default();
         Self {
             screen,
@@ -237,7 +238,10 @@ fn walk(seed: u64) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
     runtime.block_on(async {
         let mut random = Rng::new(seed);
-        let mut demo = Demo::start([5, 5, 3, 4][seed as usize % 4], seed);
+        let spec = Spec { seed, ..Spec::new([5, 5, 3, 4][seed as usize % 4]) };
+        // Two of three walks have the rules of the demo. All have the same pace, so that they get as far.
+        let spec = if seed % 3 == 1 { spec } else { Spec { pace: spec.pace, ..spec.demo() } };
+        let mut demo = Demo::start(&spec, 180, 44);
         demo.until("the first election", |demo| has_converged(demo.view())).await;
         for number in 0..MOVES {
             demo.random_move(&mut random, number).await;

@@ -1,0 +1,203 @@
+//! Rewrites a command line into the form that clap knows, if only one harmless thing can be meant.
+//!
+//! A line that is valid already is never changed. Guesses that would write or start anything get a
+//! hint from `help.rs` instead.
+
+use std::ffi::OsString;
+
+use clap::Command;
+
+use super::hyphen_values::flag;
+
+/// The commands of other tools that only read, with their equivalents. The first match applies.
+const SYNONYMS: &[(&[&str], &str)] = &[
+    (&["endpoint status", "cluster status", "alarm list", "leader", "info", "describe"], "status"),
+    (&["members list", "members", "nodes", "peers"], "member list"),
+    (&["get"], "read"),
+    (&["keys"], "read LIST"),
+    (&["diagnose", "doctor", "explain"], "why"),
+    (&["events", "tail"], "watch"),
+    (&["connect", "dashboard", "top", "monitor"], "attach"),
+    (&["contexts"], "context list"),
+    (&["ctx"], "context"),
+    (&["drills"], "drill list"),
+    (&["themes"], "theme list"),
+    (&["scenes"], "scene list"),
+    (&["tour", "tutorial"], "--tour"),
+    (&["demo"], ""),
+];
+
+/// The commands that only inspect a cluster, and so take its address as an argument.
+pub(super) const TAKE_ADDRESSES: [&str; 8] =
+    ["status", "why", "check", "watch", "groups", "member list", "forecast", "upgrade-check"];
+
+/// `line` starts with the program's name.
+pub(super) fn rewrite(root: &Command, line: Vec<OsString>) -> Vec<OsString> {
+    let words: Option<Vec<_>> = line.iter().skip(1).map(|word| word.to_str().map(str::to_owned)).collect();
+    let Some(mut words) = words else { return line };
+    let literal = words.split_off(words.iter().position(|word| word == "--").unwrap_or(words.len()));
+    move_command_first(root, &mut words);
+    replace_synonym(&mut words);
+    if words.first().is_some_and(|word| is_address(word)) {
+        words.insert(0, "attach".into());
+    }
+    if words.first().is_some_and(|word| word == "read") {
+        rewrite_read(root, &mut words);
+    } else {
+        name_addresses(root, &mut words);
+    }
+    line.into_iter().take(1).chain(words.into_iter().chain(literal).map(Into::into)).collect()
+}
+
+fn is_address(word: &str) -> bool {
+    let first = word.split(',').next().unwrap_or_default();
+    let has_port = first.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    !word.starts_with('-') && !first.contains(' ') && (first.contains("://") || has_port)
+}
+
+fn names_cluster(words: &[String]) -> bool {
+    words
+        .iter()
+        .any(|word| matches!(word.split('=').next(), Some("--endpoints" | "--endpoint" | "--context" | "--preset")))
+}
+
+/// Returns the positions of the words that are neither flags of `command` nor their values.
+fn operands(command: &Command, words: &[String]) -> Vec<usize> {
+    let mut positions = Vec::new();
+    let mut is_value = false;
+    for (position, word) in words.iter().enumerate() {
+        match flag(command, word) {
+            Some((arg, has_value)) => {
+                is_value = arg.get_action().takes_values() && !has_value && !arg.is_require_equals_set()
+            }
+            None if is_value => is_value = false,
+            None => positions.push(position),
+        }
+    }
+    positions
+}
+
+/// Moves leading connection flags to the end. Without a command, they open the dashboard.
+fn move_command_first(root: &Command, words: &mut Vec<String>) {
+    let Some(status) = root.find_subcommand("status") else { return };
+    match operands(status, words).first() {
+        Some(&first) if !words[first].starts_with('-') => words.rotate_left(first),
+        _ if names_cluster(words) => words.insert(0, "attach".into()),
+        _ => {}
+    }
+}
+
+fn replace_synonym(words: &mut Vec<String>) {
+    for (phrases, ours) in SYNONYMS {
+        for phrase in *phrases {
+            let length = phrase.split(' ').count();
+            if words.iter().take(length).eq(phrase.split(' ')) {
+                words.splice(..length, ours.split_whitespace().map(str::to_owned));
+                return;
+            }
+        }
+    }
+}
+
+/// Turns `status HOST:PORT` into `status --endpoints=HOST:PORT`.
+fn name_addresses(root: &Command, words: &mut [String]) {
+    let mut commands = Vec::new();
+    for word in words.iter() {
+        let Some(inner) = commands.last().unwrap_or(&root).find_subcommand(word) else { break };
+        commands.push(inner);
+    }
+    let path = commands.iter().map(|command| command.get_name()).collect::<Vec<_>>().join(" ");
+    if !TAKE_ADDRESSES.contains(&path.as_str()) {
+        return;
+    }
+    // A member that `why` explains may be named after its address.
+    if path == "why" && names_cluster(words) {
+        return;
+    }
+    for position in operands(commands[0], words) {
+        if is_address(&words[position]) {
+            words[position].insert_str(0, "--endpoints=");
+        } else if words[position].starts_with('-') || (path == "forecast" && position > 0) {
+            // What follows is the value of an unknown flag, or an operation with addresses of its own.
+            return;
+        }
+    }
+}
+
+/// Accepts an address beside the query, and etcdctl's `--prefix`. A key may look like an address, so
+/// the address must be a word that the query has no use for.
+fn rewrite_read(root: &Command, words: &mut Vec<String>) {
+    let Some(read) = root.find_subcommand("read") else { return };
+    let has_prefix = words.extract_if(.., |word| word == "--prefix").count() > 0;
+    let positions = operands(read, words);
+    if let [_, first, ref rest @ ..] = positions[..]
+        && !names_cluster(words)
+        && !["get", "list"].contains(&words[first].to_lowercase().as_str())
+    {
+        match rest {
+            [next, ..] if is_address(&words[first]) && !is_address(&words[*next]) => {
+                words[first].insert_str(0, "--endpoints=")
+            }
+            [next] if !is_address(&words[first]) && is_address(&words[*next]) => {
+                words[*next].insert_str(0, "--endpoints=")
+            }
+            _ => {}
+        }
+    }
+    if has_prefix {
+        words.insert(1, "LIST".into());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    fn rewritten(line: &str) -> String {
+        let words = format!("raft-tui {line}").split(' ').map(Into::into).collect();
+        super::rewrite(&crate::cli::definition(), words)[1..]
+            .join(" ".as_ref() as &std::ffi::OsStr)
+            .into_string()
+            .unwrap()
+    }
+
+    #[test]
+    fn guesses_become_valid_commands() {
+        for (guess, meant) in [
+            ("why etcd://10.0.0.1", "why --endpoints=etcd://10.0.0.1"),
+            ("why n2 a:1 --proxy socks5://b:2", "why n2 --endpoints=a:1 --proxy socks5://b:2"),
+            ("check --expect 3 a:1,b:1", "check --expect 3 --endpoints=a:1,b:1"),
+            ("members a:1", "member list --endpoints=a:1"),
+            ("forecast a:1 member add n4 b:2", "forecast --endpoints=a:1 member add n4 b:2"),
+            (
+                "--endpoints a:1 --cacert ca.pem endpoint status -w json",
+                "status -w json --endpoints a:1 --cacert ca.pem",
+            ),
+            ("--context prod submit SET k -- -h", "submit SET k --context prod -- -h"),
+            ("--context prod", "attach --context prod"),
+            ("etcd://a", "attach etcd://a"),
+            ("get user/ --prefix", "read LIST user/"),
+            ("read a:1 city", "read --endpoints=a:1 city"),
+            ("demo -n 3", "-n 3"),
+        ] {
+            assert_eq!(rewritten(guess), meant);
+            assert!(crate::cli::Arguments::read(format!("raft-tui {guess}").split(' ')).is_ok(), "{guess}");
+        }
+    }
+
+    #[test]
+    fn valid_lines_and_changes_stay_as_they_are() {
+        for line in [
+            "read user:1",
+            "read LIST user:1",
+            "read -- --prefix",
+            "submit SET url http://a:1",
+            "member add n4 a:1",
+            "why 10.0.0.1:8300 --context prod",
+            "-o json --data-dir status",
+            "--election-timeout 1s --present members",
+            "ctl crash n1 a:1",
+            "del k",
+        ] {
+            assert_eq!(rewritten(line), line);
+        }
+    }
+}

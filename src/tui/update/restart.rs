@@ -1,0 +1,69 @@
+//! The restart key: which node it means, and what it offers if the console cannot start that node.
+
+use super::{request, warn};
+use crate::model::{NodeView, Operation, RunState, Target};
+use crate::raft::NodeId;
+use crate::tui::action::BrowseAction;
+use crate::tui::effect::Effect;
+use crate::tui::elements::{Toast, Tone};
+use crate::tui::state::State;
+use crate::tui::widgets::text::sanitize;
+
+/// How long the command is shown, in milliseconds.
+const OFFER_MS: u64 = 20_000;
+
+const fn is_down(node: &NodeView) -> bool {
+    matches!(
+        node.run_state,
+        RunState::Crashed { .. } | RunState::Halted { .. } | RunState::Stopped | RunState::Unreachable { .. }
+    )
+}
+
+/// Returns the selected node if it is down, and otherwise the first node that is.
+pub(crate) fn target(state: &State) -> Option<NodeId> {
+    for node in state.selected_node().into_iter().chain(&state.view.nodes) {
+        let restart = Operation::Restart(Target::Node(node.id));
+        if is_down(node) && state.requests.pending().iter().all(|pending| pending.operation != restart) {
+            return Some(node.id);
+        }
+    }
+    None
+}
+
+pub(super) fn request_restart(state: &mut State) -> Vec<Effect> {
+    let selected = state.panels.nodes.selected();
+    // The view may not show a crash yet that was requested a moment ago.
+    let crash = Operation::Crash(Target::Node(selected));
+    let is_crashing = state.requests.pending().iter().any(|pending| pending.operation == crash);
+    let node = if is_crashing { selected } else { target(state).unwrap_or(selected) };
+    request(state, Operation::Restart(Target::Node(node)))
+}
+
+/// Shows the command that restarts a node of an attached cluster. The console never runs it.
+pub(super) fn offer_command(state: &mut State) -> Vec<Effect> {
+    let Some(node) = target(state) else { return warn(state, "no node is down") };
+    let Some(offer) = offer_for(state, node) else { return warn(state, &format!("start {node} on its own machine")) };
+    state.toast = Some(Toast { text: offer.text, tone: Tone::Info, until_ms: state.clock.now_ms() + OFFER_MS });
+    Vec::new()
+}
+
+/// Returns the command for the copy key, while the offer is on the screen.
+pub(super) fn offered_command(state: &State) -> Option<String> {
+    let offer = offer_for(state, target(state)?)?;
+    (state.toast.as_ref()?.text == offer.text).then_some(offer.command)
+}
+
+struct Offer {
+    command: String,
+    text: String,
+}
+
+fn offer_for(state: &State, node: NodeId) -> Option<Offer> {
+    let (how, command) = match state.session.attachment().restart_commands.get(&node.to_string()) {
+        Some(command) => ("", command.clone()),
+        None if state.view.is_polled() => return None,
+        None => (" under systemd, on its host", "systemctl start raft-tui".to_owned()),
+    };
+    let key = state.keymap.key_of(BrowseAction::Copy);
+    Some(Offer { text: format!("to restart {node}{how} ({key} copies): {}", sanitize(&command)), command })
+}
