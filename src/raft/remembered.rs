@@ -47,13 +47,11 @@ impl Raft {
     /// Returns the index that a node which has just started must apply before it answers a local read.
     ///
     /// A state before that index is older than one that the node has had. An empty state is only
-    /// credible on a founder that has never stored anything.
+    /// credible on a node that has never stored anything.
     pub(crate) fn first_readable(&self) -> Index {
         let recorded = self.remembered.committed.map_or(Index::ZERO, |saved| saved.position.index);
-        let is_new_founder = self.log.last().index == Index::ZERO
-            && !self.quarantine.is_active()
-            && !self.members.current().voters().is_empty();
-        if is_new_founder { recorded } else { recorded.max(Index(1)) }
+        let is_new = self.log.last().index == Index::ZERO && !self.quarantine.is_active();
+        if is_new { recorded } else { recorded.max(Index(1)) }
     }
 
     /// Returns the highest index known to be committed, including what this node knew before it

@@ -4,8 +4,9 @@
 //! Any change to the simulator's random draws changes these runs. To regenerate the table, run
 //! `cargo test --release --lib -- --ignored --nocapture sim::tests::regressions`.
 
-use crate::sim::swarm::run;
-use crate::sim::{Limits, Profile, Situation};
+use crate::sim::plan::RunPlan;
+use crate::sim::world::World;
+use crate::sim::{Limits, Profile, RunReport, Situation, swarm};
 
 const SEEDS: [(Situation, u64); Situation::RARE.len()] = [
     (Situation::SnapshotTakenWhileInstalling, 3_108),
@@ -13,22 +14,30 @@ const SEEDS: [(Situation, u64); Situation::RARE.len()] = [
     (Situation::LateWinner, 498),
     (Situation::LateCommit, 531),
     (Situation::TruncatedForPastLeader, 124),
-    (Situation::QuarantineResumed, 5_091_262_311),
+    (Situation::QuarantineResumed, 53),
     (Situation::OnlyVoterLost, 7_254),
     (Situation::DamageAfterUnsyncedSurvived, 21),
     (Situation::KeptForFollower, 9),
     (Situation::LeaderOutsideCore, 5_091_269_176),
 ];
 
+/// Runs a seed without small disks and reports about peers, which steer some away from their situation.
+fn run(seed: u64) -> RunReport {
+    let plan = RunPlan::draw(seed, Profile::Everything, &Limits::default());
+    World::new(RunPlan { fills_disks: false, reports_peers: false, ..plan }, None).run()
+}
+
 #[test]
 #[ignore = "slow"]
 fn each_regression_seed_reaches_its_listed_situation_without_violation() {
     assert_eq!(SEEDS.map(|(situation, _)| situation), Situation::RARE);
     for (situation, seed) in SEEDS {
-        let report = run(seed, Profile::Everything, &Limits::default());
-        assert_eq!(report.violation, None, "seed {seed}");
+        let reports = [run(seed), swarm::run(seed, Profile::Everything, &Limits::default())];
+        for report in &reports {
+            assert_eq!(report.violation, None, "seed {seed}");
+        }
         assert!(
-            report.coverage.count(situation) > 0,
+            reports.iter().any(|report| report.coverage.count(situation) > 0),
             "seed {seed} no longer reaches {situation:?}: see the top of this file"
         );
     }
@@ -36,17 +45,17 @@ fn each_regression_seed_reaches_its_listed_situation_without_violation() {
 
 #[test]
 fn checker_lets_data_loss_recovery_end_without_commits_of_later_terms() {
-    assert_eq!(run(444_243_070, Profile::Everything, &Limits::default()).violation, None);
+    assert_eq!(run(444_243_070).violation, None);
 }
 
 #[test]
 fn checker_lets_a_diverged_node_refuse_a_read() {
-    assert_eq!(run(17_430, Profile::Everything, &Limits::default()).violation, None);
+    assert_eq!(run(17_430).violation, None);
 }
 
 #[test]
 fn older_copy_that_is_also_damaged_stays_in_quarantine() {
-    assert_eq!(run(22_552, Profile::Everything, &Limits::default()).violation, None);
+    assert_eq!(run(22_552).violation, None);
 }
 
 mod helpers {
@@ -58,7 +67,7 @@ mod helpers {
     fn find_a_seed_for_each_rare_situation() {
         let mut missing = Situation::RARE.to_vec();
         for seed in 1..=200_000 {
-            let coverage = run(seed, Profile::Everything, &Limits::default()).coverage;
+            let coverage = run(seed).coverage;
             for situation in missing.extract_if(.., |situation| coverage.count(*situation) > 0) {
                 println!("    (Situation::{situation:?}, {seed}),");
             }

@@ -182,7 +182,9 @@ async fn flood(address: SocketAddr, count: usize, recorded: Arc<Vec<Vec<u8>>>) -
     let mut connected = 0;
     for number in 0..count {
         let socket = TcpSocket::new_v4().expect("the socket should be created");
-        let from = Ipv4Addr::new(127, 0, 0, 2 + (number % 30) as u8);
+        // One address opens two connections in five, which exceeds its own limit.
+        let host = if number % 5 < 2 { 0 } else { number % 30 };
+        let from = Ipv4Addr::new(127, 0, 0, 2 + host as u8);
         let bound = socket.bind((from, 0).into());
         if bound.is_ok()
             && let Ok(Ok(mut stream)) = timeout(Duration::from_secs(10), socket.connect(address)).await
@@ -194,10 +196,14 @@ async fn flood(address: SocketAddr, count: usize, recorded: Arc<Vec<Vec<u8>>>) -
             let end = [0, 30, bytes.len()][number % 3];
             let _ = stream.try_write(&bytes[..end]);
             let _ = stream.flush().await;
-            open.push_back(stream);
+            open.push_back((stream, end == bytes.len()));
         }
-        if open.len() > CONCURRENT_CONNECTIONS / 6 {
-            open.pop_front();
+        // Wait for the node's reaction to a whole stream. Otherwise the flood would come and go in the
+        // kernel's queue, and the node would accept only closed connections.
+        if open.len() > CONCURRENT_CONNECTIONS / 6
+            && let Some((stream, true)) = open.pop_front()
+        {
+            let _ = timeout(TIMEOUT, stream.readable()).await;
         }
     }
     connected
