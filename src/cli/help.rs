@@ -29,7 +29,7 @@ const SPECIALIST_FLAGS: &[(&str, &str)] = &[
     ("sync-warning", "seen-warning seen-critical certificate-warning sync-warning disk-warning clock-warning"),
     ("shrink", "events shrink mutants only-faults clients operations trace-messages"),
     ("listen", "id-map pace link-delay wire-version seed trace trace-messages"),
-    ("layout", "color columns no-motion no-mouse clipboard"),
+    ("layout", "color columns no-motion no-mouse clipboard fault-ttl mask-values"),
 ];
 
 const ENGINE_FLAGS: &str = "preset tls-cert tls-key tls-server-name tls-skip-verify creds group user password-file metrics-port http-port \
@@ -106,16 +106,25 @@ const HINTS: &[(&str, &str)] = &[
     ("put set write", "submit SET KEY VALUE"),
     ("del delete rm", "submit DELETE KEY"),
     ("list ls", "member list` or `raft-tui read LIST"),
-    ("audit log", "journal --data-dir DIR"),
+    ("audit", "journal --data-dir DIR"),
+    ("log entries", "attach` for the Raft log, or `raft-tui watch"),
     ("endpoint alarm cluster", "status"),
     ("health ping", "check --expect 3"),
     ("backup", "snapshot save FILE"),
     ("restore", "snapshot restore FILE --data-dir DIR"),
     ("server serve agent", "node --config node.toml"),
     ("start run up", "--nodes 5"),
-    ("move-leader", "ctl transfer NODE"),
+    ("move-leader transfer-leader transfer-leadership elect", "ctl transfer NODE"),
+    ("stepdown failover", "ctl step-down"),
+    ("add-node add-member add-peer add join", "member add NODE ADDRESS"),
+    ("remove-node remove-member remove-peer remove leave", "member remove NODE"),
+    ("metrics prometheus", "check --expect 3 -o prometheus"),
+    ("incr increment", "submit INCR KEY"),
+    ("cas", "submit CAS KEY OLD NEW"),
+    ("compact", "ctl snapshot"),
+    ("kv", "submit SET KEY VALUE` or `raft-tui read KEY"),
     ("defrag", "ctl defrag"),
-    ("kill", "ctl crash NODE"),
+    ("kill stop shutdown", "ctl crash NODE"),
     ("bench benchmark", "load"),
 ];
 
@@ -217,5 +226,14 @@ pub(super) fn hint(words: &[&str]) -> Option<String> {
     }
     let is_operation = Grammar::default().help().any(|(usage, _)| usage.split(' ').next() == Some(first));
     let subcommand = if is_operation { "ctl" } else { first.contains(':').then_some("attach")? };
-    Some(format!("raft-tui {subcommand} {}", words.iter().map(|word| shell_word(word)).collect::<Vec<_>>().join(" ")))
+    let mut line = format!("raft-tui {subcommand}");
+    let mut previous = "";
+    for word in words {
+        if is_operation && super::intent::is_address(word) && !previous.starts_with('-') {
+            line.push_str(" --endpoints");
+        }
+        let _ = write!(line, " {}", shell_word(word));
+        previous = word;
+    }
+    Some(line)
 }

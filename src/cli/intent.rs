@@ -11,10 +11,23 @@ use super::hyphen_values::flag;
 
 /// The commands of other tools that only read, with their equivalents. The first match applies.
 const SYNONYMS: &[(&[&str], &str)] = &[
-    (&["endpoint status", "cluster status", "alarm list", "leader", "info", "describe"], "status"),
-    (&["members list", "members", "nodes", "peers"], "member list"),
-    (&["get"], "read"),
-    (&["keys"], "read LIST"),
+    (
+        &[
+            "endpoint status",
+            "cluster status",
+            "alarm list",
+            "cluster info",
+            "leader",
+            "info",
+            "describe",
+            "stats",
+            "lag",
+        ],
+        "status",
+    ),
+    (&["members list", "member ls", "members", "nodes", "peers", "list-peers"], "member list"),
+    (&["kv get", "get"], "read"),
+    (&["keys", "scan", "dump"], "read --prefix"),
     (&["diagnose", "doctor", "explain"], "why"),
     (&["events", "tail"], "watch"),
     (&["connect", "dashboard", "top", "monitor"], "attach"),
@@ -30,6 +43,9 @@ const SYNONYMS: &[(&[&str], &str)] = &[
 /// The commands that only inspect a cluster, and so take its address as an argument.
 pub(super) const TAKE_ADDRESSES: [&str; 8] =
     ["status", "why", "check", "watch", "groups", "member list", "forecast", "upgrade-check"];
+
+/// Flags that other tools put before an address. That of etcdctl asks all members, as we always do.
+const ADDRESS_FLAGS: [&str; 6] = ["--cluster", "--addr", "--address", "--server", "--host", "--url"];
 
 /// `line` starts with the program's name.
 pub(super) fn rewrite(root: &Command, line: Vec<OsString>) -> Vec<OsString> {
@@ -49,7 +65,7 @@ pub(super) fn rewrite(root: &Command, line: Vec<OsString>) -> Vec<OsString> {
     line.into_iter().take(1).chain(words.into_iter().chain(literal).map(Into::into)).collect()
 }
 
-fn is_address(word: &str) -> bool {
+pub(super) fn is_address(word: &str) -> bool {
     let first = word.split(',').next().unwrap_or_default();
     let has_port = first.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     !word.starts_with('-') && !first.contains(' ') && (first.contains("://") || has_port)
@@ -68,7 +84,7 @@ fn operands(command: &Command, words: &[String]) -> Vec<usize> {
     for (position, word) in words.iter().enumerate() {
         match flag(command, word) {
             Some((arg, has_value)) => {
-                is_value = arg.get_action().takes_values() && !has_value && !arg.is_require_equals_set()
+                is_value = arg.get_action().takes_values() && !has_value && !arg.is_require_equals_set();
             }
             None if is_value => is_value = false,
             None => positions.push(position),
@@ -100,7 +116,7 @@ fn replace_synonym(words: &mut Vec<String>) {
 }
 
 /// Turns `status HOST:PORT` into `status --endpoints=HOST:PORT`.
-fn name_addresses(root: &Command, words: &mut [String]) {
+fn name_addresses(root: &Command, words: &mut Vec<String>) {
     let mut commands = Vec::new();
     for word in words.iter() {
         let Some(inner) = commands.last().unwrap_or(&root).find_subcommand(word) else { break };
@@ -108,7 +124,12 @@ fn name_addresses(root: &Command, words: &mut [String]) {
     }
     let path = commands.iter().map(|command| command.get_name()).collect::<Vec<_>>().join(" ");
     if !TAKE_ADDRESSES.contains(&path.as_str()) {
+        name_leading_address(&path, words);
         return;
+    }
+    words.retain(|word| !ADDRESS_FLAGS.contains(&word.as_str()));
+    for word in words.iter_mut().filter(|word| *word == "--json") {
+        *word = "--output=json".into();
     }
     // A member that `why` explains may be named after its address.
     if path == "why" && names_cluster(words) {
@@ -124,6 +145,23 @@ fn name_addresses(root: &Command, words: &mut [String]) {
     }
 }
 
+/// Accepts an address right after a command that changes a cluster. Further on, it could be data.
+fn name_leading_address(command: &str, words: &mut [String]) {
+    let is_unambiguous = match command {
+        "ctl" | "client" | "load" => true,
+        // A command of another state machine may start with anything.
+        "submit" => words.len() > 2 && words[2..].join(" ").split(" -").next().is_some_and(is_store_command),
+        _ => false,
+    };
+    if is_unambiguous && !names_cluster(words) && words.get(1).is_some_and(|word| is_address(word)) {
+        words[1].insert_str(0, "--endpoints=");
+    }
+}
+
+fn is_store_command(line: &str) -> bool {
+    line.parse::<crate::machine::kv::KvCommand>().is_ok()
+}
+
 /// Accepts an address beside the query, and etcdctl's `--prefix`. A key may look like an address, so
 /// the address must be a word that the query has no use for.
 fn rewrite_read(root: &Command, words: &mut Vec<String>) {
@@ -135,11 +173,15 @@ fn rewrite_read(root: &Command, words: &mut Vec<String>) {
         && !["get", "list"].contains(&words[first].to_lowercase().as_str())
     {
         match rest {
+            // A prefix such as `user:1` is more likely than a host without a dot.
+            [] if has_prefix && is_address(&words[first]) && words[first].contains('.') => {
+                words[first].insert_str(0, "--endpoints=");
+            }
             [next, ..] if is_address(&words[first]) && !is_address(&words[*next]) => {
-                words[first].insert_str(0, "--endpoints=")
+                words[first].insert_str(0, "--endpoints=");
             }
             [next] if !is_address(&words[first]) && is_address(&words[*next]) => {
-                words[*next].insert_str(0, "--endpoints=")
+                words[*next].insert_str(0, "--endpoints=");
             }
             _ => {}
         }
@@ -177,6 +219,11 @@ mod tests {
             ("get user/ --prefix", "read LIST user/"),
             ("read a:1 city", "read --endpoints=a:1 city"),
             ("demo -n 3", "-n 3"),
+            ("keys 10.0.0.1:1", "read LIST --endpoints=10.0.0.1:1"),
+            ("keys user:1", "read LIST user:1"),
+            ("status --json --addr a:1", "status --output=json --endpoints=a:1"),
+            ("submit a:1 SET k v", "submit --endpoints=a:1 SET k v"),
+            ("ctl a:1 restart n2", "ctl --endpoints=a:1 restart n2"),
         ] {
             assert_eq!(rewritten(guess), meant);
             assert!(crate::cli::Arguments::read(format!("raft-tui {guess}").split(' ')).is_ok(), "{guess}");
@@ -196,6 +243,7 @@ mod tests {
             "--election-timeout 1s --present members",
             "ctl crash n1 a:1",
             "del k",
+            "submit a:1 withdraw 5",
         ] {
             assert_eq!(rewritten(line), line);
         }

@@ -352,7 +352,16 @@ pub fn definition() -> clap::Command {
 /// Prints the top-level help, or a hint for an unknown subcommand. Returns `None` for other errors.
 fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsString]) -> Option<Exit> {
     let words: Vec<_> = line.iter().skip(1).filter_map(|word| word.to_str()).collect();
-    let first = words.first().filter(|word| command.find_subcommand(word).is_none())?;
+    let first = words.first()?;
+    if let Some(inner) = command.find_subcommand(first) {
+        if error.kind() != ErrorKind::InvalidSubcommand {
+            return None;
+        }
+        let listed = inner.get_subcommands().filter(|it| !it.is_hide_set());
+        let names: Vec<_> = listed.map(clap::Command::get_name).collect();
+        stdio::report(&format!("`{first}` must be followed by one of {}; see `raft-tui {first} -h`", names.join(", ")));
+        return Some(Exit::Usage);
+    }
     if error.kind() == ErrorKind::DisplayHelp {
         let text = help::overview(definition(), !words.contains(&"-h"));
         return write!(Printer::Stdout, "{}", LineFormat::text_for_locale().transliterate(&text))

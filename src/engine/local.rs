@@ -163,10 +163,12 @@ impl LocalSpec {
         command
     }
 
-    /// Checks that the output of `--version` starts with `prefix`.
-    pub(super) fn check_program(&self, prefix: &str, advice: &str) -> Result<(), String> {
+    /// Checks that the output of `--version` starts with `prefix`, and returns it.
+    pub(super) fn check_program(&self, prefix: &str, advice: &str) -> Result<String, String> {
         let reason = match self.command().arg("--version").output() {
-            Ok(output) if output.stdout.starts_with(prefix.as_bytes()) => return Ok(()),
+            Ok(output) if output.stdout.starts_with(prefix.as_bytes()) => {
+                return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+            }
             Ok(_) => format!("its --version does not report `{prefix}`"),
             Err(error) => error.to_string(),
         };

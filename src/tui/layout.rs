@@ -213,7 +213,7 @@ pub(crate) fn areas_above_popup(width: u16, height: u16, popup_rows: u16, state:
     areas.body = Rect { height: rows - tour, ..body };
     areas.place_panes(state, height, popup_rows > 0);
     if areas.event_rows() == 0 {
-        areas.events = none;
+        areas.drop_events();
     }
     areas.insert_tour(tour);
     areas.body = body;
@@ -352,6 +352,16 @@ impl Areas {
                 self.place_above_events(bottom, panels);
             } else {
                 self.place_beside_events(bottom, wide);
+            }
+        }
+    }
+
+    /// Gives the rows of the events to the panes above them.
+    fn drop_events(&mut self) {
+        let events = std::mem::take(&mut self.events);
+        for pane in [&mut self.nodes, &mut self.log] {
+            if !pane.is_empty() && pane.bottom() == events.y {
+                pane.height += events.height;
             }
         }
     }

@@ -39,7 +39,8 @@ pub(crate) const EXAMPLE: &str = "Example:
   echo '{\"op\":1,\"f\":\"set\",\"k\":\"x\",\"a\":\"v\"}' |
     raft-tui client --endpoints 10.0.0.1:7101
 
-Operations are set, get, del, cas, incr and list; the fields are op, f, k, a, after, limit, via, level and timeout_ms. See docs/reference/formats.md.";
+Operations are set, get, del, cas, incr and list; the fields are op, f, k, a,
+after, limit, via, level and timeout_ms. See docs/reference/formats.md.";
 
 /// The maximum number of concurrent operations. Reading pauses at this limit.
 const IN_FLIGHT_MAX: usize = 1_024;

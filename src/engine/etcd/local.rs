@@ -29,7 +29,8 @@ impl LocalServer for EtcdServer {
             "etcd Version: 3.",
             "Install etcd (`apt install etcd-server`, `brew install etcd`, or a release from \
              https://github.com/etcd-io/etcd/releases)",
-        )
+        )?;
+        Ok(())
     }
 
     fn election_timeout(&self, spec: &LocalSpec) -> Duration {

@@ -32,10 +32,13 @@ impl LocalServer for NatsServer {
         if !(2..=5).contains(&spec.nodes) {
             return Err("a replicated NATS stream has 2 to 5 replicas: change --nodes".to_owned());
         }
-        spec.check_program(
-            "nats-server: v2.",
-            "Install a current release from https://github.com/nats-io/nats-server/releases",
-        )
+        let advice = "Install a current release from https://github.com/nats-io/nats-server/releases";
+        let printed = spec.check_program("nats-server: v2.", advice)?;
+        let version = printed.trim().trim_start_matches("nats-server: v");
+        match super::track_spec(&EngineOptions::default()).too_old(version) {
+            Some(reason) => Err(format!("{reason}. {advice}")),
+            None => Ok(()),
+        }
     }
 
     fn election_timeout(&self, _: &LocalSpec) -> Duration {

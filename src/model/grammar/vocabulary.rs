@@ -162,6 +162,11 @@ pub(super) const SUGGESTIONS: &[(&str, &str)] = &[
     ("disconnect", "isolate n3"),
     ("clear", "heal"),
     ("move-leader", "transfer n2"),
+    ("leader", "transfer n2"),
+    ("elect", "campaign n3"),
+    ("reconnect", "heal"),
+    ("connect", "heal"),
+    ("revive", "restart n2"),
     ("exit", "quit"),
     ("bye", "quit"),
 ];
