@@ -122,7 +122,6 @@ const HINTS: &[(&str, &str)] = &[
     ("incr increment", "submit INCR KEY"),
     ("cas", "submit CAS KEY OLD NEW"),
     ("compact", "ctl snapshot"),
-    ("kv", "submit SET KEY VALUE` or `raft-tui read KEY"),
     ("defrag", "ctl defrag"),
     ("kill stop shutdown", "ctl crash NODE"),
     ("bench benchmark", "load"),

@@ -8,6 +8,7 @@ use std::ffi::OsString;
 use clap::Command;
 
 use super::hyphen_values::flag;
+use crate::model::grammar::Grammar;
 
 /// The commands of other tools that only read, with their equivalents. The first match applies.
 const SYNONYMS: &[(&[&str], &str)] = &[
@@ -26,7 +27,7 @@ const SYNONYMS: &[(&[&str], &str)] = &[
         "status",
     ),
     (&["members list", "member ls", "members", "nodes", "peers", "list-peers"], "member list"),
-    (&["kv get", "get"], "read"),
+    (&["get"], "read"),
     (&["keys", "scan", "dump"], "read --prefix"),
     (&["diagnose", "doctor", "explain"], "why"),
     (&["events", "tail"], "watch"),
@@ -159,14 +160,22 @@ fn name_leading_address(command: &str, words: &mut [String]) {
 }
 
 fn is_store_command(line: &str) -> bool {
-    line.parse::<crate::machine::kv::KvCommand>().is_ok()
+    Grammar::default().parse(&format!("submit {line}")).is_ok()
 }
 
-/// Accepts an address beside the query, and etcdctl's `--prefix`. A key may look like an address, so
+/// Accepts an address beside the query, and the flags of other tools. A key may look like an address, so
 /// the address must be a word that the query has no use for.
 fn rewrite_read(root: &Command, words: &mut Vec<String>) {
     let Some(read) = root.find_subcommand("read") else { return };
     let has_prefix = words.extract_if(.., |word| word == "--prefix").count() > 0;
+    for word in words.iter_mut() {
+        match word.as_str() {
+            "--print-value-only" => *word = "--raw".into(),
+            "--consistency=s" | "--stale" | "--local" => *word = "--level=local".into(),
+            "--json" => *word = "--output=json".into(),
+            _ => {}
+        }
+    }
     let positions = operands(read, words);
     if let [_, first, ref rest @ ..] = positions[..]
         && !names_cluster(words)
@@ -219,6 +228,7 @@ mod tests {
             ("get user/ --prefix", "read LIST user/"),
             ("read a:1 city", "read --endpoints=a:1 city"),
             ("demo -n 3", "-n 3"),
+            ("get k --consistency=s --print-value-only", "read k --level=local --raw"),
             ("keys 10.0.0.1:1", "read LIST --endpoints=10.0.0.1:1"),
             ("keys user:1", "read LIST user:1"),
             ("status --json --addr a:1", "status --output=json --endpoints=a:1"),

@@ -174,7 +174,12 @@ impl Grammar {
                 Operation::SkewClock { node, rate: ClockRate { node: local, cluster } }
             }
             "flip-byte" => Operation::FlipByte { node: parser.node("a stopped node")?, file: parser.file()? },
-            "transfer" => Operation::Transfer(Some(parser.node("the new leader")?)),
+            "transfer" => {
+                for filler in ["leader", "to"] {
+                    parser.take(filler);
+                }
+                Operation::Transfer(Some(parser.node("the new leader")?))
+            }
             "step-down" => Operation::Transfer(None),
             "member" => Operation::Members(parser.member()?),
             "load" => parser.load()?,
@@ -498,7 +503,13 @@ impl<'a> Parser<'a> {
             }
             joined.push_str(word);
         }
-        values::groups(&joined).map_err(|error| self.invalid_value(all, &error))
+        values::groups(&joined).map_err(|error| {
+            let mut error = self.invalid_value(all, &error);
+            if joined.contains([' ', '|', ';']) {
+                error.message = "write `,` within a group and `/` between groups: `partition 1/2,3`".into();
+            }
+            error
+        })
     }
 
     fn links(&mut self) -> Result<Links, GrammarError> {

@@ -142,12 +142,12 @@ impl Host {
         let is_short_of_space = incarnation.node.is_short_of_space();
         incarnation.invariants.check(&Turn {
             outputs,
-            is_short_of_space,
             status,
             bytes,
             may_lead,
             is_excluded,
             holds_lease,
+            is_short_of_space,
             held,
         })
     }

@@ -32,7 +32,9 @@ fn run(seed: u64) -> RunReport {
 fn each_regression_seed_reaches_its_listed_situation_without_violation() {
     assert_eq!(SEEDS.map(|(situation, _)| situation), Situation::RARE);
     for (situation, seed) in SEEDS {
-        let reports = [run(seed), swarm::run(seed, Profile::Everything, &Limits::default())];
+        // This situation is so rare that its seed was kept, with a number of operations that reaches it.
+        let operations = (situation == Situation::LeaderOutsideCore).then_some(94);
+        let reports = [run(seed), swarm::run(seed, Profile::Everything, &Limits { operations, ..Limits::default() })];
         for report in &reports {
             assert_eq!(report.violation, None, "seed {seed}");
         }

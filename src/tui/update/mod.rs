@@ -174,7 +174,7 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
             match &mut state.mode {
                 InputMode::Prompt(_) => prompt::edit(state, key),
                 InputMode::Help(help) if key == Key::char('?') && help.filter.value().is_empty() => {
-                    state.mode = InputMode::Browse
+                    state.mode = InputMode::Browse;
                 }
                 InputMode::Help(help) | InputMode::Groups(help) => search::edit_filter(help, key),
                 InputMode::Browse => toast(state, Tone::Warn, format!("{key} does nothing here; ? lists the keys")),
