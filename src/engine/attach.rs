@@ -45,6 +45,10 @@ pub const CAPABILITIES: Capabilities = Capabilities {
     owns_cluster: false,
 };
 
+/// The advice if no member responds where a cluster is known to be.
+pub(crate) const OUTAGE_ADVICE: &str = "A cluster belongs there, so it is down or cut off from this machine. Start its members. \
+    If they exit again, `raft-tui logs FILE` finds the cause in their logs";
+
 /// An external Raft implementation, such as etcd.
 #[derive(Clone)]
 pub struct ExternalEngine {
@@ -114,6 +118,8 @@ pub struct AttachSpec {
     pub limits: Limits,
     /// Where the readings are kept from one run to the next.
     pub past_file: Option<PastFile>,
+    /// Whether the addresses come from a preset, and so are not in doubt.
+    pub is_preset: bool,
 }
 
 impl AttachSpec {
@@ -140,6 +146,7 @@ impl AttachSpec {
             is_unverified: false,
             limits: Limits::default(),
             past_file: None,
+            is_preset: false,
             net,
             route: Dialer::Direct,
             addresses,
@@ -216,7 +223,10 @@ impl AttachSpec {
 pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> {
     spec.resolve_hosts().await;
     let (dial, hub) = spec.dialer_and_config();
-    let advice = if spec.engine.is_some() {
+    let was_there = spec.is_preset || spec.past_file.as_ref().is_some_and(PastFile::exists);
+    let advice = if was_there {
+        OUTAGE_ADVICE
+    } else if spec.engine.is_some() {
         "Check that a member is running there, and that this is its API address. List several \
          members, in case one is down"
     } else {

@@ -8,12 +8,15 @@ use super::diagnose::reason::Reason;
 use super::diagnose::{diagnose_topic, explain_topic};
 use super::finding::Finding;
 use super::group_list::SurveyResult;
+use super::kind::Kind;
 use super::maintenance::unmeasured;
 use super::report::coverage;
 use super::rules::kind_of;
+use super::text::standing;
 use super::verdict::verdict;
 use crate::model::narrate::safe;
-use crate::model::{ClusterView, Operation, Target, Topic, grammar};
+use crate::model::{ClusterView, Figure, Operation, Target, Topic, grammar};
+use crate::util::units::duration;
 
 /// The answer to `why`. All its texts are sanitized.
 #[derive(Clone, Debug, PartialEq)]
@@ -61,7 +64,7 @@ pub fn answer(view: &ClusterView, groups: Option<&SurveyResult>, topic: Topic) -
             answer
         }
     };
-    answer.evidence.extend(unmeasured(view));
+    answer.evidence.extend(unmeasured(view, &answer.findings));
     answer
 }
 
@@ -77,19 +80,39 @@ fn about_cluster(view: &ClusterView, groups: Option<&SurveyResult>, findings: Ve
         findings,
         stated: 0,
     };
-    answer.lead_with_worst();
+    // A cluster that has shrunk to two members has probably lost one, which comes first.
+    let is_sound =
+        verdict.is_healthy() && answer.findings.iter().all(|it| it.is_note() && it.kind != Kind::MemberCount);
+    if is_sound {
+        answer.headline = format!("no problem found: {}", standing(view));
+    } else {
+        answer.lead_with_worst();
+    }
     answer.evidence.extend(coverage::lines(view, &answer.findings));
+
     // The session's own group may only hold definitions, so its writes say little about the others.
     match groups {
-        Some(Ok(list)) if answer.findings.is_empty() => {
-            answer.headline = format!("no problem found in {}", list.describe());
+        Some(Ok(list)) if is_sound => {
+            let _ = write!(answer.headline, "; {}", list.describe());
         }
-        None if verdict.is_healthy() && !answer.findings.is_empty() => {
-            let _ = write!(answer.headline, "; writes {verdict}");
+        None if verdict.is_healthy() => {
+            let _ = write!(answer.headline, "; writes {verdict}{}", slow_requests(view));
         }
         _ => {}
     }
     answer
+}
+
+/// Says how long the leader takes for requests, if that is long enough for clients to notice.
+fn slow_requests(view: &ClusterView) -> String {
+    for (figure, request) in [(Figure::CommitTime, "commit"), (Figure::ReadTime, "read")] {
+        if let Some(us) = view.leader().and_then(|leader| leader.vitals.figures.get(&figure))
+            && *us >= 250_000.0
+        {
+            return format!(", but a {request} takes {}", duration(*us as u64));
+        }
+    }
+    String::new()
 }
 
 impl Answer {
@@ -159,7 +182,7 @@ impl Answer {
         lines.extend(self.next_step.iter().map(|step| format!("next: {step}")));
         let mut last_step = self.next_step.as_ref();
         for finding in self.other_findings() {
-            lines.push(format!("also: {finding}"));
+            lines.push(format!("{}: {finding}", if self.stated == 0 && finding.is_note() { "note" } else { "also" }));
             lines.extend(finding.evidence.iter().map(|line| format!("  {line}")));
             if last_step != Some(&finding.next_step) {
                 lines.push(format!("next: {}", finding.advice()));

@@ -38,14 +38,6 @@ pub fn assess(view: &ClusterView, groups: Option<&SurveyResult>) -> Assessment {
     Assessment::of(found)
 }
 
-/// Returns a voter that should lead next, if some other follower has a finding that impairs it.
-pub(crate) fn best_successor(view: &ClusterView) -> Option<NodeId> {
-    let assessment = assess(view, None);
-    let followers = view.nodes.iter().filter(|node| !node.is_learner && !node.is_leader());
-    let (impaired, sound): (Vec<_>, Vec<_>) = followers.partition(|node| assessment.impairs(node.id));
-    if impaired.is_empty() { None } else { sound.first().map(|node| node.id) }
-}
-
 /// Whether the session has yet to confirm a finding.
 pub(super) fn is_in_doubt(finding: &Finding, view: &ClusterView) -> bool {
     finding.confirm_us > 0 && view.doubts.contains_key(&finding.members().first().copied())
@@ -55,6 +47,7 @@ impl Assessment {
     pub(super) fn of(found: Vec<Finding>) -> Self {
         let mut assessment = Self::without_symptoms(found);
         assessment.join_alike();
+        assessment.name_slow_disks();
         for finding in &mut assessment.findings {
             if finding.evidence.len() > EVIDENCE_MAX {
                 let more = finding.evidence.split_off(EVIDENCE_MAX - 1).len();
@@ -89,6 +82,25 @@ impl Assessment {
             owners.push(owner);
         }
         assessment
+    }
+
+    /// A starved process makes its syncs look slow, and a slow disk can keep a process waiting. The
+    /// disk was measured, so it stays in the text and the step of a finding that has absorbed it.
+    fn name_slow_disks(&mut self) {
+        for finding in &mut self.findings {
+            if !matches!(finding.kind, Kind::SlowProcess | Kind::FallingBehind | Kind::Overloaded) {
+                continue;
+            }
+            let mut disks = self.explained.iter().filter(|it| matches!(it.kind, Kind::SlowDisk | Kind::DiskStuck));
+            if let Some(disk) = disks.find(|disk| share_member(finding, disk)) {
+                let members = format_node_ids(&disk.members());
+                let _ = write!(finding.text, ", and disk writes are slow on {members}");
+                finding.next_step.text = format!(
+                    "check the disk of {members}, which may be the cause or only seem slow. Also {}",
+                    finding.next_step.text
+                );
+            }
+        }
     }
 
     /// Joins the findings of members that have the same problem, as in `m2 m3 are sealed`.

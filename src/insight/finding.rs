@@ -139,6 +139,10 @@ impl Finding {
         }
     }
 
+    pub(crate) fn is_note(&self) -> bool {
+        self.severity == Severity::Note
+    }
+
     /// Whether the finding says which resource impairs a member.
     pub(crate) const fn names_cause(&self) -> bool {
         self.kind.impairs() && self.resource.is_some()

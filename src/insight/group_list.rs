@@ -10,6 +10,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::assess::Assessment;
+use super::diagnose::next_step::NextStep;
 use super::diagnose::reason::Reason;
 use super::diagnose::{Explanation, explain};
 use super::evidence::{Evidence, count_up, is_up_by_peers};
@@ -18,8 +19,9 @@ use super::kind::{Kind, Resource};
 use super::rules::{members, writes};
 use super::verdict::{Verdict, verdict};
 use crate::model::confirmation::Confirmation;
+use crate::model::lag_trend::{LagTrend, Positions};
 use crate::model::timing::{LEADERLESS_STALL, SECOND_LOOK_US, STUCK_US};
-use crate::model::{Cause, ClusterView, Limits};
+use crate::model::{Alarm, AlarmKind, Cause, ClusterView, Limits};
 use crate::raft::{Index, NodeId};
 use crate::util::text::safe;
 use crate::util::units::counted;
@@ -110,6 +112,15 @@ pub struct Unreplicated {
     pub step: &'static str,
 }
 
+/// A limit that refuses writes, although Raft works.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReachedLimit {
+    pub text: String,
+    pub step: &'static str,
+    /// Whether it concerns single applications, which may rely on it.
+    pub is_note: bool,
+}
+
 /// All groups of a cluster, the worst first.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct GroupList {
@@ -171,6 +182,8 @@ struct Suspect {
     subject: Subject,
     /// The entry at which a member stays. If it moves on, that is a new suspicion.
     stuck_at: Option<Index>,
+    /// The advice for this finding discards a replica, so no other problem of the member confirms it.
+    lacks_data: bool,
 }
 
 /// Turns successive surveys into lists of groups.
@@ -178,6 +191,10 @@ struct Suspect {
 pub(crate) struct GroupAssessor {
     limits: Limits,
     confirmation: Confirmation<Suspect>,
+    now_us: u64,
+    /// The replicas that lag, by group, in this survey and in the one before.
+    lags: BTreeMap<(String, NodeId), LagTrend>,
+    earlier_lags: BTreeMap<(String, NodeId), LagTrend>,
     list: GroupList,
 }
 
@@ -189,11 +206,14 @@ impl GroupAssessor {
     /// Starts a survey.
     pub(crate) fn begin(&mut self, now_us: u64, unreplicated: Option<Unreplicated>) {
         self.confirmation.look(now_us);
+        self.now_us = now_us;
+        self.earlier_lags = std::mem::take(&mut self.lags);
         self.list = GroupList { unreplicated, ..GroupList::default() };
     }
 
     pub(crate) fn add(&mut self, mut view: ClusterView) {
         view.limits = self.limits;
+        self.follow_lags(&mut view);
         let mut found = find(&view);
         found.retain(|finding| {
             let subject = finding.subjects[0].clone();
@@ -201,9 +221,13 @@ impl GroupAssessor {
                 Subject::Member(id) if finding.kind == Kind::Stuck => {
                     (view.node(id).and_then(|node| node.commit), STUCK_US)
                 }
+                _ if finding.kind == Kind::FallingBehind => (None, 0),
                 _ => (None, finding.confirm_us.max(SECOND_LOOK_US)),
             };
-            self.confirmation.confirms(Suspect { group: view.name.clone(), subject, stuck_at }, needed_us)
+            self.confirmation.confirms(
+                Suspect { group: view.name.clone(), subject, stuck_at, lacks_data: finding.kind == Kind::MissingData },
+                needed_us,
+            )
         });
         for node in &view.nodes {
             if let Some(label) = &node.label {
@@ -214,6 +238,34 @@ impl GroupAssessor {
             self.join(finding, &view.name);
         }
         self.list.groups.push(GroupHealth::of(&view, Assessment::of(found)));
+    }
+
+    /// Raises an alarm for each replica that is falling behind.
+    fn follow_lags(&mut self, view: &mut ClusterView) {
+        let Some(Index(leader)) = view.leader().and_then(|leader| leader.commit) else { return };
+        for node in &view.nodes {
+            let Some(Index(own)) = node.commit else { continue };
+            let key = (view.name.clone(), node.id);
+            let Some(trend) =
+                LagTrend::follow(self.earlier_lags.remove(&key), Positions { at_us: self.now_us, own, leader })
+            else {
+                continue;
+            };
+            self.lags.insert(key, trend);
+            if let Some(text) = trend.evidence() {
+                view.alarms.push(Alarm::of_kind(node.id, AlarmKind::Reported(Cause::FallingBehind), text));
+            }
+        }
+    }
+
+    /// Adds the limits that the survey has found to be reached.
+    pub(crate) fn add_limits(&mut self, limits: Vec<ReachedLimit>) {
+        for ReachedLimit { text, step, is_note } in limits {
+            let (kind, severity) =
+                if is_note { (Kind::Throttled, Severity::Note) } else { (Kind::StorageLimit, Severity::Warning) };
+            let finding = Finding::new(kind, Subject::Cluster, text, NextStep::new(step)).with_severity(severity);
+            self.list.findings.insert((kind, Subject::Cluster), finding);
+        }
     }
 
     /// Adds a group to a finding. The group in which it is worst gives the words.
@@ -230,7 +282,7 @@ impl GroupAssessor {
 
     /// Returns the time of the first look at the oldest suspicion that is still in doubt.
     pub(crate) fn oldest_doubt_us(&self) -> Option<u64> {
-        self.confirmation.doubts().values().copied().min()
+        self.confirmation.doubts().values().copied().chain(self.lags.values().map(|trend| trend.since_us())).min()
     }
 
     /// Returns the list of the present survey.

@@ -1,6 +1,7 @@
 //! The figures of certificates, disks, databases and clocks, and a list of what was not measured.
 
 use super::evidence::{Evidence, is_up_by_peers};
+use super::finding::Finding;
 use crate::model::narrate::safe;
 use crate::model::{ClusterView, ConnectFailure, DatabaseSize, NodeView, RunState, SourceStatus};
 use crate::raft::{NodeId, format_node_ids};
@@ -135,17 +136,20 @@ fn time_left(us: u64) -> String {
 
 /// Returns what limits the diagnosis: failing API calls, members that cannot be asked, and the
 /// engine's warnings about its data.
-pub(crate) fn unmeasured(view: &ClusterView) -> Vec<String> {
-    let mut lines = missing_sources(view);
+pub(crate) fn unmeasured(view: &ClusterView, findings: &[Finding]) -> Vec<String> {
+    let mut lines = missing_sources(view, findings);
     lines.extend(warnings(view, false));
     lines
 }
 
 /// Returns the API calls that fail on running members, and the members that cannot be asked.
-/// Members and calls with the same failure share a line.
-pub(super) fn missing_sources(view: &ClusterView) -> Vec<String> {
+/// Members and calls with the same failure share a line. A member whose fault is among `findings` is left out.
+pub(super) fn missing_sources(view: &ClusterView, findings: &[Finding]) -> Vec<String> {
     let mut found: Vec<(&SourceStatus, Vec<NodeId>)> = Vec::new();
     for node in view.nodes.iter().filter(|node| node.is_running()) {
+        if findings.iter().any(|finding| finding.names_cause() && finding.members().contains(&node.id)) {
+            continue;
+        }
         for source in node.missing_sources() {
             match found.iter_mut().find(|(known, _)| *known == source) {
                 Some((_, nodes)) => nodes.push(node.id),

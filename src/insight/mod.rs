@@ -12,7 +12,7 @@ mod forecast;
 pub mod group_list;
 pub(crate) mod group_trends;
 mod history;
-mod kind;
+
 pub mod logs;
 mod lost_elections;
 mod maintenance;
@@ -28,11 +28,12 @@ mod text;
 pub(crate) mod trends;
 mod verdict;
 
+use crate::model::kind;
 pub use answer::{Answer, answer};
-pub(crate) use assess::best_successor;
 pub use assess::{Assessment, assess};
 pub(crate) use diagnose::links::{MeasuredLink, Reachability, connected_groups, link};
 pub use diagnose::next_step::NextStep;
+pub(crate) use diagnose::next_step::best_successor;
 pub use diagnose::reason::{NodeProblem, Reason, VoterSet};
 pub(crate) use diagnose::watch_time::time_to_diagnose;
 pub use diagnose::{Explanation, diagnose_topic, explain};
@@ -55,7 +56,7 @@ pub(crate) use text::forecast::{
     describe_score, forecast_without_times,
 };
 pub(crate) use text::reason::describe_step_down;
-pub(crate) use text::{describe_membership, safety_scope, stable_summary};
+pub(crate) use text::{describe_membership, safety_scope, stable_summary, standing};
 pub use text::{describe_writes, summary};
 pub use verdict::{Verdict, is_electing, is_idle, verdict};
 pub(crate) use verdict::{as_running, is_quiet, waiting_us};

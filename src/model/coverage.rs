@@ -1,6 +1,6 @@
 //! What a session has measured and what it could not, so that a healthy answer can say so.
 
-use super::alarm::Cause;
+use super::cause::Cause;
 use crate::raft::NodeId;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -10,6 +10,8 @@ pub struct Coverage {
     /// The resources that were measured on at least one member.
     pub measured: Vec<&'static str>,
     pub not_checked: Vec<String>,
+    /// The part of `not_checked` that the user can change, and that no other message mentions.
+    pub avoidable: Vec<String>,
     /// Facts that are not a problem by themselves, such as a recent restart.
     pub notes: Vec<String>,
     pub suspicions: Vec<Suspicion>,

@@ -7,6 +7,7 @@
 pub mod address;
 mod alarm;
 pub mod answer;
+mod cause;
 mod client_outcome;
 pub mod cluster_view;
 pub(crate) mod confirmation;
@@ -23,6 +24,8 @@ pub(crate) mod growth;
 pub mod history;
 pub mod impact;
 pub mod journal;
+pub(crate) mod kind;
+pub(crate) mod lag_trend;
 mod limits;
 mod log_entry;
 pub mod member_plan;
@@ -48,8 +51,9 @@ pub(crate) mod timing;
 pub mod topic;
 pub mod values;
 
-pub use alarm::{Alarm, AlarmKind, Cause};
+pub use alarm::{Alarm, AlarmKind};
 pub use answer::{Answer, Observation};
+pub use cause::Cause;
 pub use client_outcome::{ClientOutcome, FailureReason};
 pub use cluster_view::{ActiveFault, ClientsView, ClusterView, Hosting, LinkState, LoadView, SessionMode, SessionView};
 pub use data_sample::DataSample;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::alarm::Cause;
+use super::cause::Cause;
 use super::figures::Figures;
 use super::log_entry::{EntryContent, LogEntry};
 use super::metrics::Latency;

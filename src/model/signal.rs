@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use super::alarm::Cause;
+use super::cause::Cause;
 use super::figures::{Figure, Unit};
 
 /// What the console reads from the members of one engine.
@@ -45,6 +45,9 @@ pub struct Source {
 
 /// Stands for the call if the console measures a value itself.
 pub(crate) const CONSOLE: &str = "the console";
+
+/// Stands for the call that reads the metrics of Vault, Nomad or Consul.
+pub(crate) const TELEMETRY: &str = "telemetry";
 
 /// What is taken from a metric.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -102,9 +105,13 @@ impl Source {
         Self { unit: Unit::Bytes, ..self }
     }
 
-    /// Declares a value from 0 to 1.
+    /// Declares a value from 0 to 1. Of a counter, it is the share that passes the last filter in `only`.
     pub(crate) const fn share(self) -> Self {
         Self { unit: Unit::Share, ..self }
+    }
+
+    pub(crate) const fn is_share_of_counter(&self) -> bool {
+        matches!((self.take, self.unit), (Take::Sum, Unit::Share))
     }
 
     pub(crate) const fn only(self, only: &'static [(&'static str, &'static [&'static str])]) -> Self {
@@ -130,6 +137,7 @@ impl fmt::Display for Source {
             write!(f, ", {label} {}", values.join(" or "))?;
         }
         match self.take {
+            _ if self.is_share_of_counter() => f.write_str(", share"),
             Take::Gauge | Take::Sum => Ok(()),
             Take::Limited(limit) => write!(f, " of `{limit}`"),
             Take::Count => f.write_str(", count"),

@@ -8,7 +8,8 @@ pub(crate) const UNREACHABLE: &str =
 pub(crate) const FILE_DESCRIPTORS: &str =
     "raise the limit of open files of {node}, and look for a client that leaks connections";
 pub(crate) const RECLAIM: &str = "reclaim space with `raft-tui ctl reclaim`, which deletes old revisions, defragments, and \
-    clears any alarm. If that frees too little, delete keys or raise --quota-backend-bytes";
+    clears any alarm. If that frees too little, delete keys or raise --quota-backend-bytes. Unless Kubernetes compacts the history, \
+    also set --auto-compaction-retention, or the database fills again";
 pub(crate) const COMPARE_DATA: &str = "run `raft-tui ctl defrag --dry-run`, which names a member whose hash differs, or compare the hashes while no client writes";
 pub(crate) const STORAGE_LIMIT: &str = "raise max_file_store or max_memory_store on {node} and restart it, one server at a time. Then set limits on the streams";
 

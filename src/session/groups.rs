@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::insight::group_list::GroupAssessor;
-pub use crate::insight::group_list::{SurveyResult, Unreplicated};
+pub use crate::insight::group_list::{ReachedLimit, SurveyResult, Unreplicated};
 use crate::model::{ClusterView, Limits};
 use crate::transport::net::BoxFuture;
 
@@ -23,6 +23,11 @@ const PAUSE_FACTOR: u32 = 5;
 pub trait SurveyGroups: Send {
     /// Calls `each` with a view of every group. Fails if no server reports any groups.
     fn survey<'a>(&'a mut self, each: &'a mut (dyn FnMut(ClusterView) + Send)) -> BoxFuture<'a, Result<(), String>>;
+
+    /// Returns the limits that were reached at the last survey.
+    fn reached_limits(&self) -> Vec<ReachedLimit> {
+        Vec::new()
+    }
 
     /// Describes the data that is in no Raft group, if the engine has such data.
     fn unreplicated(&self) -> Option<Unreplicated> {
@@ -58,6 +63,7 @@ impl<'a> Surveyor<'a> {
             self.source.survey(&mut |view| self.assessor.add(view)).await?;
             self.reading_time = began.elapsed();
             if self.assessor.oldest_doubt_us().is_none_or(|us| us > first_us) {
+                self.assessor.add_limits(self.source.reached_limits());
                 return Ok(Arc::new(self.assessor.finish()));
             }
             sleep(DOUBT_INTERVAL.max(self.reading_time)).await;

@@ -31,6 +31,11 @@ impl PastFile {
         Self(directory.join(format!("{PREFIX}{:016x}.json", xxhash_rust::xxh3::xxh3_64(name.as_bytes()))))
     }
 
+    /// Whether an earlier run has seen the cluster.
+    pub(crate) fn exists(&self) -> bool {
+        self.0.is_file()
+    }
+
     pub(crate) fn load(&self) -> Past {
         self.read().unwrap_or_else(|error| {
             tracing::debug!(%error, "starting without earlier readings");

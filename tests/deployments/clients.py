@@ -5,6 +5,7 @@ Usage: clients.py write HOST…       writes through each host, and prints START
        clients.py read HOST COUNT   runs that many clients that read the large values again and again
        clients.py poll HOST         reads the first large value 100 times a second
        clients.py churn HOST        creates and deletes things
+       clients.py careless HOST     hangs up on its writes, on the engines that use HTTP
 """
 
 import base64
@@ -199,6 +200,14 @@ def create_and_delete(client: Client, number: int) -> None:
     client.delete(f"brief{number}")
 
 
+def abandon_write(client: Client, number: int) -> None:
+    if isinstance(client, Http):
+        client.link.close()
+        client.link.connect()
+        client.link.sock.settimeout(0.0005 * (1 + number % 4))
+    client.put("abandoned", "x")
+
+
 def main(task: str, host: str, *more: str) -> None:
     if task == "write":
         for each in (host, *more):
@@ -208,6 +217,8 @@ def main(task: str, host: str, *more: str) -> None:
             threading.Thread(target=repeat, args=(host, lambda it, n: it.read_large(n % 50), 0)).start()
     elif task == "poll":
         repeat(host, lambda it, _: it.read_large(0), 0.01)
+    elif task == "careless":
+        repeat(host, abandon_write, 0.5)
     elif task == "churn":
         repeat(host, create_and_delete, 0.02)
     elif more[0] == "0":

@@ -64,13 +64,13 @@ impl Observer {
 
     pub async fn observe(self, session: &Session, groups: Groups) -> Observation {
         let view = self.view(session).await;
-        let view = self.watch_longer(session, view, false, &mut |_| {}).await;
+        let view = self.watch_longer(session, view, false, &mut || {}).await;
         self.add_groups(session, view, groups).await
     }
 
-    /// Like [`Self::observe`], but also follows up faint suspicions, and for longer. `announce` gets
-    /// the first of them.
-    pub async fn investigate(self, session: &Session, groups: Groups, announce: &mut dyn FnMut(&str)) -> Observation {
+    /// Like [`Self::observe`], but also follows up faint suspicions, and for longer. `announce` is
+    /// called if that delays the answer.
+    pub async fn investigate(self, session: &Session, groups: Groups, announce: &mut dyn FnMut()) -> Observation {
         let view = self.view(session).await;
         let view = self.watch_longer(session, view, true, announce).await;
         self.add_groups(session, view, groups).await
@@ -82,7 +82,7 @@ impl Observer {
         session: &Session,
         mut view: Arc<ClusterView>,
         is_patient: bool,
-        announce: &mut (impl FnMut(&str) + ?Sized),
+        announce: &mut (impl FnMut() + ?Sized),
     ) -> Arc<ClusterView> {
         let limit_us = if is_patient { WHY_WATCH_US } else { CHECK_WATCH_US };
         let mut has_waited = false;
@@ -102,13 +102,14 @@ impl Observer {
                     };
                 }
             }
-            let suspicions = view.coverage.iter().flat_map(|coverage| &coverage.suspicions);
-            let suspicion = suspicions.filter(|it| is_patient || !it.is_faint).min_by_key(|it| it.is_faint);
-            let Some(suspicion) = suspicion.filter(|_| view.watched_us() < limit_us && !session.is_closed()) else {
+            let follows_hints = is_patient && !findings.iter().any(|finding| finding.kind.is_conclusive());
+            let mut suspicions = view.coverage.iter().flat_map(|coverage| &coverage.suspicions);
+            let is_suspicious = suspicions.any(|it| follows_hints || !it.is_faint);
+            if !is_suspicious || view.watched_us() >= limit_us || session.is_closed() {
                 return if has_waited { self.complete(session, view).await } else { view };
-            };
+            }
             if !std::mem::replace(&mut has_waited, true) {
-                announce(&suspicion.text);
+                announce();
             }
             sleep(VIEW_INTERVAL).await;
             view = session.latest();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use crate::engine::LogListener;
-use crate::insight::{Answer, Severity, Subject};
+use crate::insight::{Answer, Finding, Kind, Severity, Subject};
 use crate::logs::main_complaints;
 use crate::model::{ClusterView, NodeView};
 use crate::util::text::{list_with_and, safe};
@@ -36,6 +36,14 @@ impl Server {
 /// Returns the servers that the faults concern, and the leader, which logs what it cannot reach.
 /// Without a leader, any member may know why.
 fn witnesses(view: &ClusterView, answer: &Answer) -> Vec<Server> {
+    // A slow resource was measured, and the log would only repeat that.
+    let is_measured = answer
+        .findings
+        .first()
+        .is_some_and(|it| matches!(it.kind, Kind::SlowDisk | Kind::SlowProcess | Kind::SlowNetwork));
+    if is_measured || answer.findings.iter().all(Finding::is_note) {
+        return Vec::new();
+    }
     let faults: Vec<_> =
         answer.findings.iter().filter(|it| it.kind.impairs() || it.severity == Severity::Critical).collect();
     if faults.is_empty() {

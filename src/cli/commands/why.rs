@@ -70,8 +70,8 @@ pub async fn run(
 ) -> anyhow::Result<Exit> {
     let observer = Observer::new(arguments.endpoints.timeout_or_default(), arguments.limits.limits());
     let Observation { view, groups } = if arguments.about.is_empty() {
-        let mut announce = |reason: &str| {
-            let _ = writeln!(err, "watching for up to {}, because of this: {}", duration(WHY_WATCH_US), safe(reason));
+        let mut announce = || {
+            let _ = writeln!(err, "watching for up to {}, to catch brief faults", duration(WHY_WATCH_US));
         };
         observer.investigate(&session, groups, &mut announce).await
     } else {

@@ -213,7 +213,8 @@ pub(in crate::cli) fn with_hint(error: anyhow::Error, hint: &str) -> anyhow::Err
 pub(in crate::cli) fn explain_failure(error: anyhow::Error, endpoints: &[String]) -> anyhow::Error {
     let is_denied = matches!(error.downcast_ref(), Some(ClusterError::AccessDenied { .. }));
     let is_full = matches!(error.downcast_ref(), Some(ClusterError::Full { .. }));
-    if is_full || (!is_denied && Exit::from_error(&error) != Exit::Unreachable) {
+    let is_outage = with_causes(&error).contains(crate::engine::attach::OUTAGE_ADVICE);
+    if is_full || is_outage || (!is_denied && Exit::from_error(&error) != Exit::Unreachable) {
         return error;
     }
     let hints = match parse_endpoints(endpoints) {

@@ -107,7 +107,7 @@ impl ValueEnum for &'static Preset {
 
 /// Returns the preset that `cluster` was configured from, if any. A saved context does not record
 /// the preset's name, so this matches on the endpoint and the CA path.
-fn detect_preset(cluster: &ClusterContext) -> Option<&'static Preset> {
+pub(super) fn detect_preset(cluster: &ClusterContext) -> Option<&'static Preset> {
     Preset::all()
         .find(|preset| cluster.endpoints == [preset.endpoint] && cluster.tls_ca.as_ref() == preset.tls_paths().first())
 }

@@ -327,7 +327,11 @@ impl ClusterTarget {
             if let Some(engine) = &mut spec.engine {
                 engine.info.add_connection(&self.connection_flags());
             }
-            return Ok(AttachSpec { past_file: self.past_file(), ..spec });
+            return Ok(AttachSpec {
+                past_file: self.past_file(),
+                is_preset: engine_args::detect_preset(&self.cluster).is_some(),
+                ..spec
+            });
         }
         let access_limit = access_limit.map(Access::from);
         let mut spec = AttachSpec::through(route::open(self, &mut endpoints, timeout)?.unwrap_or_default(), endpoints);

@@ -171,7 +171,7 @@ fn check_reports_ok_for_healthy_cluster() {
     assert_eq!(verdict.exit, Exit::Success);
     assert_eq!(
         verdict.line,
-        "OK - n3 leads term 7, 5/5 nodes, lag 0, safety ok | lag=0;;100 nodes=5;;;0;5 seen=0.030s;; term=7 sync=0.0046s;0.5"
+        "OK - no problem found: n3 leads, 5 of 5 up, 2 may fail | lag=0;;100 nodes=5;;;0;5 seen=0.030s;; term=7 sync=0.0046s;0.5"
     );
 }
 
@@ -189,7 +189,7 @@ fn check_warns_about_missing_or_lagging_nodes() {
     reports(&healthy(5), |arguments| arguments.expect = 7, "5 members, 7 expected");
     let mut view = healthy(5);
     view.nodes[0].run_state = RunState::Crashed { at_us: 1 };
-    reports(&view, |_| {}, "n1 is down, n3 leads term 7, 4/5 nodes");
+    reports(&view, |_| {}, "n1 is down, n3 leads, 4 of 5 up");
     let mut view = healthy(5);
     change(&mut view.nodes[0], |own| own.status.quarantined = true);
     reports(&view, |_| {}, "n1 is in quarantine");

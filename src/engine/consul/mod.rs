@@ -37,6 +37,7 @@ const CONSUL: Product = Product {
     remove_peer: "consul operator raft remove-peer -id {id}",
     transfer: "consul operator raft transfer-leader -id {id}",
     telemetry: &signals::TELEMETRY,
+    leader_read: "/v1/catalog/node/raft-tui?consistent",
     peers_file: "raft/peers.json",
     variables: ClientVariables {
         endpoints: "CONSUL_HTTP_ADDR",

@@ -19,8 +19,6 @@ const RATE_LIMIT: Fault = Fault {
     cause: Cause::Throttled,
     step: "find the clients that exceed the `limits` in the configuration of {node}, or raise them",
 };
-const FAILED_CALLS: Fault =
-    Fault { cause: Cause::FailedRequests, step: "read the log of {node} for the errors of its RPCs" };
 
 const REJECTED: &str = "a rate limit rejects requests, at {}";
 
@@ -33,7 +31,6 @@ const ROWS: &[Signal] = &[
         REJECTED,
     ),
     Signal::new(metric("client.rpc.exceeded", Take::Sum), Form::Rate, 1.0, RATE_LIMIT, REJECTED),
-    Signal::new(metric("rpc.request_error", Take::Sum), Form::Rate, 5.0, FAILED_CALLS, "RPCs fail, at {}"),
     Signal::new(timer("kvs.apply", Take::Mean), Form::Level(3), SECOND, SLOW_WRITES, "a key-value write takes {}"),
     Signal::new(timer("txn.apply", Take::Mean), Form::Level(3), SECOND, SLOW_WRITES, "a transaction takes {}"),
 ];

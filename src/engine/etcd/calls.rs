@@ -22,7 +22,8 @@ use crate::engine::polled::reading::{ListedMember, SourceError, SourceReading};
 use crate::engine::polled::track::{SourceRole, SourceSpec, is_older};
 use crate::engine::secret::{self, Secret};
 use crate::engine::{Credentials, EngineOptions};
-use crate::model::{Access, ConnectFailure, PeerContact};
+use crate::model::{Access, Cause, ConnectFailure, PeerContact};
+use crate::raft::Role;
 use crate::transport::address::{self, Purpose};
 use crate::transport::net::BoxFuture;
 
@@ -31,7 +32,8 @@ const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 const CLOSE_HEALTH_INTERVAL: Duration = Duration::from_millis(170);
 const MEMBERS_INTERVAL: Duration = Duration::from_secs(5);
 
-const PULSE: IdleCall = IdleCall { method: Method::GET, path: "/version", interval: Duration::from_secs(1) };
+/// etcd has no such path, so its answer touches nothing. Since 3.6, even `/version` waits for the disk.
+const PULSE: IdleCall = IdleCall { method: Method::GET, path: "/ping", interval: Duration::from_secs(1) };
 
 /// Metrics are polled rarely, because they cost the server ten times as much as other calls.
 const METRICS_INTERVAL: Duration = Duration::from_secs(5);
@@ -615,6 +617,13 @@ impl Call {
         let mut reading = result?;
         if self.kind == Kind::Status && member.refuses_http.load(Ordering::Relaxed) {
             reading.warning.get_or_insert_with(|| LOCAL_HTTP_HINT.to_owned());
+        }
+        // Many calls need no login, so they would hide that it has failed.
+        if let Ok(login) = member.cluster.login.try_lock()
+            && let Login::Rejected(error, _) = &*login
+            && reading.position.as_ref().is_some_and(|position| position.role == Role::Leader)
+        {
+            reading.problems.push((Cause::CredentialRejected, error.message.clone()));
         }
         if let Some(members) = &reading.members {
             member.cluster.members.send_replace(members.clone());

@@ -28,7 +28,7 @@ pub(super) const FILE_DESCRIPTORS: Fault = Fault { cause: Cause::FileDescriptors
 const SLOW_COMMITS: Fault = Fault { cause: Cause::SlowCommits, ..SLOW_DISK };
 const OVERLOADED: Fault = Fault {
     cause: Cause::Overloaded,
-    step: "search the log of {node} for \"took too long\", and limit the clients that read large ranges",
+    step: "search the log of {node} for \"took too long\", and limit the clients that read large ranges or leak watches",
 };
 const SLOW_REQUESTS: Fault = Fault {
     cause: Cause::SlowRequests,
@@ -48,6 +48,10 @@ const SEND_FAILURES: Fault = Fault {
 const FAILED_PROPOSALS: Fault = Fault {
     cause: Cause::FailedProposals,
     step: "the cause is unknown: read the log of {node}, and look for clients with very short timeouts",
+};
+const SOME_FAILURES: Fault = Fault {
+    cause: Cause::SomeFailures,
+    step: "`raft-tui logs` on the log of {node} shows whether there was an outage. If not, a client gave up on its writes",
 };
 const FAILED_REQUESTS: Fault = Fault {
     cause: Cause::FailedRequests,
@@ -71,11 +75,10 @@ const LOSES_LEADER: Fault = Fault {
 
 const LEADER_CHANGES: Source = metric("etcd_server_leader_changes_seen_total", Take::Sum);
 
+const PROPOSAL_FAILURES: Source = metric("etcd_server_proposals_failed_total", Take::Sum);
 const KEY_VALUE: &[(&str, &[&str])] = &[("grpc_service", &["etcdserverpb.KV"])];
-const FAILED: &[(&str, &[&str])] = &[
-    KEY_VALUE[0],
-    ("grpc_code", &["Unknown", "ResourceExhausted", "Internal", "Unavailable", "DataLoss", "DeadlineExceeded"]),
-];
+/// The codes that no client causes by its own deadline or by an oversized request.
+const FAILED: &[(&str, &[&str])] = &[KEY_VALUE[0], ("grpc_code", &["Internal", "Unavailable", "DataLoss"])];
 
 const RESIDENT: Source = metric("process_resident_memory_bytes", Take::Gauge).bytes();
 const SLOW_APPLIES: Source = metric("etcd_server_slow_apply_total", Take::Sum);
@@ -158,7 +161,7 @@ const ROWS: &[Signal] = &[
     // A slow disk delays heartbeats too, so this comes after the disk.
     Signal::new(LATE_HEARTBEATS, Form::Rate, 2.0, SLOW_PROCESS, "it sends heartbeats late, at {}")
         .proof(Proof::Excluding(0)),
-    // The network.
+    // The network. Since 3.6, these round trips can be twice the real ones, so a follower is judged by its reads.
     Signal::new(
         ROUND_TRIPS.about(Peers::Link("To")),
         Form::Level(1),
@@ -167,6 +170,7 @@ const ROWS: &[Signal] = &[
         "a round trip to its nearest peer takes {}",
     )
     .or_timeout_share(SLOW_LINK_SHARE)
+    .when(When::Leader)
     .proof(Proof::Excluding(0)),
     Signal::new(READ_TIME, Form::Level(8), SLOW_LINK, SLOW_NETWORK, SLOW_READS)
         .or_timeout_share(SLOW_LINK_SHARE)
@@ -192,19 +196,15 @@ const ROWS: &[Signal] = &[
     // What any resource can cause. A read that waits for the network counts as a slow apply too.
     Signal::new(SLOW_APPLIES, Form::Rate, 0.5, SLOW_REQUESTS, "requests take too long, at {}").proof(Proof::Hint),
     Signal::new(DISCONNECTS, Form::Total, 3.0, LATE, "its peers have lost it {} time{s}").times_peers(2.0),
+    // etcd's alert needs five a second, which is this many in the window. A client's own deadline counts too.
+    Signal::new(PROPOSAL_FAILURES, Form::Total, 3_000.0, FAILED_PROPOSALS, "{} proposals failed"),
+    Signal::new(PROPOSAL_FAILURES, Form::Total, 3.0, SOME_FAILURES, "{} proposals failed"),
     Signal::new(
-        metric("etcd_server_proposals_failed_total", Take::Sum),
-        Form::Rate,
-        0.01,
-        FAILED_PROPOSALS,
-        "proposals fail, at {}",
-    ),
-    Signal::new(
-        metric("grpc_server_handled_total", Take::Sum).only(FAILED),
-        Form::Rate,
-        1.0,
+        metric("grpc_server_handled_total", Take::Sum).only(FAILED).share(),
+        Form::Level(20),
+        0.5,
         FAILED_REQUESTS,
-        "key-value requests fail, at {}",
+        "{} of its key-value requests fail",
     ),
     Signal::new(LATE_HEARTBEATS, Form::Total, 2.0, LATE, "it has sent {} heartbeat{s} late").proof(Proof::Hint),
     Signal::new(ROUND_TRIPS.about(Peers::Link("To")), Form::Level(1), 15.0 * MS, LATE, "a round trip takes {}")

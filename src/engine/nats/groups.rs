@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 
 use super::counts::{Counts, Suspects};
 use super::monitor::Monitor;
+use super::quotas::{self, Full};
 use super::read::{RaftzGroup, Routes, peer_id};
 use super::traffic::Traffic;
 use super::{META, NO_JETSTREAM};
@@ -16,7 +17,7 @@ use crate::engine::polled::reading::{ListedMember, SourceError, SourceReading};
 use crate::engine::polled::snapshot;
 use crate::engine::polled::track::TrackerConfig;
 use crate::model::{Cause, ClusterView, EngineInfo};
-use crate::session::groups::{SurveyGroups, Unreplicated};
+use crate::session::groups::{ReachedLimit, SurveyGroups, Unreplicated};
 use crate::transport::net::BoxFuture;
 use crate::util::text::safe;
 
@@ -31,6 +32,7 @@ struct Server {
     /// Maps internal group names to display names.
     names: BTreeMap<String, String>,
     traffic: Traffic,
+    full: Full,
 }
 
 /// The state that one server has reported.
@@ -65,6 +67,7 @@ fn of_largest_cluster(mut reports: Vec<&Report>) -> Vec<&Report> {
 
 impl Server {
     async fn read(&mut self, counts_messages: bool) -> Result<Report, SourceError> {
+        let was_full = !std::mem::take(&mut self.full).is_empty();
         let (routez, _) = self.monitor.routes().await?;
         self.id = Some(peer_id(&routez.server_name));
         let settings = self.monitor.settings().await?;
@@ -84,6 +87,10 @@ impl Server {
                 counts.extend(state.map(|state| (group.raft_name.clone(), state)));
                 self.names.insert(group.raft_name.clone(), group.name());
             }
+        }
+        if counts_messages || was_full {
+            // The other servers report the same limits, so this one's groups count even if the call fails.
+            self.full = self.monitor.full().await.unwrap_or_default();
         }
         Ok(Report { name: routez.server_name, routes, groups, problems: settings.problems, counts })
     }
@@ -106,6 +113,7 @@ impl Survey {
             id: None,
             names: BTreeMap::new(),
             traffic: Traffic::default(),
+            full: Full::default(),
         };
         Self {
             spec: super::track_spec(options),
@@ -194,6 +202,10 @@ impl SurveyGroups for Survey {
             }
             Ok(())
         })
+    }
+
+    fn reached_limits(&self) -> Vec<ReachedLimit> {
+        quotas::reached_limits(&self.servers.iter().map(|server| &server.full).collect::<Vec<_>>())
     }
 
     fn unreplicated(&self) -> Option<Unreplicated> {

@@ -12,6 +12,7 @@ mod health;
 pub mod local;
 mod login;
 mod monitor;
+mod quotas;
 pub mod read;
 mod signals;
 mod source;
@@ -112,7 +113,10 @@ fn procedures(options: &EngineOptions) -> Vec<Procedure> {
             Cause::CatchingUp,
             "wait for {node} to catch up, and restart no other replica meanwhile. If that takes too long, check its bandwidth and disk",
         ),
-        Procedure::fix(Cause::NoRaft, "restore the `jetstream` block in the configuration of {node}, and restart it"),
+        Procedure::fix(
+            Cause::NoRaft,
+            "if {node} is in lame duck mode, let it exit and start it again. Otherwise restore the `jetstream` block in its configuration, and restart it",
+        ),
         Procedure::fix(
             Cause::Disconnected,
             "read the log of {node} for route errors, and check its cluster name, routes, credentials and certificates, and the firewall on the cluster port",

@@ -11,6 +11,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use super::counts::Counts;
+use super::quotas::{FULL_PERCENT, Full, Quotas};
 use super::read::{Raftz, RaftzGroup, Routez};
 use super::{META, signals};
 use crate::engine::EngineOptions;
@@ -33,9 +34,6 @@ const NAME_BYTES_MAX: usize = 512;
 
 /// The default account, used if a server has no accounts configured.
 const GLOBAL_ACCOUNT: &str = "$G";
-
-/// Storage counts as nearly full once it reaches this percentage of its limit.
-const FULL_PERCENT: u64 = 90;
 
 /// The reply of `/varz`.
 #[derive(Clone, Debug)]
@@ -278,6 +276,15 @@ impl Monitor {
             check_count(replicas, 5 * GROUPS_MAX, "replicas")?;
         }
         Ok(groups)
+    }
+
+    /// Returns the accounts and streams that are full. Consumers are left out, because their settings are large.
+    pub(super) async fn full(&mut self) -> Result<Full, SourceError> {
+        let reply = self
+            .channel
+            .get_within("/jsz?accounts=1&streams=1&config=1&limit=1000000", limits::GROUPS, LIST_TIMEOUT)
+            .await?;
+        Ok(reply.json_within::<Quotas>(limits::GROUPS)?.full())
     }
 
     /// The replicated streams and consumers on this server.

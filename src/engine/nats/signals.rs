@@ -8,7 +8,7 @@ use crate::engine::polled::pulse::IdleCall;
 use crate::engine::signals::{
     DISK_STALLS, GIB, IDLE_CALL, LATE, LOSSY_NETWORK, MEMORY, READ_STALLS, READ_TIME, SLOW_DISK, SLOW_LINK,
 };
-use crate::model::signal::{Fault, Form, MS, Peers, Proof, SECOND, Signal, SignalTable, Source, Take};
+use crate::model::signal::{Fault, Form, MS, Peers, Proof, Signal, SignalTable, Source, Take};
 use crate::model::{Cause, Figure};
 
 pub(super) const PULSE: IdleCall =
@@ -33,16 +33,12 @@ const SLOW_CONSUMERS: Fault = Fault {
            publish less",
 };
 const CONNECTIONS: Fault = Fault {
-    cause: Cause::Throttled,
+    cause: Cause::ConnectionLimit,
     step: "raise max_connections on {node}, and look in its `/connz` for a client that leaks connections",
 };
 const API_QUEUE: Fault = Fault {
     cause: Cause::Backlog,
     step: "find the clients that create or query streams and consumers in a loop, with `nats event --js-advisory`",
-};
-const GROWTH: Fault = Fault {
-    cause: Cause::Growth,
-    step: "`nats stream report` shows the streams that grow: give them limits, or raise the limit of {node}",
 };
 
 /// The fastest of the routes to a peer. A server measures each of them every 30 seconds.
@@ -73,13 +69,6 @@ const ROWS: &[Signal] = &[
     )
     .times_peers(2.0)
     .proof(Proof::Excluding(0)),
-    Signal::new(
-        field("disk_io_wait_stats.wait_time", Take::Sum).time(1e-3),
-        Form::Rate,
-        SECOND,
-        SLOW_DISK,
-        "its writes queue for the disk for {}",
-    ),
     // The network.
     Signal::new(ROUND_TRIP, Form::Level(1), SLOW_LINK, SLOW_NETWORK, "a round trip to its nearest peer takes {}"),
     Signal::new(SLOW_ROUND_TRIPS, Form::Level(1), 0.2, LOSSY_NETWORK, "{} of its round trips are slow")
@@ -117,21 +106,6 @@ const ROWS: &[Signal] = &[
         "{} API requests wait",
     ),
     Signal::new(RESIDENT, Form::Level(1), 2.0 * GIB, MEMORY, "it uses {} of memory").times_peers(4.0),
-    // Space.
-    Signal::new(
-        field("jetstream.stats.storage", Take::Limited("jetstream.config.max_storage")).bytes(),
-        Form::TimeToLimit,
-        3_600.0 * SECOND,
-        GROWTH,
-        "its streams reach max_file_store in {}",
-    ),
-    Signal::new(
-        field("jetstream.stats.memory", Take::Limited("jetstream.config.max_memory")).bytes(),
-        Form::TimeToLimit,
-        3_600.0 * SECOND,
-        GROWTH,
-        "its streams reach max_memory_store in {}",
-    ),
 ];
 
 pub(super) static TABLE: SignalTable = SignalTable {

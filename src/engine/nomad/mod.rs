@@ -18,6 +18,7 @@ use super::addressing::{Addressing, BYPASS_REVERSE_PROXY};
 use super::dial::ClientProxy;
 use super::options::Conventions;
 use super::polled::directory::Directory;
+use super::polled::leader_read::LeaderRead;
 use super::polled::log_stream::LogStream;
 use super::polled::pulse::{IdleCall, Pulse};
 use super::polled::track::TrackerConfig;
@@ -66,6 +67,8 @@ pub(super) struct Product {
     pub(super) remove_peer: &'static str,
     pub(super) transfer: &'static str,
     pub(super) telemetry: &'static Endpoint,
+    /// A small read that a follower passes on to the leader, even without a token.
+    pub(super) leader_read: &'static str,
     /// The path of the `peers.json` recovery file, relative to the data directory.
     pub(super) peers_file: &'static str,
     pub(super) variables: ClientVariables,
@@ -80,6 +83,7 @@ const NOMAD: Product = Product {
     remove_peer: "nomad operator raft remove-peer -peer-id {id}",
     transfer: "nomad operator raft transfer-leadership -peer-id {id}",
     telemetry: &signals::TELEMETRY,
+    leader_read: "/v1/status/leader",
     peers_file: "server/raft/peers.json",
     variables: ClientVariables {
         endpoints: "NOMAD_ADDR",
@@ -146,7 +150,7 @@ pub(super) fn procedures(product: &Product, options: &EngineOptions) -> Vec<Proc
         ),
         Procedure::fix(
             Cause::Stuck,
-            "{node} is in contact with the leader but stores no entries: check whether its disk is full or failing, and read its log",
+            "{node} is in contact with the leader but stores no entries: check whether its disk is full or failing, and read its log. If it installs one snapshot after another, raise the number of trailing logs",
         ),
     ]
 }
@@ -159,6 +163,7 @@ pub(super) fn connect(product: &'static Product, options: &EngineOptions) -> Dia
             Box::new(Agent::new(&cluster, address)),
             Box::new(Telemetry::new(&cluster.options, address, product.telemetry, Arc::clone(&cluster.token))),
             Box::new(Pulse::new(&cluster.options, address, PULSE)),
+            Box::new(LeaderRead::new(&cluster.options, address, product.leader_read, None)),
         ]
     })
 }

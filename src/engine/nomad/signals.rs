@@ -17,11 +17,11 @@ const EVALUATIONS: Fault = Fault {
            get-config` has not paused the broker, and that num_schedulers is not 0",
 };
 const REJECTED_PLANS: Fault = Fault {
-    cause: Cause::FailedRequests,
+    cause: Cause::SomeFailures,
     step: "search the log of {node} for \"plan for node rejected\", and drain the client that it names",
 };
 const LOST_CLIENTS: Fault = Fault {
-    cause: Cause::FailedRequests,
+    cause: Cause::SomeFailures,
     step: "`nomad node status` lists the clients that are down. Check their network to the servers, or raise heartbeat_grace",
 };
 const CONNECTION_LIMIT: Fault = Fault {
@@ -37,13 +37,6 @@ const ROWS: &[Signal] = &[
         1_000.0,
         EVALUATIONS,
         "{} evaluations wait for a scheduler",
-    ),
-    Signal::new(
-        metric("plan.queue_depth", Take::Gauge),
-        Form::Level(1),
-        100.0,
-        EVALUATIONS,
-        "{} plans wait to be applied",
     ),
     Signal::new(
         timer("plan.wait_for_index", Take::Mean),

@@ -27,6 +27,9 @@ pub(crate) const STATE: ReplyLimit = ReplyLimit { bytes: 1 << 20, containers: 5_
 /// type, and not into a tree of JSON values.
 pub(crate) const DATA: ReplyLimit = ReplyLimit { bytes: 8 << 20, containers: 20_000, values: 200_000 };
 
+/// For telemetry, in which a task group of Nomad takes about 1 kB and 14 objects.
+pub(crate) const TELEMETRY: ReplyLimit = ReplyLimit { bytes: 32 << 20, containers: 300_000, values: 1_000_000 };
+
 /// For lists of Raft groups, which must be parsed into a type too. A group takes about 1.3 kB.
 pub(crate) const GROUPS: ReplyLimit = ReplyLimit { bytes: 64 << 20, containers: 500_000, values: 5_000_000 };
 

@@ -11,6 +11,7 @@ pub mod directory;
 mod gzip;
 pub mod http;
 pub mod json;
+pub(super) mod leader_read;
 pub(super) mod limits;
 pub mod log_stream;
 pub(super) mod operable;

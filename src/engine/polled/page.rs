@@ -26,6 +26,21 @@ impl Page for Json {
     }
 }
 
+/// Returns the events that `source` selects, as observations among those without its last filter.
+fn share(page: &impl Page, source: &Source) -> Option<PeerValue> {
+    let (_, wider) = source.only.split_last()?;
+    let (_, part) = page.values(source).pop()?;
+    let (_, whole) = page.values(&source.only(wider)).pop()?;
+    let value = match (part, whole) {
+        (Value::Totals { sum, .. }, Value::Totals { sum: count, .. }) => Value::Totals { sum, count },
+        (Value::Period { sum, span_ms, id, .. }, Value::Period { sum: count, .. }) => {
+            Value::Period { sum, count, span_ms, id }
+        }
+        _ => return None,
+    };
+    Some((None, value))
+}
+
 fn is_valid(value: Value) -> bool {
     let is_amount = |number: f64| number.is_finite() && number >= 0.0;
     match value {
@@ -53,7 +68,12 @@ impl SourceReading {
         for source in table.signals().map(|signal| signal.source).filter(|source| source.call == call) {
             if !done.contains(&source) {
                 done.push(source);
-                let values = page.values(&source).into_iter().filter(|(_, value)| is_valid(*value));
+                let values = if source.is_share_of_counter() {
+                    Vec::from_iter(share(page, &source))
+                } else {
+                    page.values(&source)
+                };
+                let values = values.into_iter().filter(|(_, value)| is_valid(*value));
                 self.signals.extend(values.map(|(peer, value)| Reading::Value { source, peer, value }));
             }
         }

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::Deserialize;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use tokio::time::Instant;
@@ -22,10 +24,12 @@ use super::polled::track::{SourceRole, SourceSpec};
 use super::polled::{json, limits};
 use crate::model::ConnectFailure;
 use crate::model::cluster_view::MEMBERS_MAX;
-use crate::model::signal::{Reading, SignalTable, Source, Take, Value};
+use crate::model::signal::{Reading, SignalTable, Source, TELEMETRY, Take, Value};
 use crate::transport::net::BoxFuture;
 
 const PERIOD_MS: u64 = 10_000;
+/// The most gauges, counters or timers that are kept of one reply.
+const SERIES_MAX: usize = 10_000;
 /// The server's clock is known to within a second, so the next period is read this long after its end.
 const MARGIN: Duration = Duration::from_millis(700);
 /// A denied call appears in audit logs, so it is repeated rarely.
@@ -60,9 +64,27 @@ struct Metric {
 struct Summary {
     /// The start of the period, as in `2026-01-02 15:04:05 +0000 UTC`.
     timestamp: String,
+    #[serde(deserialize_with = "own_metrics")]
     gauges: Vec<Metric>,
+    #[serde(deserialize_with = "own_metrics")]
     counters: Vec<Metric>,
+    #[serde(deserialize_with = "own_metrics")]
     samples: Vec<Metric>,
+}
+
+/// Parses a list of metrics without those about jobs, of which Nomad has seven for each task group.
+fn own_metrics<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Metric>, D::Error> {
+    let mut metrics = Vec::new();
+    for text in Vec::<&RawValue>::deserialize(deserializer)? {
+        let metric: Metric = serde_json::from_str(text.get()).map_err(D::Error::custom)?;
+        if metric.label("job").is_none() {
+            metrics.push(metric);
+        }
+        if metrics.len() > SERIES_MAX {
+            return Err(D::Error::custom(format!("it has more than {SERIES_MAX} series")));
+        }
+    }
+    Ok(metrics)
 }
 
 impl Metric {
@@ -194,13 +216,14 @@ impl Telemetry {
         let Endpoint { path, table, needs, .. } = *self.endpoint;
         self.next_period = Duration::from_secs(2);
         let token = self.token.get();
-        let reply = self.channel.get_with_token_within(path, token.as_ref(), limits::DATA, json::TIMEOUT).await?;
+        let reply =
+            self.channel.get_with_token_within(path, token.as_ref(), limits::TELEMETRY, 2 * json::TIMEOUT).await?;
         self.next_period = Duration::from_millis(PERIOD_MS);
         // A standby of Vault redirects to the active member, and a sealed one has nothing to report.
         if reply.status.is_redirection() || reply.status.as_u16() == 503 {
             return Ok(SourceReading::default());
         }
-        let summary: Summary = match reply.json_within(limits::DATA) {
+        let summary: Summary = match reply.json_within(limits::TELEMETRY) {
             Err(error) if error.failure == ConnectFailure::Denied => {
                 let error = SourceError { message: needs.to_owned(), ..error };
                 return Err(self.denied.insert((error, began)).0.clone());
@@ -222,7 +245,7 @@ impl Telemetry {
         }
         // A new process reports the period that is still running, whose counts are incomplete.
         if age_ms.is_none_or(|ms| ms >= PERIOD_MS) {
-            reading.add_page(table, signals::CALL, &summary);
+            reading.add_page(table, TELEMETRY, &summary);
         }
         Ok(reading)
     }

@@ -2,15 +2,15 @@
 //! for telemetry. They cover the key metrics of the three monitoring guides.
 
 use crate::engine::signals::{
-    DISK_STALLS, GIB, LATE, LOSSY_NETWORK, MEMORY, SLOW_DISK, SLOW_LINK, SLOW_NETWORK, SLOW_PROCESS, STALL,
+    DISK_STALLS, LATE, LOSSY_NETWORK, SLOW_DISK, SLOW_LINK, SLOW_NETWORK, SLOW_PROCESS, STALL,
 };
-use crate::model::signal::{CONSOLE, Fault, Form, MS, Peers, Proof, RESTARTING, SECOND, Signal, Source, Take};
+use crate::model::signal::{
+    CONSOLE, Fault, Form, MS, Peers, Proof, RESTARTING, SECOND, Signal, Source, TELEMETRY, Take,
+};
 use crate::model::{Cause, Figure};
 
-pub(in crate::engine) const CALL: &str = "telemetry";
-
 pub(in crate::engine) const fn metric(name: &'static str, take: Take) -> Source {
-    Source::new(CALL, name, take)
+    Source::new(TELEMETRY, name, take)
 }
 
 pub(in crate::engine) const fn timer(name: &'static str, take: Take) -> Source {
@@ -26,7 +26,7 @@ pub(in crate::engine) const SLOW_WRITES: Fault = Fault {
     step: "the cause is unknown: read the log of {node}, and check the members' disks, their links and the write rate",
 };
 const SNAPSHOT_LOOP: Fault = Fault {
-    cause: Cause::Backlog,
+    cause: Cause::FallingBehind,
     step: "the leader drops its log faster than {node} restores a snapshot: raise the number of trailing logs, or give \
            {node} a faster disk",
 };
@@ -43,7 +43,6 @@ pub(super) const LINK: Source = HEARTBEATS.about(Peers::Link("peer_id"));
 pub(in crate::engine) const APPENDS: Source =
     timer("raft.replication.appendEntries.rpc", Take::Mean).about(Peers::Follower("peer_id"));
 const COLLECTIONS: Source = metric("runtime.gc_pause_ns", Take::Sum).time(1e-3);
-const HEAP: Source = metric("runtime.alloc_bytes", Take::Gauge).bytes();
 
 pub(in crate::engine) const FIGURES: &[(Figure, Source)] = &[
     (Figure::DiskWrite, LEADER_STORE),
@@ -73,7 +72,6 @@ const STALLED_STORE: &str = "storing entries took over a second in {} period{s} 
 pub(in crate::engine) const RESOURCES: &[Signal] = &[
     // The process. The guides call five seconds of collection in a minute critical.
     Signal::new(COLLECTIONS, Form::Rate, 5.0 * SECOND / 60.0, SLOW_PROCESS, "garbage collection stops it for {}"),
-    Signal::new(HEAP, Form::Level(1), GIB, MEMORY, "it uses {} of memory").times_peers(4.0),
     // The clients.
     Signal::new(
         metric("runtime.gc_pause_ns", Take::Count),

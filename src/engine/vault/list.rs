@@ -31,7 +31,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// The delay before retrying a call that Vault denied or rate-limited.
 pub(super) const REFUSED_INTERVAL: Duration = Duration::from_mins(1);
 
-const HA_STATUS: &str = "/v1/sys/ha-status";
+pub(super) const HA_STATUS: &str = "/v1/sys/ha-status";
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
 

@@ -263,6 +263,8 @@ impl Member {
         }
         let list = lock(&cluster.list).clone();
         let problem = list.active_problem().filter(|_| state.is_active());
+        let is_rejected = cluster.token.get().is_some()
+            && list.error.as_ref().is_some_and(|error| error.failure == ConnectFailure::Denied);
         let mut reading = if list.members.is_empty() {
             if list.error.as_ref().is_some_and(|error| error.is_persistent) {
                 state.check_index()?;
@@ -281,6 +283,9 @@ impl Member {
             lock(&cluster.active).insert(cluster_id.cloned(), active);
         }
         reading.problems.extend(problem);
+        if is_rejected && (state.is_active() || self.confirmed_active(&state).is_none()) {
+            reading.problems.push((Cause::CredentialRejected, "it denies the member list to that token".to_owned()));
+        }
         let active_for_ms = state.leader["active_time"].as_str().and_then(|time| reply.age_ms(time));
         reading.signals.extend(active_for_ms.filter(|_| state.is_active()).map(|ms| Reading::LeaderAge { ms }));
         reading.warning = reading.warning.or_else(|| self.rate_limited_at.map(|_| RATE_LIMITED.to_owned()));

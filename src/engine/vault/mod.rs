@@ -14,6 +14,7 @@ use super::addressing::{Addressing, BYPASS_REVERSE_PROXY};
 use super::dial::ClientProxy;
 use super::options::Conventions;
 use super::polled::directory::Directory;
+use super::polled::leader_read::LeaderRead;
 use super::polled::log_stream::LogStream;
 use super::polled::pulse::Pulse;
 use super::polled::track::TrackerConfig;
@@ -113,7 +114,7 @@ fn procedures(options: &EngineOptions) -> Vec<Procedure> {
         Procedure::new(Repair::Renew, "renew the certificate of {node} that expires, and send the server SIGHUP", None),
         Procedure::fix(
             Cause::Uninitialized,
-            "check that {node} has its data directory. If that is lost or new, join it with `vault operator raft join` and unseal it; do not initialize it",
+            "check that {node} has its data directory. If that is lost or new, join it with `vault operator raft join URL`, where URL is the active member's API address, and unseal it; do not initialize it",
         ),
         Procedure::fix(
             Cause::NotMember,
@@ -140,6 +141,7 @@ fn connect(options: &EngineOptions) -> Dial {
             Box::new(Member::new(&cluster, address)),
             Box::new(Telemetry::new(options, address, &signals::TELEMETRY, Arc::clone(&cluster.token))),
             Box::new(Pulse::new(options, address, signals::PULSE)),
+            Box::new(LeaderRead::new(options, address, list::HA_STATUS, Some(Arc::clone(&cluster.token)))),
         ]
     })
 }

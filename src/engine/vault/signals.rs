@@ -1,4 +1,4 @@
-//! Vault's table of signals. Only the active member serves its telemetry.
+//! Vault's table of signals.  By default, only the active member serves its telemetry.
 
 use std::time::Duration;
 
@@ -7,11 +7,9 @@ use hyper::Method;
 use crate::engine::polled::pulse::IdleCall;
 use crate::engine::signals::{DISK_STALLS, IDLE_CALL, SLOW_DISK, STALL};
 use crate::engine::telemetry::Endpoint;
-use crate::engine::telemetry::signals::{
-    APPENDS, FIGURES, LATEST_STALLS, OVERLOADED, RESOURCES, SYMPTOMS, metric, timer,
-};
+use crate::engine::telemetry::signals::{APPENDS, FIGURES, LATEST_STALLS, OVERLOADED, RESOURCES, SYMPTOMS, metric};
 use crate::model::Cause;
-use crate::model::signal::{Fault, Form, MS, Proof, SECOND, Signal, SignalTable, Take};
+use crate::model::signal::{Fault, Form, MS, Proof, Signal, SignalTable, Take};
 
 /// Rate limits do not apply to this path. The other calls to Vault are small, so this one is made
 /// rarely and without a body.
@@ -33,10 +31,7 @@ const SERVER_ERRORS: Fault = Fault {
     cause: Cause::FailedRequests,
     step: "read the log of {node} for the errors. A secrets engine or an auth method may have lost its backend",
 };
-const SLOW_REQUESTS: Fault = Fault {
-    cause: Cause::SlowWrites,
-    step: "the `vault.route` timers in the telemetry of {node} show the slow mount. Check its backend, and the audit devices",
-};
+
 const RATE_LIMIT: Fault = Fault {
     cause: Cause::Throttled,
     step: "find the clients that exceed a quota in `vault list sys/quotas/rate-limit`, or raise it",
@@ -54,8 +49,6 @@ const IRREVOCABLE: Fault = Fault {
     step: "list them with `vault read sys/leases type=irrevocable`, repair their backend, and revoke them again",
 };
 
-const REQUESTS: crate::model::signal::Source = timer("core.handle_request", Take::Mean);
-
 const ROWS: &[Signal] = &[
     // A standby's disk shows in how long the leader waits for it, if its heartbeats are prompt.
     Signal::new(APPENDS, Form::Level(3), 150.0 * MS, SLOW_DISK, "it takes {} to store new entries")
@@ -72,21 +65,14 @@ const ROWS: &[Signal] = &[
     .proof(Proof::Excluding(0)),
     Signal::new(metric("core.handle_request", Take::Count), Form::Rate, 200.0, OVERLOADED, "it serves requests at {}")
         .proof(Proof::WithDelay),
-    Signal::new(REQUESTS, Form::Level(5), SECOND, SLOW_REQUESTS, "a request takes {}"),
-    Signal::new(
-        timer("core.handle_login_request", Take::Mean),
-        Form::Level(5),
-        2.0 * SECOND,
-        SLOW_REQUESTS,
-        "a login takes {}",
-    ),
     Signal::new(metric("audit.log_request_failure", Take::Sum), Form::Rate, 0.1, AUDIT, "audit entries fail, at {}"),
+    // Vault also answers some mistakes of clients with this status, so a few of them prove nothing.
     Signal::new(
-        metric("core.response_status_code", Take::Sum).only(&[("code", &["500"])]),
-        Form::Rate,
-        1.0,
+        metric("core.response_status_code", Take::Sum).only(&[("code", &["500"])]).share(),
+        Form::Level(100),
+        0.5,
         SERVER_ERRORS,
-        "requests end with an internal error, at {}",
+        "{} of its requests end with an internal error",
     ),
     Signal::new(
         metric("quota.rate_limit.violation", Take::Sum),

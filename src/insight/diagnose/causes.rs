@@ -3,6 +3,7 @@
 use super::next_step::NextStep;
 use super::reason::NodeProblem;
 use crate::insight::evidence::{Evidence, Presence};
+
 use crate::model::{AlarmKind, Cause, ConnectFailure, NodeView, Repair};
 use crate::raft::NodeId;
 
@@ -24,6 +25,8 @@ impl Evidence<'_> {
         for alarm in self.view.alarms.iter().filter(|alarm| alarm.about == node.id) {
             match alarm.kind.cause() {
                 Some(Cause::Disconnected) if is_survivor() => {}
+                // Such reads fail in every election.
+                Some(Cause::ReadsFail) if node.leader.is_none() => {}
                 // Slow syncs make slow commits, and the user's threshold accepts these syncs.
                 Some(Cause::SlowCommits) if self.slow_median_us(node).is_some() && self.slow_syncs(node).is_none() => {}
                 Some(cause) if !causes.contains(&cause) => causes.push(cause),
@@ -50,7 +53,7 @@ impl Evidence<'_> {
     /// Adds the members' reported problems to `found`, skipping symptoms of problems already
     /// listed.
     pub(super) fn add_causes(&self, found: &mut Vec<(NodeId, NodeProblem)>) {
-        for problem in self.reported_problems(|cause| !cause.is_secondary()) {
+        for problem in self.reported_problems(|cause| !cause.is_secondary() && !cause.is_note()) {
             found.retain(|(node, issue)| *node != problem.0 || *issue != NodeProblem::NotServing);
             if !found.contains(&problem) {
                 found.push(problem);
@@ -80,6 +83,9 @@ impl Evidence<'_> {
         step.unwrap_or_else(|| {
             NextStep::new(match cause {
                 Cause::Stuck => format!("the cause is unknown: read the log of {node}, and check its disk and the network from the leader to its peer port"),
+                Cause::ReadsFail => format!("check that {node} can open new connections to the leader's peer port, and read the logs of both"),
+                Cause::FallingBehind => format!("check the bandwidth from the leader to {node}, then the disk and CPU of {node}, or write less"),
+                Cause::CredentialRejected => "give this console a valid credential: its own has expired, was revoked or lacks permissions".to_owned(),
                 Cause::NotReady => format!("read the log of {node}: it may be overloaded, or have reached its limit of open files"),
                 _ => format!("the cause is unknown: read the log of {node}"),
             })

@@ -12,7 +12,7 @@ use crate::insight::maintenance::is_nearly_full;
 use crate::insight::rules::kind_of;
 use crate::model::narrate::safe;
 use crate::model::steps;
-use crate::model::{AlarmKind, Cause, ConnectFailure, Figure, NodeView, Repair};
+use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, Figure, NodeView, Repair};
 use crate::raft::{NodeId, format_node_ids};
 
 /// Advice for the operator. `text` and `command` are sanitized for display.
@@ -82,6 +82,17 @@ fn is_full_of_live_data(member: &NodeView) -> bool {
         && database.in_use_bytes.is_some_and(|in_use| in_use > database.bytes / 10 * 9)
 }
 
+/// Returns a voter that should lead next, if some other follower should not.
+pub(crate) fn best_successor(view: &ClusterView) -> Option<NodeId> {
+    let evidence = Evidence::of(view);
+    let leader = evidence.leader()?;
+    let mut followers = view.nodes.iter().filter(|node| !node.is_learner && node.id != leader.id);
+    if followers.all(|node| evidence.is_fit_to_lead(leader, node) && evidence.causes(node).is_empty()) {
+        return None;
+    }
+    evidence.successor(leader)
+}
+
 impl Evidence<'_> {
     /// Returns the reporting node with the newest log, from which the cluster could be recovered.
     fn best_survivor(&self) -> Option<NodeId> {
@@ -133,11 +144,7 @@ impl Evidence<'_> {
             Reason::TooFewRunning { problems, .. } => Some(self.restore_majority(problems)),
             _ if self.has_lost_majority(reason.problems()) => Some(self.refused_majority_step()),
             Reason::NoLeader { not_reporting } if self.is_overdue() && !not_reporting.is_empty() => {
-                let (hosts, are) = if not_reporting.len() == 1 { ("its host", "is") } else { ("their hosts", "are") };
-                Some(NextStep::new(format!(
-                    "check on {hosts} that {} {are} running and can reach the other members; this console cannot see that",
-                    format_node_ids(not_reporting)
-                )))
+                Some(self.unseen_members_step(not_reporting))
             }
             Reason::NoLeaderUnexplained => Some(NextStep::new(
                 "read the members' logs for errors about votes, TLS or disks, and check that they can reach each other's peer ports",
@@ -329,6 +336,40 @@ impl Evidence<'_> {
         })
     }
 
+    /// Returns advice for a member that neither this console nor its peers reach. Its host may be gone.
+    fn unreachable_step(&self, node: NodeId) -> String {
+        let mut text = steps::for_node(steps::UNREACHABLE, node);
+        if self.commit_source().is_none() {
+            return text;
+        }
+        if let Some(retire) = self.procedure(Repair::Retire, node) {
+            let _ = write!(text, ". Only if it will never return, {retire}");
+        } else if let Some(command) = self.procedure(Repair::Replace, node).and_then(|step| step.command) {
+            let _ = write!(text, ". Only if it will never return, remove it, starting with `{command}`");
+        }
+        text
+    }
+
+    /// Returns advice for a cluster without a leader whose other members cannot be asked.
+    fn unseen_members_step(&self, unseen: &[NodeId]) -> NextStep {
+        let (hosts, are) = if unseen.len() == 1 { ("its host", "is") } else { ("their hosts", "are") };
+        let mut text = format!(
+            "check on {hosts} that {} {are} running and can reach the other members; this console cannot see that",
+            format_node_ids(unseen)
+        );
+        // Being out of sight is no sign of loss. New servers that wait to join are.
+        let has_newcomers = self.view.alarms.iter().any(|alarm| {
+            matches!(alarm.kind, AlarmKind::Endpoint { cause: Cause::NotMember | Cause::Disconnected, .. })
+        });
+        if has_newcomers
+            && !self.view.members.is_majority(|voter| !unseen.contains(&voter))
+            && let Some(recover) = self.best_survivor().and_then(|survivor| self.procedure(Repair::Recover, survivor))
+        {
+            let _ = write!(text, ". Only if a majority is gone for good, with its data: {recover}");
+        }
+        NextStep::new(text)
+    }
+
     /// Returns advice for a member whose database is nearly full. Commands go to `through`.
     pub(crate) fn full_database_step(&self, member: &NodeView, through: NodeId) -> Option<NextStep> {
         self.procedure(if is_full_of_live_data(member) { Repair::DeleteData } else { Repair::Reclaim }, through)
@@ -357,6 +398,11 @@ impl Evidence<'_> {
             }
             NodeProblem::Silent { .. } if member.vitals.polling.is_some() && self.is_reporting(member) => {
                 format!("{node} is running: check the network and the firewall between it and the leader")
+            }
+            NodeProblem::Unreachable { silent_us, failure: ConnectFailure::Timeout | ConnectFailure::Other }
+                if silent_us.is_some() || is_lost_by_peers(member) =>
+            {
+                self.unreachable_step(node)
             }
             NodeProblem::Unreachable { .. } | NodeProblem::NoData | NodeProblem::Silent { .. } => {
                 steps::for_node(steps::UNREACHABLE, node)
@@ -419,20 +465,27 @@ impl Evidence<'_> {
         self.with_other_leader(node, &steps::for_node(steps::SLOW_DISK, node))
     }
 
+    fn is_fit_to_lead(&self, leader: &NodeView, follower: &NodeView) -> bool {
+        !follower.is_learner
+            && self.can_acknowledge(leader, follower.id)
+            && self.disk_problem(follower).is_none()
+            && !self.has_diverged(follower.id)
+            && !self.fails_reads(follower)
+            && !self.has_alarm(follower.id, &AlarmKind::Unapplied)
+            && self.causes(follower).iter().all(|cause| cause.is_secondary() || cause.is_note())
+    }
+
+    /// Returns the follower that is fit to lead and has the fewest symptoms.
+    fn successor(&self, leader: &NodeView) -> Option<NodeId> {
+        let fit = self.reporting().filter(|node| node.id != leader.id && self.is_fit_to_lead(leader, node));
+        fit.min_by_key(|node| self.causes(node).len()).map(|node| node.id)
+    }
+
     /// Returns `advice` for a slow member. A slow leader delays all writes, so for a leader it adds a
     /// transfer to a sound follower.
     pub(super) fn with_other_leader(&self, node: NodeId, advice: &str) -> NextStep {
-        let moved = self.leader().filter(|leader| leader.id == node).and_then(|leader| {
-            let is_fit = |other: &&NodeView| {
-                other.id != node
-                    && !other.is_learner
-                    && self.can_acknowledge(leader, other.id)
-                    && self.disk_problem(other).is_none()
-                    && !self.has_alarm(other.id, &AlarmKind::Unapplied)
-                    && self.causes(other).iter().all(|cause| cause.is_secondary())
-            };
-            self.procedure(Repair::MoveLeader, self.reporting().find(is_fit)?.id)
-        });
+        let successor = self.leader().filter(|leader| leader.id == node).and_then(|leader| self.successor(leader));
+        let moved = successor.and_then(|successor| self.procedure(Repair::MoveLeader, successor));
         moved.map_or_else(
             || NextStep::new(advice),
             |moved| NextStep { text: format!("{advice}; meanwhile, {}", moved.text), ..moved },

@@ -7,6 +7,7 @@ use super::explain;
 use super::reason::Reason;
 use crate::insight::evidence::{Evidence, Presence};
 use crate::insight::verdict::{Verdict, verdict};
+use crate::model::lag_trend::LAG_MIN;
 use crate::model::timing::{FINDING_LEADER, LEADERLESS_STALL, SLOW_WRITES};
 use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, NodeView, PeerContact};
 
@@ -43,7 +44,7 @@ pub(crate) fn time_to_diagnose(view: &ClusterView, leader_found_after: Duration)
     let may_be_stuck = |node: &NodeView| {
         node.commit.is_some()
             && node.commit < evidence.leader().and_then(|leader| leader.commit)
-            && node.vitals.applied_per_second.is_none_or(|rate| rate <= 0.0)
+            && node.vitals.applied_per_second.is_none_or(|rate| rate <= 0.0 || is_seconds_behind(view, node, rate))
             && evidence.all_problems().iter().all(|(other, _)| *other != node.id)
     };
     // The leader may have died, although its followers still report it. They do so until their
@@ -65,4 +66,9 @@ pub(crate) fn time_to_diagnose(view: &ClusterView, leader_found_after: Duration)
         _ if may_have_died || evidence.leads_without_majority() => timeouts(FINDING_LEADER),
         _ => Duration::ZERO,
     }
+}
+
+/// Whether a member lags by more than the time between two readings explains.
+fn is_seconds_behind(view: &ClusterView, node: &NodeView, per_second: f32) -> bool {
+    view.lag(node).is_some_and(|lag| lag >= LAG_MIN && lag as f32 > 3.0 * per_second)
 }

@@ -6,8 +6,6 @@ use super::Number;
 use crate::insight::Finding;
 use crate::model::ClusterView;
 use crate::model::coverage::Coverage;
-use crate::util::text::list_with_and;
-use crate::util::units::age;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct CoverageDocument {
@@ -35,19 +33,14 @@ fn unconfirmed(coverage: &Coverage) -> Vec<String> {
     coverage.suspicions.iter().filter(|it| !it.is_faint).map(|it| it.text.clone()).collect()
 }
 
-/// Says how long the session has watched, what it has measured and what it could not check. Returns
+/// Returns recent changes, and the blind spots that the user can remove. Returns
 /// nothing if a finding already names the resource at fault.
 pub(crate) fn lines(view: &ClusterView, findings: &[Finding]) -> Vec<String> {
     let has_cause = findings.iter().any(Finding::names_cause);
     let Some(coverage) = view.coverage.as_ref().filter(|_| !has_cause) else { return Vec::new() };
-    let what =
-        if coverage.measured.is_empty() { String::new() } else { format!(" {}", list_with_and(&coverage.measured)) };
-    let past = coverage.past_us.map(|us| format!(" (and in earlier runs of the last {})", age(us)));
-    let mut lines = vec![format!("watched{what} for {}{}", age(view.watched_us()), past.unwrap_or_default())];
-    lines.extend(coverage.notes.iter().cloned());
-    lines.extend(unconfirmed(coverage).first().map(|text| format!("seen, but not confirmed: {text}")));
-    if !coverage.not_checked.is_empty() {
-        lines.push(format!("not checked: {}", coverage.not_checked.join("; ")));
+    let mut lines = coverage.notes.clone();
+    if !coverage.avoidable.is_empty() {
+        lines.push(format!("not checked: {}", coverage.avoidable.join("; ")));
     }
     lines
 }

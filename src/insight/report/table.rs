@@ -54,7 +54,7 @@ pub(crate) fn table_with(view: &ClusterView, assessment: &Assessment) -> Vec<Str
         }
     }
     notes.extend(view.load.map(|load| format!("load: {} commands per second", load.per_second)));
-    notes.extend(missing_sources(view));
+    notes.extend(missing_sources(view, &[]));
     notes.extend(insight::engine_warnings(view));
     notes.extend(findings.first().map(|worst| format!("next: {}", worst.advice())));
     if findings.len() > 1 {

@@ -1,6 +1,5 @@
 //! Reports the alarms that no other rule interprets. Their texts come from the nodes.
 
-use super::problems::kind_of_cause;
 use crate::insight::diagnose::integrity::SPLIT_STEP;
 use crate::insight::diagnose::next_step::NextStep;
 use crate::insight::evidence::Evidence;
@@ -73,7 +72,7 @@ pub(super) fn of_endpoints(evidence: &Evidence<'_>) -> Vec<Finding> {
         // What the servers outside the cluster say about themselves.
         let outside =
             view.alarms.iter().filter(|it| matches!(it.kind, AlarmKind::Reported(_)) && view.node(it.about).is_none());
-        let finding = finding(alarm, kind_of_cause(*cause), Subject::Endpoint(address.clone()), step);
+        let finding = finding(alarm, cause.kind(), Subject::Endpoint(address.clone()), step);
         found.push(finding.with_evidence(outside.map(|it| it.prefix() + &it.text)));
     }
     found

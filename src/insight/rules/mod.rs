@@ -12,7 +12,7 @@ pub(super) mod writes;
 
 use super::evidence::Evidence;
 use super::finding::Finding;
-pub(super) use problems::{has_just_found_leader, kind_of, kind_of_cause, subject_of};
+pub(super) use problems::{has_just_found_leader, kind_of, subject_of};
 
 const RULES: &[fn(&Evidence<'_>) -> Vec<Finding>] = &[
     integrity::safety,

@@ -5,12 +5,12 @@ use std::fmt::Write as _;
 use crate::insight::diagnose::next_step::NextStep;
 use crate::insight::diagnose::reason::NodeProblem;
 use crate::insight::evidence::Evidence;
-use crate::insight::finding::{Finding, Subject};
+use crate::insight::finding::{Finding, Severity, Subject};
 use crate::insight::kind::{Kind, Resource};
 use crate::insight::text::reason::describe_problems;
 use crate::model::native_report::HALT_DISK_FULL;
 use crate::model::timing::{SECOND_LOOK_US, SUSPECT_POLL};
-use crate::model::{Cause, ConnectFailure, Hosting, RunState};
+use crate::model::{Cause, ConnectFailure, Figure, Hosting, RunState};
 use crate::raft::NodeId;
 
 pub(super) fn finding(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProblem) -> Finding {
@@ -36,7 +36,19 @@ pub(super) fn finding(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProbl
     finding.resource = evidence.resource_of(node, problem);
     finding.remedy = evidence.remedy_of(node, problem);
     finding.problems = problems;
+    if matches!(problem, NodeProblem::Reported(cause) if cause.is_note()) {
+        finding.severity = Severity::Note;
+    }
+    if matches!(kind, Kind::Memory | Kind::Overloaded) {
+        finding.add_evidence(many_watchers(evidence, node));
+    }
     finding
+}
+
+/// Leaked watches use memory, although their clients send nothing.
+fn many_watchers(evidence: &Evidence<'_>, node: NodeId) -> Option<String> {
+    let count = *evidence.view.node(node)?.vitals.figures.get(&Figure::Watchers)?;
+    (count >= 1_000.0).then(|| format!("{node} has {count} watchers"))
 }
 
 /// Returns how long a problem must last, if a race between two readings could produce it.
@@ -128,7 +140,7 @@ pub(in crate::insight) const fn kind_of(problem: &NodeProblem) -> Kind {
         NodeProblem::Starting => Kind::Starting,
         NodeProblem::NoData | NodeProblem::Unknown => Kind::NoData,
         NodeProblem::Unreachable { .. } | NodeProblem::Lost => Kind::Unreachable,
-        NodeProblem::Reported(cause) => kind_of_cause(*cause),
+        NodeProblem::Reported(cause) => cause.kind(),
         NodeProblem::Excluded { .. } => Kind::Excluded,
         NodeProblem::Isolated { .. } => Kind::Isolated,
         NodeProblem::Blocked { .. } | NodeProblem::Broken { .. } => Kind::LinkDown,
@@ -148,49 +160,5 @@ pub(in crate::insight) const fn kind_of(problem: &NodeProblem) -> Kind {
         | NodeProblem::WindowFull { .. }
         | NodeProblem::Behind { .. }
         | NodeProblem::Applying { .. } => Kind::CatchingUp,
-    }
-}
-
-pub(in crate::insight) const fn kind_of_cause(cause: Cause) -> Kind {
-    match cause {
-        Cause::PeerCertificate => Kind::PeerCertificate,
-        Cause::PeerAddress => Kind::PeerAddress,
-        Cause::StorageOff => Kind::StorageOff,
-        Cause::ReplicaStopped => Kind::ReplicaStopped,
-        Cause::StorageLimit => Kind::StorageLimit,
-        Cause::LogError => Kind::LogError,
-        Cause::Sealed => Kind::Sealed,
-        Cause::Uninitialized => Kind::Uninitialized,
-        Cause::NotMember | Cause::Dropped => Kind::NotMember,
-        Cause::NotReady => Kind::NotServing,
-        Cause::Defragmenting => Kind::Defragmenting,
-        Cause::HandshakeError => Kind::HandshakeError,
-        Cause::FileDescriptors => Kind::FileDescriptors,
-        Cause::SlowCommits | Cause::SlowDisk | Cause::DiskStalls => Kind::SlowDisk,
-        Cause::SlowRequests => Kind::SlowRequests,
-        Cause::SlowNetwork | Cause::LossyNetwork => Kind::SlowNetwork,
-        Cause::SendFailures => Kind::SendFailures,
-        Cause::FailedProposals => Kind::FailedProposals,
-        Cause::CatchingUp => Kind::CatchingUp,
-        Cause::Stuck => Kind::Stuck,
-        Cause::Unhealthy => Kind::Unhealthy,
-        Cause::Proxy => Kind::Proxy,
-        Cause::NoRaft => Kind::NoRaft,
-        Cause::Disconnected => Kind::Disconnected,
-        Cause::RequestsFail => Kind::RequestsFail,
-        Cause::SlowProcess => Kind::SlowProcess,
-        Cause::Restarts => Kind::Restarts,
-        Cause::Overloaded => Kind::Overloaded,
-        Cause::Late => Kind::Late,
-        Cause::SlowWrites => Kind::SlowWrites,
-        Cause::FailedRequests => Kind::FailedRequests,
-        Cause::Throttled => Kind::Throttled,
-        Cause::Backlog => Kind::Backlog,
-        Cause::Memory => Kind::Memory,
-        Cause::Growth => Kind::Growth,
-        Cause::Clock => Kind::Clock,
-        Cause::Elections => Kind::Elections,
-        Cause::MissingData => Kind::MissingData,
-        Cause::SharedId => Kind::SharedId,
     }
 }

@@ -9,8 +9,8 @@ use super::{Evaluator, resource};
 use crate::insight::kind::Resource;
 use crate::model::coverage::{Coverage, Suspicion};
 use crate::model::narrate::safe;
-use crate::model::signal::{Proof, SignalTable};
-use crate::model::{Cause, ClusterView, NodeView};
+use crate::model::signal::{CONSOLE, Proof, SignalTable, TELEMETRY};
+use crate::model::{Cause, NodeView};
 use crate::raft::format_node_ids;
 use crate::util::text::list_with_and;
 use crate::util::units::age;
@@ -69,14 +69,29 @@ fn is_measured(evaluator: &Evaluator<'_>, checked: Resource, node: &NodeView, se
             && !matches!(outcome.signal.proof, Proof::Veto | Proof::Hint | Proof::Suspicion)
             && outcome.signal.fault.cause.is_about_speed()
             && outcome.measured.state != State::Doubtful
+// The console's own route says nothing about the links between the members.
+&& !(checked == Resource::Network && outcome.signal.source.call == CONSOLE)
             && is_read_since(outcome.signal, node, evaluator.past, session_ms)
     })
 }
 
+const NEEDS_ADDRESSES: &str = "give the address of each member";
+const NO_RAFT_METRICS: &str = "the leader's telemetry has no Raft metrics";
+
+/// A leader with followers always times its heartbeats, unless its metrics are filtered.
+fn lacks_raft_metrics(evaluator: &Evaluator<'_>) -> bool {
+    let Some(leader) = evaluator.view.leader() else { return false };
+    let mut read = evaluator.outcomes.iter().filter(|outcome| outcome.signal.source.call == TELEMETRY);
+    evaluator.view.running_count() > 1
+        && read.clone().any(|outcome| outcome.member == leader.id)
+        && !read.any(|outcome| resource(outcome.signal.fault.cause) == Some(Resource::Network))
+}
+
 /// Says what would allow a resource of these members to be measured, if that is known.
-fn obstacle(view: &ClusterView, checked: Resource, members: &[&NodeView]) -> Option<String> {
+fn obstacle(evaluator: &Evaluator<'_>, checked: Resource, members: &[&NodeView]) -> Option<String> {
+    let view = evaluator.view;
     if view.nodes.iter().any(|node| node.indirect().is_out_of_reach) {
-        return Some("give the address of each member".to_owned());
+        return Some(NEEDS_ADDRESSES.to_owned());
     }
     if members.iter().all(|node| !node.is_running()) {
         return Some("no answer".to_owned());
@@ -84,6 +99,9 @@ fn obstacle(view: &ClusterView, checked: Resource, members: &[&NodeView]) -> Opt
     let mut missing_sources = view.nodes.iter().filter(|node| node.is_running()).flat_map(NodeView::missing_sources);
     match missing_sources.next() {
         Some(source) => Some(safe(&format!("{}: {}", source.name, source.missing.as_deref()?))),
+        None if matches!(checked, Resource::Disk | Resource::Network) && lacks_raft_metrics(evaluator) => {
+            Some(NO_RAFT_METRICS.to_owned())
+        }
         None if checked == Resource::Disk => Some("no write was timed".to_owned()),
         None => None,
     }
@@ -110,7 +128,7 @@ fn add_resources(evaluator: &Evaluator<'_>, session_ms: u64, coverage: &mut Cove
         if missing.is_empty() || (checked == Resource::Network && view.nodes.len() == 1) {
             continue;
         }
-        if let Some(obstacle) = obstacle(view, checked, &missing) {
+        if let Some(obstacle) = obstacle(evaluator, checked, &missing) {
             let _ = write!(detail, " ({obstacle})");
         }
         match gaps.iter_mut().find(|gap| gap.detail == detail) {
@@ -118,8 +136,15 @@ fn add_resources(evaluator: &Evaluator<'_>, session_ms: u64, coverage: &mut Cove
             None => gaps.push(Gap { resources: vec![plural], detail }),
         }
     }
+    if gaps.iter().any(|gap| gap.detail.contains(NEEDS_ADDRESSES)) {
+        coverage.avoidable.push(format!("the speed of some members ({NEEDS_ADDRESSES})"));
+    }
     for Gap { resources, detail } in gaps {
-        coverage.not_checked.push(format!("the {}{detail}", list_with_and(&resources)));
+        let text = format!("the {}{detail}", list_with_and(&resources));
+        if detail.contains(NO_RAFT_METRICS) {
+            coverage.avoidable.push(text.clone());
+        }
+        coverage.not_checked.push(text);
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 
-use crate::insight::rules::kind_of_cause;
 use crate::model::signal::{CONSOLE, Form, Peers, Proof, Signal, SignalTable, When};
 
 fn condition(signal: &Signal) -> String {
@@ -47,11 +46,12 @@ pub fn markdown(table: &SignalTable) -> String {
     let mut text =
         String::from("| from | signal | condition | finding | resource |\n| --- | --- | --- | --- | --- |\n");
     for signal in table.signals() {
-        let kind = kind_of_cause(signal.fault.cause);
+        let kind = signal.fault.cause.kind();
         let finding = match signal.proof {
             Proof::Hint => "`why` watches longer".to_owned(),
             Proof::Veto => "nothing by exclusion".to_owned(),
             Proof::Suspicion => "watch longer".to_owned(),
+            _ if signal.fault.cause.is_note() => format!("note `{}`", kind.name()),
             _ => format!("`{}`", kind.name()),
         };
         let call = signal.source.call;

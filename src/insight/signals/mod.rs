@@ -1,7 +1,14 @@
 //! Evaluates an engine's table of signals against the readings of this session and of earlier ones.
 //!
-//! A row that fails becomes an alarm, which the rules turn into a finding. A row that nearly fails
-//! becomes a suspicion, for which commands watch longer.
+//! Whether a cluster serves is observed elsewhere. The rows explain why a member is slow, or show that
+//! it soon will be. `past` keeps the readings, `series` compares one member's with a row's floor,
+//! `measure` compares the members, and this file decides what that proves. A proven row becomes an
+//! alarm, and then a finding. A row that nearly fails becomes a suspicion, for which commands watch
+//! longer. `coverage` says what was not measured.
+//!
+//! The evaluation errs towards silence, because a wrong cause is worse than none. It misses a fault
+//! that all members share if a row compares them, and a slow network while a process or a disk is
+//! suspect. Rows about what clients do are only notes, and never keep another row from failing.
 
 mod coverage;
 pub mod manual;
@@ -13,7 +20,6 @@ use std::cmp::Reverse;
 use std::fmt::Write as _;
 
 use super::kind::{Resource, Role};
-use super::rules::kind_of_cause;
 use crate::model::coverage::{Coverage, Repeats, Suspicion};
 use crate::model::signal::{CONSOLE, Fault, Form, Peers, Proof, RESTARTING, SignalTable};
 use crate::model::timing::WHY_WATCH_US;
@@ -50,7 +56,7 @@ struct Evaluator<'a> {
 }
 
 const fn resource(cause: Cause) -> Option<Resource> {
-    kind_of_cause(cause).row().resource
+    cause.kind().row().resource
 }
 
 /// Evaluates all rows. `session_ms` is when this session began.
@@ -112,9 +118,7 @@ fn follow_episodes(
     evaluation: &mut Evaluation,
 ) {
     let signal = outcome.signal;
-    if !matches!(signal.form, Form::Level(2..) | Form::Rate)
-        || kind_of_cause(signal.fault.cause).row().role != Role::Fault
-    {
+    if !matches!(signal.form, Form::Level(2..) | Form::Rate) || signal.fault.cause.kind().row().role != Role::Fault {
         return;
     }
     let Some(member) = view.node(outcome.member).and_then(|node| past.members.get_mut(&engine_id(node))) else {
@@ -213,7 +217,7 @@ impl Evaluator<'_> {
                 }
                 Proof::WithDelay | Proof::Veto | Proof::Suspicion | Proof::Hint => false,
             };
-            let is_side_effect = kind_of_cause(signal.fault.cause).row().role == Role::SideEffect;
+            let is_side_effect = signal.fault.cause.kind().row().role == Role::SideEffect;
             proven.push(outcome.measured.state == State::Failed && has_proof && (is_settled || !is_side_effect));
         }
         proven
@@ -226,6 +230,7 @@ impl Evaluator<'_> {
         let own = resource(outcome.signal.fault.cause);
         let is_suspect = |other: &Outcome| {
             other.measured.state >= State::Suspect
+                && !other.signal.fault.cause.is_note()
                 && resource(other.signal.fault.cause).is_some_and(|resource| Some(resource) != own)
                 && (other.member == outcome.member || is_leader(other.member) || is_leader(outcome.member))
         };
@@ -275,7 +280,7 @@ impl Evaluator<'_> {
 
     fn suspicion(&self, outcome: &Outcome) -> Option<Suspicion> {
         let Outcome { signal, member, measured, .. } = *outcome;
-        let is_side_effect = kind_of_cause(signal.fault.cause).row().role == Role::SideEffect;
+        let is_side_effect = signal.fault.cause.kind().row().role == Role::SideEffect;
         // A member that has never responded is a finding already, and watching adds nothing.
         let node = self.view.node(member)?;
         if is_away(node) && node.role.is_none() && node.failure() != Some(ConnectFailure::NoAnswer) {
@@ -283,6 +288,10 @@ impl Evaluator<'_> {
         }
         let is_faint = match (measured.state, signal.proof) {
             (State::Early | State::Passed, _) | (_, Proof::Veto) => return None,
+            _ if signal.fault.cause.is_note() => return None,
+            (State::Suspect, _) if signal.fault.cause == Cause::FailedProposals && signal.form == Form::Total => {
+                return None;
+            }
             // A fresh cluster has had one election, and a busy one has some load.
             (State::Suspect, _) if signal.fault.cause == Cause::Elections => return None,
             (_, Proof::WithDelay) => signal.ratio.is_some().then_some(true)?,

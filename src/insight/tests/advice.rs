@@ -32,7 +32,7 @@ fn disconnect(view: &mut ClusterView, index: usize, failure: ConnectFailure) {
 }
 
 #[test]
-fn removal_is_offered_only_if_port_is_closed_and_leader_lost_contact() {
+fn removal_is_offered_only_if_member_is_unreachable_and_leader_lost_contact() {
     for (engine, command) in [
         (None, "member replace n1"),
         (Some(&etcd::ENGINE), "member remove n1"),
@@ -43,7 +43,8 @@ fn removal_is_offered_only_if_port_is_closed_and_leader_lost_contact() {
         for (failure, silent_ticks, is_offered) in [
             (ConnectFailure::Refused, 500, true),
             (ConnectFailure::Refused, 0, false),
-            (ConnectFailure::Timeout, 500, false),
+            (ConnectFailure::Timeout, 500, true),
+            (ConnectFailure::Timeout, 0, false),
             (ConnectFailure::Tls, 500, false),
             (ConnectFailure::Denied, 500, false),
         ] {

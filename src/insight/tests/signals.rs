@@ -1,8 +1,9 @@
 //! Tests for the evaluator of the tables of signals, and for what it remembers.
 
+use crate::insight::answer;
 use crate::insight::signals::{Evaluation, Past, evaluate};
 use crate::model::signal::{Fault, Form, Peers, Proof, Reading, Signal, SignalTable, Source, Take, Value};
-use crate::model::{Cause, ClusterView, Hosting};
+use crate::model::{Cause, ClusterView, Hosting, Topic};
 use crate::raft::{Index, NodeId, Term};
 use crate::support::views::healthy;
 
@@ -11,6 +12,7 @@ const fn row(source: Source, form: Form, floor: f64, cause: Cause) -> Signal {
 }
 
 const DELAY: Source = Source::new("", "delay", Take::Gauge);
+const HEAP: Source = Source::new("", "heap", Take::Gauge);
 const STALLS: Source = Source::new("", "stalls", Take::Sum);
 const SENT: Source = Source::new("", "sent", Take::Sum);
 const FAILURES: Source = Source::new("", "failures", Take::Sum);
@@ -24,6 +26,7 @@ static TABLE: SignalTable = SignalTable {
         row(DELAY, Form::Level(3), 30.0, Cause::SlowProcess).times_peers(4.0),
         row(STALLS, Form::Total, 2.0, Cause::DiskStalls),
         row(SENT, Form::Rate, 100.0, Cause::Overloaded).proof(Proof::WithDelay),
+        row(HEAP, Form::Level(1), 100.0, Cause::Memory),
         row(TRIP, Form::Level(1), 150.0, Cause::SlowNetwork).proof(Proof::Excluding(0)),
         row(FAILURES, Form::Rate, 0.01, Cause::FailedProposals),
         row(CHANGES, Form::Total, 4.0, Cause::Elections).proof(Proof::Hint),
@@ -367,4 +370,30 @@ fn member_stands_out_if_its_peers_have_counted_nothing_about_each_other() {
         }
     }
     assert_eq!(cluster.alarms(), [(3, Cause::Late)]);
+}
+
+#[test]
+fn note_neither_warns_nor_hides_a_fault() {
+    let mut cluster = Cluster::new();
+    cluster.read(1, Reading::observed(HEAP, 500.0));
+    cluster.view.alarms = cluster.evaluate().alarms;
+    let answer = answer(&cluster.view, None, Topic::Writes);
+    assert!(answer.headline.starts_with("no problem found") && answer.findings[0].is_note(), "{answer:?}");
+
+    cluster.trip(3, 1, 200.0);
+    cluster.trip(3, 2, 1.0);
+    assert_eq!(cluster.alarms(), [(1, Cause::Memory), (1, Cause::SlowNetwork)]);
+}
+
+#[test]
+fn slow_process_does_not_hide_a_measured_disk() {
+    let mut cluster = Cluster::new();
+    cluster.count(1, STALLS, 0.0);
+    cluster.delays(3, [200.0, 1.0, 1.0]);
+    cluster.count(1, STALLS, 5.0);
+    cluster.view.alarms = cluster.evaluate().alarms;
+    let answer = answer(&cluster.view, None, Topic::Writes);
+    for text in [answer.headline, answer.next_step.unwrap().text] {
+        assert!(text.contains("disk"), "{text}");
+    }
 }

@@ -43,6 +43,24 @@ pub(super) fn summary_with(view: &ClusterView, writes: &str) -> String {
     format!("{leads}, {count}, {writes}")
 }
 
+/// Says who leads and how many members are up and may fail, as far as that is known.
+pub(crate) fn standing(view: &ClusterView) -> String {
+    let mut parts = vec![view.leader().map_or_else(|| describe_leader(view), |leader| format!("{} leads", leader.id))];
+    if let Some(up) = count_up(view)
+        && (!view.is_polled() || view.knows_voters())
+    {
+        parts.push(format!("{up} of {} up", view.nodes.len()));
+    }
+    if verdict(view).is_healthy() {
+        match super::tolerated_failures(view) {
+            Some(0) => parts.push("none may fail".to_owned()),
+            Some(spare) => parts.push(format!("{spare} may fail")),
+            None => {}
+        }
+    }
+    parts.join(", ")
+}
+
 /// Returns a suffix for `safety ok` that says what was checked on a polled cluster. The suffix is
 /// empty for native nodes, where all rules are checked.
 pub(crate) fn safety_scope(view: &ClusterView) -> String {

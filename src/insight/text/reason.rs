@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::insight::diagnose::reason::{NodeProblem, Reason, VoterSet};
 use crate::insight::maintenance::describe_database;
-use crate::model::{AlarmKind, Cause, ConnectFailure, LinkRule};
+use crate::model::{AlarmKind, ConnectFailure, LinkRule};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{NodeId, format_node_ids};
 use crate::util::units::{age, counted, duration, size};
@@ -46,7 +46,7 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
         Some(NodeProblem::NoData) => format!("no data from {names}"),
         Some(NodeProblem::Unknown) => format!("the state of {names} is unknown"),
         Some(NodeProblem::Lost) => format!("the other members have lost contact with {names}"),
-        Some(NodeProblem::Reported(cause)) => describe_cause(*cause, &names, is_singular),
+        Some(NodeProblem::Reported(cause)) => cause.describe(&names, is_singular),
         Some(NodeProblem::Cut { .. }) => describe_cuts(group),
         Some(NodeProblem::Link { rule, .. }) => links(&describe_rule(*rule, is_singular)),
         Some(NodeProblem::Broken { from, to }) if is_singular => {
@@ -63,15 +63,7 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
             format!("{names} {does} not respond ({})", describe_failure(*failure))
         }
         Some(NodeProblem::Excluded { kind: AlarmKind::DataDirectory, by }) => {
-            let its = if is_singular { "its" } else { "their" };
-            match by.as_slice() {
-                [] => format!("a peer of {names} refuses {its} data directory, because it remembers a different one"),
-                [peer] => format!("{peer} refuses the data directory of {names}, because it remembers a different one"),
-                peers => format!(
-                    "{} refuse the data directory of {names}, because they remember a different one",
-                    format_node_ids(peers)
-                ),
-            }
+            describe_refused_directory(&names, by, is_singular)
         }
         Some(NodeProblem::Excluded { kind: AlarmKind::Tls, .. }) => format!("TLS fails between {names} and the leader"),
         Some(NodeProblem::Excluded { kind: AlarmKind::Address, .. }) => {
@@ -119,6 +111,18 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
             format!("{names} has {} to apply", entries(lacks))
         }
         Some(NodeProblem::Applying { .. }) => format!("{names} have entries to apply"),
+    }
+}
+
+fn describe_refused_directory(names: &str, by: &[NodeId], is_singular: bool) -> String {
+    let its = if is_singular { "its" } else { "their" };
+    match by {
+        [] => format!("a peer of {names} refuses {its} data directory, because it remembers a different one"),
+        [peer] => format!("{peer} refuses the data directory of {names}, because it remembers a different one"),
+        peers => format!(
+            "{} refuse the data directory of {names}, because they remember a different one",
+            format_node_ids(peers)
+        ),
     }
 }
 
@@ -526,52 +530,5 @@ impl fmt::Display for Reason {
             Self::LeaderNotReporting { leader: None } => f.write_str("the leader does not report to this console"),
             Self::NodeBehind { problems } => f.write_str(&describe_problems(problems)),
         }
-    }
-}
-
-pub(crate) fn describe_cause(cause: Cause, names: &str, is_singular: bool) -> String {
-    let (is, has) = if is_singular { ("is", "has") } else { ("are", "have") };
-    match cause {
-        Cause::PeerCertificate => format!("the peer certificate of {names} is not valid"),
-        Cause::PeerAddress => format!("the member list has a wrong address for {names}"),
-        Cause::StorageOff => format!("{names} {is} running with storage turned off"),
-        Cause::ReplicaStopped => format!("the replica on {names} is not running"),
-        Cause::StorageLimit => format!("{names} {is} at or near the storage limit"),
-        Cause::LogError => format!("{names} cannot write the Raft log"),
-        Cause::Sealed => format!("{names} {is} sealed"),
-        Cause::Uninitialized => format!("{names} {is} not initialized"),
-        Cause::NotMember | Cause::Dropped => format!("{names} {has} been removed from the cluster"),
-        Cause::NotReady => format!("{names} {is} running but not serving clients"),
-        Cause::Defragmenting => format!("{names} {is} defragmenting"),
-        Cause::HandshakeError => format!("{names} cannot accept TLS connections"),
-        Cause::FileDescriptors => format!("{names} {is} running out of file descriptors"),
-        Cause::SlowRequests => format!("requests are slow on {names}"),
-        Cause::SlowNetwork => format!("the network of {names} is slow"),
-        Cause::SendFailures => format!("messages from {names} fail to be sent"),
-        Cause::FailedProposals => format!("proposals fail on {names}"),
-        Cause::CatchingUp => format!("{names} {is} catching up"),
-        Cause::Stuck => format!("{names} {is} behind and not advancing"),
-        Cause::NoRaft => format!("{names} {is} running without Raft"),
-        Cause::Disconnected => format!("{names} {is} running but not connected to the cluster"),
-        Cause::RequestsFail => format!("requests to {names} hang or fail"),
-        Cause::Proxy => format!("a proxy responds at the address of {names}"),
-        Cause::Unhealthy => format!("the health check of {names} fails"),
-        Cause::SlowProcess => format!("the process of {names} is starved of CPU, or pauses"),
-        Cause::Restarts => format!("the process of {names} keeps restarting"),
-        Cause::SlowDisk | Cause::SlowCommits => format!("the disk of {names} is slow"),
-        Cause::DiskStalls => format!("the disk of {names} stalls now and then"),
-        Cause::LossyNetwork => format!("the network of {names} loses or delays packets"),
-        Cause::Overloaded => format!("{names} {is} overloaded by clients"),
-        Cause::Late => format!("{names} {is} often late or out of touch"),
-        Cause::SlowWrites => format!("requests take long on {names}"),
-        Cause::FailedRequests => format!("many requests fail on {names}"),
-        Cause::Throttled => format!("{names} {is} turning clients away"),
-        Cause::Backlog => format!("work piles up on {names}"),
-        Cause::Memory => format!("{names} {is} using far more memory than the others"),
-        Cause::Growth => format!("the data of {names} will soon reach its limit"),
-        Cause::Clock => format!("the clock of {names} differs from the others"),
-        Cause::Elections => format!("{names} {has} seen many elections"),
-        Cause::MissingData => format!("the replica on {names} lacks messages"),
-        Cause::SharedId => format!("another server has the id of {names}"),
     }
 }

@@ -87,7 +87,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
             lines.extend(labeled("next", &sanitize(&next.to_string()), Slot::Text, theme, columns));
         }
     }
-    for (at, line) in insight::unmeasured(&view).iter().enumerate() {
+    for (at, line) in insight::unmeasured(&view, &[]).iter().enumerate() {
         lines.extend(labeled(if at == 0 { "unknown" } else { "" }, &sanitize(line), Slot::Muted, theme, columns));
     }
     if let Some(remedy) = remedy(state) {

@@ -23,7 +23,7 @@ fn blames_no_link(ran: &CommandOutput) -> bool {
 fn cluster_is_discovered_from_one_member_without_adding_log_entries() {
     let Some(etcd) = Etcd::start(&[]) else { return };
     let (leader, follower) = etcd.leader();
-    etcd.until(follower, CHECK, |ran| ran.code == 0 && ran.contains_all(&["OK", "3/3 nodes"]));
+    etcd.until(follower, CHECK, |ran| ran.code == 0 && ran.contains_all(&["OK", "3 of 3 up"]));
     let before = etcd.raft_status(leader).expect("the server should respond");
     let leads = format!("{} leads term {}", Etcd::name(leader), before["term"]);
     etcd.until(follower, &["status"], |ran| {

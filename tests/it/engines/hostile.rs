@@ -81,7 +81,7 @@ fn status_reports_endpoint_as_missing_if_reply_is_huge_slow_or_malformed() {
         let lacks_grpc = ran.contains_all(&["Status, MemberList are missing"])
             || ran.contains_all(&["Status is missing", "MemberList is missing"]);
         let lacks_metrics =
-            ran.contains_all(&["/metrics, /version are missing"]) || ran.contains_all(&["/metrics is missing"]);
+            ran.contains_all(&["/metrics, /ping are missing"]) || ran.contains_all(&["/metrics is missing"]);
         assert!(ran.code == 0 && lacks_grpc && lacks_metrics && ran.contains_all(&["leads term 2", why]), "{ran:?}");
         assert!(!ran.stdout.contains('\u{1b}') && !ran.contains_all(&["may fail"]), "{ran:?}");
     }

@@ -29,7 +29,7 @@ expect = ["leader != target within 8s"]
 after = ["role target == follower within 30s"]
 [alert]
 # On a busy machine, `check` rightly warns about slow processes before the fault.
-run = 'line=$("$CHECK" check --expect 3); echo "$line"; case $line in *" 3/3 nodes"*) ;; *) exit 1;; esac'
+run = 'line=$("$CHECK" check --expect 3); echo "$line"; case $line in *" 3 of 3 up"*) ;; *) exit 1;; esac'
 within = "1m"
 "#;
     std::fs::write(&file, text).expect("the file should be writable");

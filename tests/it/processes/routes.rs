@@ -78,7 +78,7 @@ fn proxy_shows_dead_members_and_its_own_failure_is_unknown() {
         "saved",
     );
     expect(dir, "context show", 0, "socks5://ann@127.0.0.1");
-    expect(dir, &format!("check --expect 3 --proxy http://{address}"), 0, "3/3 nodes");
+    expect(dir, &format!("check --expect 3 --proxy http://{address}"), 0, "3 of 3 up");
     let mut command = console(dir, "status --timeout 1m");
     command
         .env("RAFT_TUI_ENDPOINTS", format!("far.invalid:{}", cluster.control(1)))

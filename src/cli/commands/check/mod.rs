@@ -25,11 +25,10 @@ use crate::insight::report::coverage::{self, CoverageDocument};
 use crate::insight::report::finding::FindingDocument;
 use crate::insight::report::{Number, VERSION};
 use crate::insight::{self, Finding, Severity, Verdict, WorstFigures};
-use crate::model::narrate::{describe_leader, safe};
+use crate::model::narrate::safe;
 use crate::model::{ClusterView, Limits, SafetyVerdict};
 use crate::session::Session;
 use crate::session::handle::is_reached;
-use crate::util::units::or_dash;
 
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
@@ -266,7 +265,7 @@ fn judge(observation: &Observation, arguments: &CheckArguments) -> CheckResult {
     };
     let state = match severity {
         Some(Severity::Unknown) => {
-            parts.extend(insight::unmeasured(view));
+            parts.extend(insight::unmeasured(view, findings));
             let mut result = CheckResult::unknown(&parts.join(", "), arguments);
             result.document.findings = FindingDocument::list(findings);
             return result;
@@ -280,7 +279,13 @@ fn judge(observation: &Observation, arguments: &CheckArguments) -> CheckResult {
     if worst.lag.is_some() {
         worst.lag = worst.lag.max(groups.and_then(|list| list.groups().iter().filter_map(|group| group.lag).max()));
     }
-    parts.extend(facts(view, groups, &worst, arguments));
+    if matches!(state, CheckState::Ok) {
+        parts.insert(0, format!("no problem found: {}", insight::standing(view)));
+    } else {
+        parts.push(insight::standing(view));
+    }
+    parts.extend(facts(view, groups));
+    parts.extend(insight::unmeasured(view, findings));
     parts.extend(coverage::lines(view, findings));
     // The message must not contain `|`, which starts the performance data.
     let message = parts.join(", ").replace('|', "/");
@@ -296,31 +301,18 @@ fn judge(observation: &Observation, arguments: &CheckArguments) -> CheckResult {
 fn message(finding: &Finding) -> String {
     match finding.remedy_line() {
         Some(line) if finding.kind.is_about_writes() => format!("{finding}; try `{line}`"),
+        _ if finding.is_note() && !finding.evidence.is_empty() => format!("{finding} ({})", finding.evidence[0]),
         _ => finding.to_string(),
     }
 }
 
 /// Returns what the line says after the findings.
-fn facts(
-    view: &ClusterView,
-    groups: Option<&GroupList>,
-    worst: &WorstFigures,
-    arguments: &CheckArguments,
-) -> Vec<String> {
-    let mut facts = Vec::new();
-    if view.known_leader().is_some() {
-        facts.push(describe_leader(view));
-    }
-    facts.push(format!("{}/{} nodes", or_dash(up_count(view)), arguments.expect));
-    facts.push(format!("lag {}", or_dash(worst.lag)));
-    facts.extend(groups.map(GroupList::summary));
+fn facts(view: &ClusterView, groups: Option<&GroupList>) -> Vec<String> {
+    let mut facts = Vec::from_iter(groups.map(GroupList::summary));
     if !view.members.learners().is_empty() {
         facts.push(insight::describe_membership(view));
     }
-    let safety = view.safety.verdict();
-    if !matches!(safety, SafetyVerdict::Violated { .. }) {
-        facts.push(format!("safety {}{}", safety.name(), insight::safety_scope(view)));
-    }
+
     let uncompared = SafetyVerdict::Unknown { reason: NOT_COMPARED.to_owned() };
     if view.safety.rules.iter().any(|rule| rule.verdict == uncompared) {
         facts.push(NOT_COMPARED.to_owned());
@@ -328,7 +320,7 @@ fn facts(
     if allows_lease_reads(view) == Some(true) {
         facts.push(LEASE_READS.to_owned());
     }
-    facts.extend(insight::unmeasured(view));
+
     facts
 }
 

@@ -134,7 +134,7 @@ pub(super) fn certificate(error: &webpki::Error, trust: &Trust, chain: &[X509Cer
             format!("its certificate is X.509 version 1: reissue it with a subjectAltName, or {SKIP}")
         }
         E::BadDer | E::BadDerTime | E::TrailingData(_) => malformed(),
-        E::CertExpired { .. } | E::InvalidCertValidity => format!("{which} has expired: renew it on the server"),
+        E::CertExpired { .. } | E::InvalidCertValidity => format!("{which} has expired: renew it on the server, with all others of its age. If the file is new, reload the server"),
         E::CertNotValidYet { .. } => format!("{which} is not valid yet: check this machine's clock"),
         E::RequiredEkuNotFoundContext(_) | E::EmptyEkuExtension => {
             "its certificate or intermediate CA does not allow server authentication: reissue it with extendedKeyUsage = serverAuth".into()

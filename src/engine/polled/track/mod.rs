@@ -19,6 +19,7 @@ use crate::check::revisions::RevisionSample;
 use crate::engine::EngineOptions;
 use crate::model::confirmation::Confirmation;
 use crate::model::growth::Growth;
+use crate::model::lag_trend::{LagTrend, Positions};
 use crate::model::timing::{SECOND_LOOK_US, STUCK_US};
 use crate::model::{Cause, ConnectFailure, Figure};
 use crate::raft::{Epoch, NodeId, Role};
@@ -191,6 +192,7 @@ struct History {
     stuck: Option<(u64, u64)>,
     /// A commit index that lags the leader's, and when it was first seen.
     behind: Option<(u64, u64)>,
+    lag: Option<LagTrend>,
     group: Option<String>,
     commits: VecDeque<(u64, u64)>,
     sizes: Growth,
@@ -398,6 +400,7 @@ impl MemberTracker {
     /// Notes whether the member lags the leader. A new lag counts from `first_us`.
     fn compare_with_leader(&mut self, now_us: u64, first_us: u64, directory: &mut Directory) {
         let before = self.history.behind.take();
+        let trend = self.history.lag.take();
         let Some((_, RaftPosition { role, commit: Some(index), .. })) = self.history.position else { return };
         let group = self.group();
         if role == Role::Leader {
@@ -406,7 +409,10 @@ impl MemberTracker {
         let is_ahead = |leader: LeaderCommit| {
             leader.group == group && leader.index > index && leader.read_us + STUCK_US / 2 > now_us
         };
-        if directory.leader_commit.is_some_and(is_ahead) {
+        if let Some(leader) = directory.leader_commit
+            && is_ahead(leader)
+        {
+            self.history.lag = LagTrend::follow(trend, Positions { at_us: now_us, own: index, leader: leader.index });
             self.history.behind = before.filter(|(former, _)| *former == index).or(Some((index, first_us)));
         }
     }

@@ -6,6 +6,7 @@ use crate::engine::polled::counters::Counters;
 use crate::engine::polled::directory::Directory;
 use crate::engine::polled::reading::RaftPosition;
 use crate::model::exchange::Member;
+use crate::model::lag_trend::LagTrend;
 use crate::model::timing::{LONGEST_ELECTION, STUCK_US, WARM_UP};
 use crate::model::{
     Access, Alarm, AlarmKind, Backlog, Cause, DatabaseSize, Figures, FollowerProgress, Latency, LinkTraffic,
@@ -214,12 +215,14 @@ impl MemberTracker {
         let stuck = stuck.map(|(index, _)| {
             (Cause::Stuck, format!("it stays at entry {index}, although the leader has committed more"))
         });
+        let falling = self.history.lag.and_then(LagTrend::evidence).map(|text| (Cause::FallingBehind, text));
         raised
             .map(alarm)
             .chain(peer_alarms)
             .chain(
                 self.problems()
                     .chain(&stuck)
+                    .chain(&falling)
                     .map(|(cause, message)| Alarm::of_kind(own_id, AlarmKind::Reported(*cause), text(message))),
             )
             .chain(expiry.map(|text| Alarm::of_kind(own_id, AlarmKind::CertificateExpiry, text)))

@@ -44,9 +44,12 @@ pub fn check_worst_finding(diagnosis: &Diagnosis) -> Result<(), String> {
         if identity(&first) != identity(&worst) {
             return Err(format!("`{name}` begins with {first:?}, but `why` with {worst:?}"));
         }
-        // Only a word for the severity may come before the finding.
+        // Only a word for the severity may come before the finding, unless it is a note.
         let text = essence(text.trim_start_matches(|c: char| c.is_ascii_uppercase() && name != "why"));
-        if first.is_some_and(|first| !text.starts_with(&text_of(&first))) {
+        let is_placed = |first: &Value| {
+            if first["severity"] == "note" { text.contains(&text_of(first)) } else { text.starts_with(&text_of(first)) }
+        };
+        if !first.as_ref().is_none_or(is_placed) {
             return Err(format!("the text of `{name}` does not begin with the finding of its JSON"));
         }
     }

@@ -114,7 +114,8 @@ impl Members {
             "Status" => grpc(0, "", &encode(body("/v3/maintenance/status")?)),
             "MemberList" => grpc(0, "", &encode(body("/v3/cluster/member/list")?)),
             "metrics" => Reply { body: self.metrics(body(path)?.as_array()?).into(), ..Reply::default() },
-            "self" => Reply { status: hyper::StatusCode::NOT_FOUND, ..Reply::default() },
+            "ping" if body("/version").is_none() => return None,
+            "self" | "ping" => Reply { status: hyper::StatusCode::NOT_FOUND, ..Reply::default() },
             _ => Reply { body: body(path)?.to_string().into(), ..Reply::default() },
         })
     }

@@ -142,6 +142,27 @@ fn replay_edited(name: &str, edits: &[(&str, &str)]) -> Diagnosis {
 }
 
 #[test]
+fn read_that_needs_the_leader_warns_only_if_it_keeps_failing() {
+    in_own_process(|| {
+        for (statuses, exit) in [(vec![500], 1), (vec![500, 200], 0), (vec![403], 0)] {
+            let mut replies = Replies::load("nomad/default/healthy").unwrap();
+            let (key, idle) = replies.calls.iter().find(|(key, _)| key.ends_with("leader?stale=true")).unwrap();
+            let mut calls = vec![idle[0].clone(); statuses.len()];
+            for (call, status) in calls.iter_mut().zip(statuses) {
+                call.outcome.as_mut().unwrap().1.as_mut().unwrap().status = status;
+            }
+            replies.calls.insert(key.replace("?stale=true", ""), calls);
+            let diagnosis = replies.replay(&nomad::ENGINE);
+            assert_eq!(
+                (diagnosis.exit, diagnosis.why.contains("reads that need the leader fail")),
+                (exit, exit == 1),
+                "{diagnosis}"
+            );
+        }
+    });
+}
+
+#[test]
 fn vault_without_heartbeat_fields_still_shows_a_lost_majority() {
     in_own_process(|| {
         let edits = [("ha_connection_healthy", "a"), ("last_request_forwarding_heartbeat_ms", "b")];

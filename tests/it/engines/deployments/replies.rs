@@ -197,7 +197,8 @@ impl Replies {
         let file = std::fs::File::open(Self::path(row)).map_err(|error| format!("record it with BLESS=1: {error}"))?;
         let text =
             std::io::read_to_string(lz4_flex::frame::FrameDecoder::new(file)).map_err(|error| error.to_string())?;
-        serde_json::from_str(&text).map_err(|error| error.to_string())
+        // Some recordings have `/version` as the idle call of etcd, which is as idle before 3.6.
+        serde_json::from_str(&text.replace(" /version\":", " /ping\":")).map_err(|error| error.to_string())
     }
 
     #[tokio::main(flavor = "current_thread", start_paused = true)]

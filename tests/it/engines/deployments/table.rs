@@ -149,7 +149,7 @@ impl Row {
         let [cause, step] = [cause, step].map(|text| fill(text, roles));
         let first = diagnosis.first_finding();
         let (finding, next) = first.split_once("next: ").unwrap_or((first, ""));
-        let is_false_alarm = *exit == 0 && !next.is_empty();
+        let is_false_alarm = *exit == 0 && step.is_empty() && !next.is_empty();
         if diagnosis.exit == *exit && finding.contains(&cause) && next.contains(&step) && !is_false_alarm {
             return Ok(());
         }
@@ -163,7 +163,7 @@ impl Row {
         let Situation { exit, cause, step, .. } = &self.situation;
         for screen in &diagnosis.screens {
             let shows = |text: &str| unwrapped(screen).contains(&unwrapped(&fill(text, roles)));
-            let is_healthy = *exit == 0;
+            let is_healthy = *exit == 0 && step.is_empty();
             // Some rows name a line of evidence, for which the smaller screen may have no room.
             let is_optional = screen.lines().count() <= 24
                 && !diagnosis.why.lines().take(1).any(|line| line.contains(&fill(cause, roles)));

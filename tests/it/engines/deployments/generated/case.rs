@@ -123,6 +123,7 @@ impl Case {
             dice.pick(&["", "step_down", "rolling_restart", "restart_one", "found_again"]),
             dice.pick(&["", "clients fill $L 0 0.1", "clients churn $G", "steady_load"]),
             dice.pick(&["", "busy_host", "bad_link $F 60 0 all 1 1 0", "bad_link $L 40 0 all 1 1 0"]),
+            dice.pick(&["", "clients careless $L"]),
         ];
         Self { seed, engine: ENGINES[seed as usize % ENGINES.len()], faults: Vec::new(), disturbances, asked_after: 0 }
     }

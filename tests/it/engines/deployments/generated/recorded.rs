@@ -31,12 +31,12 @@ fn recorded_incidents_get_their_member_and_resource_named() {
 }
 
 #[test]
-fn recorded_healthy_clusters_get_no_finding_and_an_account_of_what_was_checked() {
+fn recorded_healthy_clusters_get_no_finding_and_a_short_answer() {
     in_own_process(|| {
         for case in HEALTHY.iter().copied().map(Case::healthy) {
             let (score, text) = replay(&case);
             assert_eq!(score, Score::Silent, "{case}\n{text}");
-            assert!(text.contains("watched processes") && text.contains("not checked: "), "{text}");
+            assert!(text.starts_with("no problem found: ") && !text.contains("not checked"), "{text}");
         }
     });
 }

@@ -27,7 +27,7 @@ impl Resource {
 
 /// How a finding relates to the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
+pub(crate) enum Role {
     /// A member or the cluster is impaired now. This explains symptoms.
     Fault,
     /// It is dropped if a fault or an earlier symptom concerns the same member.
@@ -40,14 +40,14 @@ pub(super) enum Role {
 
 /// How a problem comes and goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Course {
+pub(crate) enum Course {
     /// It is either present or absent.
     Clear,
     /// A figure is compared with a limit, at which it may hover.
     Measured,
 }
 
-pub(super) struct Row {
+pub(crate) struct Row {
     pub name: &'static str,
     pub meaning: &'static str,
     pub resource: Option<Resource>,
@@ -68,7 +68,7 @@ macro_rules! kinds {
         impl Kind {
             pub const ALL: &[Self] = &[$(Self::$kind),*];
 
-            pub(super) const fn row(self) -> Row {
+            pub(crate) const fn row(self) -> Row {
                 use Resource::*;
                 match self {
                     $(Self::$kind => Row {
@@ -156,6 +156,8 @@ kinds! {
     Restarts: "restarts", Some(Process), Fault, Measured, "{} has stopped restarting";
     /// A member is slow under the load of its clients.
     Overloaded: "overloaded", Some(Clients), Fault, Measured, "{} is no longer overloaded";
+    /// A member copies entries more slowly than its leader commits them.
+    FallingBehind: "falling-behind", None, Fault, Measured, "{} no longer falls behind";
     /// A member's process gets too little CPU time, or pauses.
     SlowProcess: "slow-process", Some(Process), Fault, Measured, "the process of {} is no longer slow";
     /// A member's disk completes no sync.
@@ -174,7 +176,7 @@ kinds! {
     RequestsFail: "requests-fail", None, Fault, Clear, "requests to {} work again";
     /// A member is running out of file descriptors.
     FileDescriptors: "file-descriptors", Some(Process), Fault, Measured, "{} has enough file descriptors again";
-    /// A member is at or near its storage limit.
+    /// A member or a NATS account is at or near its storage limit.
     StorageLimit: "storage-limit", Some(Space), Fault, Measured, "{} is below its storage limit again";
     /// A node may have lost entries, and counts for no majority until it is repaired.
     Quarantined: "quarantined", Some(Disk), Fault, Clear, "{} has left quarantine";
@@ -206,11 +208,13 @@ kinds! {
     /// A member was last seen longer ago than the given threshold.
     LastSeen: "last-seen", None, Risk, Measured, "{} is seen regularly again";
 
+    /// A member has a leader, but reads that it must pass on keep failing.
+    ReadsFail: "reads-fail", None, SideEffect, Measured, "reads through {} work again";
     /// Requests are slow on a member.
     SlowRequests: "slow-requests", Some(Clients), SideEffect, Measured, "requests are no longer slow on {}";
     /// A member takes long for writes, although no resource is seen to be slow.
     SlowWrites: "slow-writes", None, SideEffect, Measured, "writes are no longer slow on {}";
-    /// Many requests fail on a member.
+    /// Requests fail on a member. It is a note unless most do.
     FailedRequests: "failed-requests", None, SideEffect, Measured, "requests no longer fail on {}";
     /// A member fails to send messages.
     SendFailures: "send-failures", Some(Network), SideEffect, Measured, "messages from {} are sent again";
@@ -225,7 +229,7 @@ kinds! {
     PeerAlarm: "peer-alarm", Some(Configuration), Risk, Clear, "the connections of {} work again";
     /// A node's alarm about a failing disk or a damaged file.
     DiskAlarm: "disk-alarm", Some(Disk), Risk, Measured, "{} no longer reports a problem with its disk";
-    /// A node's alarm about its tokens or an unprotected port.
+    /// A node's alarm about its tokens or an unprotected port, or a server rejects the credential that was given.
     Access: "access", Some(Configuration), Risk, Clear, "{} no longer reports a problem with access";
     /// A node's alarm about different settings or versions, or a wrong address in `--endpoints`.
     Settings: "settings", Some(Configuration), Risk, Clear, "{} no longer reports a problem with its settings";
@@ -274,9 +278,11 @@ const EXPLAINS: &[(Kind, &[Kind])] = &[
     (Kind::Restarts, &[Kind::SlowProcess, Kind::SlowNetwork]),
     (Kind::Overloaded, &[Kind::SlowProcess, Kind::SlowNetwork, Kind::Memory]),
     (Kind::SlowProcess, &[Kind::DiskStuck, Kind::SlowDisk, Kind::LinkDown, Kind::Isolated, Kind::SlowNetwork]),
+    // A saturated link also delays the call by which a process is timed.
+    (Kind::FallingBehind, &[Kind::SlowProcess]),
     (Kind::SlowDisk, &[Kind::LinkDown, Kind::Isolated]),
     (Kind::LinkFault, &[Kind::SlowNetwork]),
-    (Kind::WritesStalled, &[Kind::MembersUnknown]),
+    (Kind::WritesStalled, &[Kind::MembersUnknown, Kind::MemberCount]),
     (Kind::RouteDown, &[Kind::WritesUnknown, Kind::NoData]),
     (Kind::WritesUnknown, &[Kind::MembersUnknown, Kind::Unreachable, Kind::NoData, Kind::Starting]),
     (Kind::OtherCluster, &[Kind::Excluded, Kind::PeerAlarm]),
@@ -299,7 +305,7 @@ impl Kind {
     }
 
     /// Whether [`EXPLAINS`] lists `symptom` for this kind.
-    pub(super) fn explains(self, symptom: Self) -> bool {
+    pub(crate) fn explains(self, symptom: Self) -> bool {
         EXPLAINS.iter().any(|(kind, symptoms)| *kind == self && symptoms.contains(&symptom))
     }
 
@@ -311,6 +317,11 @@ impl Kind {
     /// Whether a pause or a stall can look like this for a moment.
     pub(crate) const fn may_be_passing(self) -> bool {
         self.is_about_writes() || matches!(self, Self::LinkDown | Self::Isolated | Self::DiskStuck)
+    }
+
+    /// Whether the finding answers what is wrong, even if it does not say why.
+    pub(crate) const fn is_conclusive(self) -> bool {
+        matches!(self, Self::ReadsFail) || (matches!(self.row().role, Role::Fault) && !self.is_about_writes())
     }
 
     /// Whether something is impaired now, and not merely at risk.
