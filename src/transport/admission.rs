@@ -5,7 +5,7 @@
 //! nothing valid yet. A node or console that sends its hello immediately therefore gets through,
 //! however many other connections are silent.
 //!
-//! A port with many clients also calls [`PendingHandshakes::wait_for_room`]. Otherwise a crowd that
+//! A port with many clients also calls `PendingHandshakes::wait_for_room`. Otherwise a crowd that
 //! connects at once would evict each handshake before it completes.
 //!
 //! ```text

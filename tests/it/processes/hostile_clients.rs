@@ -196,14 +196,15 @@ async fn flood(address: SocketAddr, count: usize, recorded: Arc<Vec<Vec<u8>>>) -
             let end = [0, 30, bytes.len()][number % 3];
             let _ = stream.try_write(&bytes[..end]);
             let _ = stream.flush().await;
-            open.push_back((stream, end == bytes.len()));
+            // Now and then, wait for the node's reaction to a whole stream. Otherwise the flood would come
+            // and go in the kernel's queue, and the node would accept only closed connections.
+            if number % 30 == 2 {
+                let _ = timeout(TIMEOUT, stream.readable()).await;
+            }
+            open.push_back(stream);
         }
-        // Wait for the node's reaction to a whole stream. Otherwise the flood would come and go in the
-        // kernel's queue, and the node would accept only closed connections.
-        if open.len() > CONCURRENT_CONNECTIONS / 6
-            && let Some((stream, true)) = open.pop_front()
-        {
-            let _ = timeout(TIMEOUT, stream.readable()).await;
+        if open.len() > CONCURRENT_CONNECTIONS / 6 {
+            open.pop_front();
         }
     }
     connected
