@@ -54,6 +54,8 @@ pub(crate) struct Checker {
     allows_data_loss: bool,
     /// The newest log entry version that each node supports, for nodes that run an older release.
     log_versions: BTreeMap<NodeId, u16>,
+    /// How far clocks were moved forward in total.
+    skipped_us: u64,
 }
 
 impl Checker {
@@ -82,6 +84,7 @@ impl Checker {
             restarted_peers: Vec::new(),
             allows_data_loss,
             log_versions: BTreeMap::new(),
+            skipped_us: 0,
         }
     }
 
@@ -113,7 +116,12 @@ impl Checker {
 
     /// Advances the virtual time to `now_us`.
     pub(crate) const fn set_time(&mut self, now_us: u64) {
-        self.cluster.now_us = now_us;
+        self.cluster.now_us = now_us + self.skipped_us;
+    }
+
+    /// Notes that a node's clock was moved forward. The log's time may advance by that much more.
+    pub(crate) const fn skip_time(&mut self, us: u64) {
+        self.skipped_us += us;
     }
 
     /// Returns the size of the log up to each index in a node's status, such as its commit index.

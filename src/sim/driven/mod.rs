@@ -383,6 +383,7 @@ impl DrivenWorld {
         let longest = self.world.ctx.plan.options.longest_election_timeout_after(u32::MAX);
         for _ in 0..=longest {
             self.world.hosts[host].clock.skip_tick();
+            self.world.ctx.checker.skip_time(crate::raft::TICK_US);
             self.change(|world| world.send_input(host, NodeInput::Tick));
             if self.progress(node).is_none_or(|progress| progress.role != Role::Follower) {
                 return Ok(());

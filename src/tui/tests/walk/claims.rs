@@ -67,7 +67,11 @@ pub(super) fn check_screen(screen: &Screen, truth: &mut Truth) -> Verdict {
     }
     let indexes: Vec<_> = (0..areas.inner(areas.log).width).map(|x| log::index_at(state, &areas, x)).collect();
     for (y, node) in (1..).zip(nodes::sorted_nodes(state)) {
-        require(!matches!(node.run_state, RunState::Halted { .. }), || "no node halts".into())?;
+        if let RunState::Halted { reason } = &node.run_state {
+            // A leader that removes itself stops before the others know that it has left.
+            require(reason.contains("was removed from its cluster"), || "no node halts".into())?;
+            continue;
+        }
         check_table_row(&state.view, node, row(&lines, areas.inner(areas.nodes), y))?;
         let columns: Vec<_> = indexes.iter().copied().zip(row(&lines, areas.inner(areas.log), y).chars()).collect();
         for column in columns.chunk_by(|one, next| one.0 == next.0) {
@@ -297,7 +301,12 @@ pub(super) fn check_past(screen: &Screen, truth: &Truth) -> Verdict {
             require(!command.contains("city") || truth.leaders.keys().any(has_it), claim)?;
         }
     }
+    // A node that never heard of its removal campaigns in terms that the cluster has yet to reach.
+    let last_won = truth.leaders.keys().next_back();
     for (term, candidate) in &truth.candidates {
+        if Some(term) > last_won && !screen.state.view.members.is_member(*candidate) {
+            continue;
+        }
         require(told.contains(term), || format!("an event tells the result of {candidate}'s election in term {term}"))?;
     }
     Ok(())
