@@ -7,10 +7,6 @@
 
 use std::collections::BTreeSet;
 
-/// The reason shown when the members' revisions cannot be compared, because they were not sampled
-/// at the same log index.
-pub(crate) const NOT_COMPARED: &str = "revisions not compared";
-
 /// A member's revision, observed at some unknown log index in `earliest..=latest`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RevisionSample {

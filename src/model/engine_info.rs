@@ -43,6 +43,8 @@ pub enum Repair {
     UnsealLearner,
     /// Make room in a database that is full of live data.
     DeleteData,
+    /// Let the only member that has data go on alone, after a second one was added and never joined.
+    ContinueAlone,
 }
 
 /// The instructions for a [`Repair`] on one engine.

@@ -141,6 +141,7 @@ pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {
         ),
         Procedure::new(Repair::Start, "start {node}. If it exits again, read its log: \"no space left\" means a full disk, and \"tocommit is out of range\" or \"already been bootstrapped\" means lost data", None),
         Procedure::new(Repair::Fix(Cause::PeerAddress), "correct the peer URL of {node} with `etcdctl member update {id} --peer-urls URL`, before any member restarts. This shows the present URLs", Some(&on_member("member list"))),
+        Procedure::new(Repair::ContinueAlone, "stop {node}, copy its data directory, and start it once with --force-new-cluster, which keeps its data and drops the other member", None),
         Procedure::new(Repair::Promote, "make {node} a voter", Some(&on_leader("member promote {id}"))),
         Procedure::new(Repair::Renew, RENEW, None),
     ].into_iter().chain(FIXES.map(|(cause, steps)| Procedure::fix(cause, steps))).collect()

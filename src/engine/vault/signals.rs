@@ -12,7 +12,7 @@ use crate::model::Cause;
 use crate::model::signal::{Fault, Form, MS, Proof, Signal, SignalTable, Take};
 
 /// Rate limits do not apply to this path. The other calls to Vault are small, so this one is made
-/// rarely and without a body.
+/// rarely and without a body. It reads the cluster's name from storage, but does not wait for commits.
 pub(super) const PULSE: IdleCall =
     IdleCall { method: Method::HEAD, path: "/v1/sys/health?standbyok=true", interval: Duration::from_secs(2) };
 

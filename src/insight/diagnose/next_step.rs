@@ -286,6 +286,14 @@ impl Evidence<'_> {
         } else {
             format!("start {nodes}")
         };
+        if let [(_, NodeProblem::NotJoined)] = problems
+            && self.view.nodes.len() == 2
+            && let Some(alone) =
+                self.best_survivor().and_then(|survivor| self.procedure(Repair::ContinueAlone, survivor))
+        {
+            return NextStep::new(format!("{first}. Only if it will never run, {alone}"));
+        }
+
         // A recovery keeps one survivor's data and discards the data of all other members. Do not
         // suggest it if a majority is still alive. Sealed and paused members count as alive.
         let is_alive = |voter| {

@@ -73,6 +73,7 @@ pub(super) fn member_count(evidence: &Evidence<'_>) -> Vec<Finding> {
             let step = if members < expected { add } else { "remove the member that is too many, or correct --expect" };
             Finding::new(Kind::MemberCount, Subject::Cluster, text, NextStep::new(step))
         }
+        None if view.leader().is_none() => return Vec::new(),
         None if view.is_polled() && members == 2 && view.members.voters().len() == 2 => {
             let text = "2 voters cannot tolerate a failure; if there were more, they have left or been removed";
             Finding::new(Kind::MemberCount, Subject::Cluster, text, NextStep::new(add)).with_severity(Severity::Note)

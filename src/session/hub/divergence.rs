@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::check::live::SafetyRule;
-use crate::check::revisions::{NOT_COMPARED, RevisionSample, outliers};
+use crate::check::revisions::{RevisionSample, outliers};
 use crate::model::{Alarm, AlarmKind, ClusterView, SafetyVerdict};
 use crate::raft::NodeId;
 use crate::session::member::MemberState;
@@ -53,7 +53,8 @@ pub(super) fn update_safety(view: &mut ClusterView, states: &[Arc<MemberState>])
             states.iter().all(|other| find_pair(one, other, RevisionSample::confirms).is_some())
         };
         let are_equal = states.len() == view.nodes.len() && states.iter().any(all_agree_with);
-        let reason = if are_equal { "revisions are equal, which does not prove equal data" } else { NOT_COMPARED };
+        let reason =
+            if are_equal { "revisions are equal, which does not prove equal data" } else { "revisions not compared" };
         SafetyVerdict::Unknown { reason: reason.to_owned() }
     } else {
         return;

@@ -16,7 +16,7 @@ use serde::Serialize;
 use self::prometheus::Causes;
 use super::Endpoints;
 use super::observe::{Groups, Observation, Observer};
-use crate::check::revisions::NOT_COMPARED;
+
 use crate::cli::Exit;
 use crate::cli::lines::LineFormat;
 use crate::cli::thresholds::Thresholds;
@@ -26,7 +26,7 @@ use crate::insight::report::finding::FindingDocument;
 use crate::insight::report::{Number, VERSION};
 use crate::insight::{self, Finding, Severity, Verdict, WorstFigures};
 use crate::model::narrate::safe;
-use crate::model::{ClusterView, Limits, SafetyVerdict};
+use crate::model::{ClusterView, Limits};
 use crate::session::Session;
 use crate::session::handle::is_reached;
 
@@ -313,10 +313,6 @@ fn facts(view: &ClusterView, groups: Option<&GroupList>) -> Vec<String> {
         facts.push(insight::describe_membership(view));
     }
 
-    let uncompared = SafetyVerdict::Unknown { reason: NOT_COMPARED.to_owned() };
-    if view.safety.rules.iter().any(|rule| rule.verdict == uncompared) {
-        facts.push(NOT_COMPARED.to_owned());
-    }
     if allows_lease_reads(view) == Some(true) {
         facts.push(LEASE_READS.to_owned());
     }

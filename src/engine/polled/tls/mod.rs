@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 
 use rustls::client::ResolvesClientCert;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{ServerName, UnixTime};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, InconsistentKeys, SignatureScheme};
 use tokio_rustls::TlsConnector;
@@ -24,6 +24,7 @@ pub(super) use self::trust::lists_name;
 use super::certificate::{Inspector, ServerCertificate};
 use super::reading::SourceError;
 use crate::model::ConnectFailure;
+use crate::transport::certificate::Expiry;
 use crate::transport::net::Wire;
 use crate::transport::tls::{self, TlsError};
 use crate::util::secrets;
@@ -71,7 +72,10 @@ pub(in crate::engine) struct Secured {
 }
 
 const NO_CERTIFICATE: &str = "it requires a client certificate: pass --tls-cert and --tls-key";
-const REJECTED_CERTIFICATE: &str = "it rejects the client certificate: check that --tls-cert is signed by its CA, allows client authentication and has not expired";
+const REJECTED_CERTIFICATE: &str =
+    "it rejects the client certificate: check that --tls-cert is signed by its CA and allows client authentication";
+const EXPIRED_CERTIFICATE: &str =
+    "it rejects the client certificate, which has expired: renew --tls-cert, with all others of its age";
 
 impl ClientTls {
     /// Loads the CA certificates from `ca`. If given, `identity` contains the paths of the client
@@ -122,7 +126,11 @@ impl ClientTls {
         config.client_auth_cert_resolver = Arc::clone(&offer) as Arc<dyn ResolvesClientCert>;
         config.resumption = rustls::client::Resumption::disabled();
         let connected = TlsConnector::from(Arc::new(config)).connect(name, wire).await;
-        let rejection = if self.certificate.is_some() { REJECTED_CERTIFICATE } else { NO_CERTIFICATE };
+        let rejection = match &self.certificate {
+            Some(own) if has_expired(own) => EXPIRED_CERTIFICATE,
+            Some(_) => REJECTED_CERTIFICATE,
+            None => NO_CERTIFICATE,
+        };
         let if_closed = offer.was_asked.load(Ordering::Relaxed).then_some(rejection);
         let stream = connected.map_err(|error| {
             let error = reasons::handshake(&error, if_closed);
@@ -151,6 +159,11 @@ pub(super) async fn inspect(wire: Wire, host: &str, own: Option<&ClientTls>) -> 
     config.client_auth_cert_resolver = Arc::new(offer);
     drop(TlsConnector::from(Arc::new(config)).connect(name, wire).await);
     Some(inspector)
+}
+
+fn has_expired(own: &CertifiedKey) -> bool {
+    let expiry = own.cert.first().and_then(|certificate| Expiry::from_der(certificate));
+    expiry.is_some_and(|expiry| expiry.seconds() < UnixTime::now().as_secs())
 }
 
 fn client_config(verifier: Arc<dyn ServerCertVerifier>) -> ClientConfig {
