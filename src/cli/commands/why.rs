@@ -31,7 +31,7 @@ pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui why failures
 
 Exit codes: 0 explained; 1 there is no such node or entry; 5 no node was
-reached.";
+reached; 77 access was denied.";
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct WhyArguments {

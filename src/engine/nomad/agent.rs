@@ -200,14 +200,23 @@ impl Agent {
             .filter(|member| address::host(&member.peer_address) == address::host(&self.address))
             .collect();
         let id = self.id.clone().or_else(|| if let [only] = on_host[..] { Some(only.id.clone()) } else { None });
+        let mut warning = format!(
+            "a server without a leader may reject valid tokens, so only /v1/status was read{}",
+            self.cluster.product.recovery_hint
+        );
+        if on_host.is_empty() && !members.is_empty() {
+            let mut listed: Vec<_> = members.iter().map(|member| member.peer_address.as_str()).collect();
+            listed.sort_unstable();
+            warning = format!(
+                "Raft expects the servers at {}. If they have moved, give them those addresses again, or else list the new ones in peers.json; {warning}",
+                list_with_and(&listed)
+            );
+        }
         Some(SourceReading {
             members: id.is_some().then_some(members),
             member: id.or_else(|| Some(self.address.clone())),
             position: Some(RaftPosition { reports_leader: true, ..RaftPosition::with_role(Role::Follower) }),
-            warning: Some(format!(
-                "a server without a leader may reject valid tokens, so only /v1/status was read{}",
-                self.cluster.product.recovery_hint
-            )),
+            warning: Some(warning),
             ..SourceReading::default()
         })
     }
@@ -260,7 +269,12 @@ impl Agent {
         }
         self.denials = if self.cluster.token.reload() { 0 } else { self.denials.saturating_add(1) };
         let variable = self.cluster.product.variables.token;
-        let message = format!("permission denied: pass a token with agent read access in {variable} or --token-file");
+        let message = match self.cluster.token.get() {
+            Some(_) => format!(
+                "permission denied: it rejects the token from {variable} or --token-file. Check that the token is valid and has agent read access; if other tokens fail too, read the server's log"
+            ),
+            None => format!("permission denied: pass a token with agent read access in {variable} or --token-file"),
+        };
         Err(SourceError { message, is_persistent: self.denials > QUICK_RETRIES, ..error })
     }
 

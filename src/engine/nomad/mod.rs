@@ -138,6 +138,10 @@ pub(super) fn procedures(product: &Product, options: &EngineOptions) -> Vec<Proc
                 "give {{node}} and any other moved server its former address. If that is impossible and no server leads, stop all of them, list the ids and new addresses of all in {peers_file} on each, and start them"
             ),
         ),
+        Procedure::fix(
+            Cause::ReadsFail,
+            "check that {node} can reach the leader on its RPC port and on its gossip port, and read the logs of both",
+        ),
         Procedure::fix(Cause::NotMember, JOIN),
         Procedure::fix(
             Cause::Dropped,

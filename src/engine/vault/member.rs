@@ -265,6 +265,10 @@ impl Member {
         let problem = list.active_problem().filter(|_| state.is_active());
         let is_rejected = cluster.token.get().is_some()
             && list.error.as_ref().is_some_and(|error| error.failure == ConnectFailure::Denied);
+        let has_read_failed = list.error.as_ref().is_some_and(|error| {
+            matches!(error.failure, ConnectFailure::Other | ConnectFailure::Reported(Cause::RequestsFail))
+                && !error.is_persistent
+        });
         let mut reading = if list.members.is_empty() {
             if list.error.as_ref().is_some_and(|error| error.is_persistent) {
                 state.check_index()?;
@@ -281,6 +285,17 @@ impl Member {
             lock(&cluster.identified).insert(self.address.clone(), id.clone());
             let active = Active { id, seen_at: Instant::now(), gets_token: self.may_read_list() };
             lock(&cluster.active).insert(cluster_id.cloned(), active);
+        }
+        // A member can win elections and fail to become active. Standbys then name none, or each other,
+        // and only the failure of the read that they pass on shows that there is no active member.
+        if has_read_failed
+            && !state.health.sealed
+            && cluster.options.addresses.len() > 1
+            && self.confirmed_active(&state).is_none()
+            && let Some(position) = &mut reading.position
+        {
+            position.reports_leader = true;
+            position.leader = None;
         }
         reading.problems.extend(problem);
         if is_rejected && (state.is_active() || self.confirmed_active(&state).is_none()) {

@@ -85,7 +85,7 @@ impl Evidence<'_> {
                 Cause::Stuck => format!("the cause is unknown: read the log of {node}, and check its disk and the network from the leader to its peer port"),
                 Cause::ReadsFail => format!("check that {node} can open new connections to the leader's peer port, and read the logs of both"),
                 Cause::FallingBehind => format!("check the bandwidth from the leader to {node}, then the disk and CPU of {node}, or write less"),
-                Cause::CredentialRejected => "give this console a valid credential: its own has expired, was revoked or lacks permissions".to_owned(),
+                Cause::CredentialRejected => "give this console a valid credential: its own is wrong, has expired, was revoked or lacks permissions".to_owned(),
                 Cause::NotReady => format!("read the log of {node}: it may be overloaded, or have reached its limit of open files"),
                 _ => format!("the cause is unknown: read the log of {node}"),
             })

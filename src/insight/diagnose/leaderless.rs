@@ -8,7 +8,7 @@ use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::Evidence;
 use crate::model::history::RECENT_TERMS;
 use crate::model::timing::LEADERLESS_STALL;
-use crate::model::{LedTerm, NodeView, RecentActivity};
+use crate::model::{ConnectFailure, LedTerm, NodeView, RecentActivity};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{LogPosition, NodeId, Role, Term};
 
@@ -63,7 +63,14 @@ impl Evidence<'_> {
                 );
                 return Reason::NoViableCandidate { problems };
             }
-            if not_reporting.is_empty() {
+            // A minority that is down does not explain why the others have no leader.
+            let are_down = not_reporting
+                .iter()
+                .filter_map(|id| self.view.node(*id))
+                .all(|node| node.failure() == Some(ConnectFailure::Refused) && !self.is_state_unknown(node));
+            if not_reporting.is_empty()
+                || (are_down && self.view.members.is_majority(|voter| !not_reporting.contains(&voter)))
+            {
                 return Reason::NoLeaderUnexplained;
             }
         }

@@ -279,6 +279,10 @@ impl Evidence<'_> {
         };
         let first = if problems.iter().any(|(_, problem)| *problem == NodeProblem::Halted) {
             format!("fix the cause of each halt, and start {nodes}")
+        } else if problems.iter().all(|(_, problem)| *problem == NodeProblem::Lost) {
+            format!(
+                "start {nodes}, or check the network to them. A server that was renamed or replaced counts as a voter under its old name until that is removed"
+            )
         } else if problems.iter().any(times_out) {
             format!(
                 "check {nodes} from another machine, since this console may be on the smaller side of a partition, and start or restart them"
@@ -365,6 +369,7 @@ impl Evidence<'_> {
             "check on {hosts} that {} {are} running and can reach the other members; this console cannot see that",
             format_node_ids(unseen)
         );
+
         // Being out of sight is no sign of loss. New servers that wait to join are.
         let has_newcomers = self.view.alarms.iter().any(|alarm| {
             matches!(alarm.kind, AlarmKind::Endpoint { cause: Cause::NotMember | Cause::Disconnected, .. })

@@ -59,7 +59,8 @@ pub(super) fn voters(evidence: &Evidence<'_>) -> Vec<Finding> {
 pub(super) fn member_count(evidence: &Evidence<'_>) -> Vec<Finding> {
     let view = evidence.view;
     if view.is_polled() && !view.knows_voters() {
-        let step = NextStep::new("list all members in --endpoints, and give a token that may read the member list");
+        let step =
+            NextStep::new("list all members in --endpoints, and give a credential that may read the member list");
         let finding = Finding::new(Kind::MembersUnknown, Subject::Cluster, "the membership is unknown", step);
         return vec![finding.confirmed_after(SECOND_LOOK_US)];
     }

@@ -411,7 +411,7 @@ impl fmt::Display for Reason {
             Self::VotesWaitForDisk { problems } => {
                 write!(f, "no leader, votes are delayed: {}", describe_problems(problems))
             }
-            Self::NoLeaderUnexplained => f.write_str("no leader although all voters respond; the cause is unknown"),
+            Self::NoLeaderUnexplained => f.write_str("no leader although a majority responds; the cause is unknown"),
             Self::NoLeader { not_reporting } if not_reporting.is_empty() => {
                 f.write_str("no leader, an election is due")
             }

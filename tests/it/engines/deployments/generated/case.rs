@@ -64,7 +64,7 @@ impl Fault {
     pub fn degrades_voter(self, engine: &str) -> bool {
         match self.kind {
             Kind::Overload => false,
-            // A node halts as soon as its disk is small.
+            // A node refuses new data as soon as its disk is small.
             Kind::Growth => engine == "native",
             _ => true,
         }
