@@ -294,7 +294,7 @@ impl App {
             Ok(()) if let Some(note) = self.recorder.truncation_note() => {
                 (Tone::Warn, format!("saved {}; {note}", file.display()))
             }
-            Ok(()) => (Tone::Info, format!("saved: raft-tui replay {}", file.display())),
+            Ok(()) => (Tone::Info, format!("saved: raft-tui replay {}", crate::util::text::shell_path(&file))),
             Err(error) => (Tone::Bad, sanitize(&error.to_string())),
         };
         update::toast(self.shown_mut(), tone, text);

@@ -56,7 +56,7 @@ impl Attachment {
             Hosting::Processes => format!("-n {nodes} --processes"),
             Hosting::InProcess => format!("-n {nodes}"),
         };
-        format!("raft-tui drill run {name} {flags}")
+        format!("raft-tui drill run {} {flags}", crate::util::text::shell_path(name))
     }
 
     /// Formats an operation as a shell command. If the console started its cluster, the command

@@ -173,7 +173,7 @@ pub(in crate::cli) fn kube_cluster(
     };
     known.insert(cluster.kube_context.clone(), found.clone());
     let (Some(name), Some(kube_context)) = (&target.context, found.context()) else { return Ok(Some(found)) };
-    let save = safe(&format!("raft-tui context set {name} --kube-context {}", shell_word(kube_context)));
+    let save = safe(&format!("raft-tui context set {} --kube-context {}", shell_word(name), shell_word(kube_context)));
     if let Some(saved) = cluster.kube_server.as_deref().filter(|saved| found.server() != Some(saved)) {
         return Err(UnreachableError(format!(
             "context {name} was saved for the API server {}, but kubectl would use {found}: check KUBECONFIG. If the \

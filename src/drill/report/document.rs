@@ -7,7 +7,7 @@ use std::fmt::Display;
 
 use super::verdict::DrillVerdict;
 use crate::drill::verify::watch::ConditionStatus;
-use crate::util::text::{escape_markup, safe, sanitize_str};
+use crate::util::text::{escape_markup, safe};
 
 /// A piece of inline content.
 #[derive(Clone)]
@@ -65,10 +65,20 @@ impl Span {
         match self {
             Self::Literal(text) => text.clone(),
             Self::Plain(text) | Self::Prose(text) => escape_markdown(text),
-            Self::Code(text) => format!("`{}`", sanitize_str(text).replace('`', "'").replace('|', "\\|")),
+            Self::Code(text) => markdown_code(&safe(text)),
             Self::Strong(spans) => format!("**{}**", inline_markdown(spans)),
             Self::Muted(spans) => inline_markdown(spans),
             Self::Verdict(verdict) => verdict.to_string(),
+        }
+    }
+
+    /// Only in a table does a bar in code need a backslash.
+    fn to_markdown_cell(&self) -> String {
+        match self {
+            Self::Code(_) => self.to_markdown().replace('|', "\\|"),
+            Self::Strong(spans) => format!("**{}**", join(spans, "", Self::to_markdown_cell)),
+            Self::Muted(spans) => join(spans, "", Self::to_markdown_cell),
+            _ => self.to_markdown(),
         }
     }
 
@@ -172,7 +182,7 @@ impl Block {
             Self::Table { header, rows } => {
                 let titles =
                     join(header, "|", |title| if title.is_empty() { " ".into() } else { format!(" {title} ") });
-                let rows = join(rows, "", |row| format!("| {} |\n", join(row, " | ", Span::to_markdown)));
+                let rows = join(rows, "", |row| format!("| {} |\n", join(row, " | ", Span::to_markdown_cell)));
                 format!("|{titles}|\n|{}\n{rows}", " --- |".repeat(header.len()))
             }
             Self::Section { title, body } => format!("### {}\n\n{}", inline_markdown(title), body.to_markdown()),
@@ -272,6 +282,13 @@ fn inline_text(spans: &[Span]) -> String {
     spans.iter().map(Span::to_text).collect()
 }
 
+/// Code has no escapes, so its fence is longer than any run of backticks in it.
+fn markdown_code(text: &str) -> String {
+    let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
+    let fence = "`".repeat(longest + 1);
+    if longest == 0 { format!("`{text}`") } else { format!("{fence} {text} {fence}") }
+}
+
 fn inline_markdown(spans: &[Span]) -> String {
     spans.iter().map(Span::to_markdown).collect()
 }
@@ -306,4 +323,16 @@ fn prose_to_html(text: &str) -> String {
         if index.is_multiple_of(2) { (*part).to_owned() } else { format!("<code>{part}</code>") }
     };
     parts.iter().enumerate().map(render).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::code;
+
+    #[test]
+    fn a_command_in_markdown_is_unchanged() {
+        assert_eq!(code(r"run 'it'\''s|b'").to_markdown(), r"`run 'it'\''s|b'`");
+        assert_eq!(code("run 'a`b'").to_markdown(), "`` run 'a`b' ``");
+        assert_eq!(code("a|b").to_markdown_cell(), r"`a\|b`");
+    }
 }

@@ -219,8 +219,11 @@ fn recording_name(drill: &Drill, earlier: &[DrillReport]) -> String {
     }
 }
 
+/// Keeps the letters and digits of a name. The result is short enough for a file, and cannot be taken for a flag.
 fn file_stem(name: &str) -> String {
-    name.replace(|c: char| !c.is_ascii_alphanumeric(), "-")
+    let stem = name.replace(|c: char| !c.is_alphanumeric(), "-");
+    let stem = stem.trim_start_matches('-');
+    if stem.is_empty() { "drill".to_owned() } else { stem.split_at(stem.floor_char_boundary(200)).0.to_owned() }
 }
 
 async fn run_one(
@@ -290,4 +293,22 @@ fn terminal_lines() -> Option<broadcast::Sender<String>> {
         lines
     };
     io::stdin().is_terminal().then(|| LINES.get_or_init(read).clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::file_stem;
+
+    #[test]
+    fn a_recording_keeps_the_letters_of_its_name_and_is_no_flag() {
+        for (name, stem) in [
+            ("kill-leader", "kill-leader"),
+            ("[staging] failover", "staging--failover"),
+            ("отказ 主", "отказ-主"),
+            ("$'", "drill"),
+        ] {
+            assert_eq!(file_stem(name), stem);
+        }
+        assert!(file_stem(&"主".repeat(200)).len() <= 200);
+    }
 }
