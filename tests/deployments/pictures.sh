@@ -31,9 +31,9 @@ save_recording() {
 # sample PAGE PATTERN: runs the command in the page's first `console` block until it prints PATTERN, and puts the output below it.
 sample() {
   local page=$root/$1 command
-  command=$(sed -n 's/^\$ \(raft-tui .*\)/\1/p' "$page" | sed -n 1p)
+  command=$(sed -n 's/^\$ \(raft-tui [a-z].*\)/\1/p' "$page" | sed -n 1p)
   wait_for eval "$command | tee sample; grep -q '$2' sample"
-  awk '/^```$/ { skips = 0 } !skips; /^\$ raft-tui / && !done { system("cat sample"); skips = done = 1 }' "$page" >updated
+  awk '/^```$/ { skips = 0 } !skips; /^\$ raft-tui [a-z]/ && !done { system("cat sample"); skips = done = 1 }' "$page" >updated
   cat updated >"$page"
 }
 
