@@ -1,15 +1,18 @@
 #!/usr/bin/env bash
 # Breaks real clusters, and saves their logs with the list of faults in tests/fixtures/logs.
 #
-# Usage: tests/logs.sh [SERVER[:double|:faults]…]    default: every set, one after the other
+# Usage: tests/logs.sh [SERVER[:double|:faults|:later|:history]…]    default: every set, one after the other
 #   SERVER     a name that tests/servers.sh knows, such as etcd-3.4, vault or nomad-1.7.7
 #   :double    injects two faults at a time
 #   :faults    damages data and identities, and saves the logs in tests/fixtures/logged-faults
-# This needs user namespaces and the packages in tests/packages.txt. A set takes two to five minutes.
+#   :later     the same, each time after a rolling restart and a crash
+#   :history   repairs each fault before the next, and saves the logs in tests/fixtures/log-histories
+# This needs user namespaces and the packages in tests/packages.txt. A set takes two to ten minutes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-[ $# -gt 0 ] || set -- etcd-3.{4,5.0,5} vault nomad consul vault-1.19.0 nomad-1.7.7 {etcd-3.5,vault,nomad}:double {etcd-3.5,nomad}:faults
+[ $# -gt 0 ] || set -- etcd-3.{4,5.0,5} vault nomad consul vault-1.19.0 nomad-1.7.7 {etcd-3.5,vault,nomad}:double {etcd-3.5,nomad}:faults \
+  etcd-3.5:later {etcd-3.5,nats,vault,nomad,consul}:history
 for name; do
   server=${name%:*}
   version=$(tests/servers.sh "$server" | sed -nE 's/^target[^ ]*: [^0-9]*([0-9]+\.[0-9]+\.[0-9]+).*/\1/p')
@@ -18,6 +21,8 @@ for name; do
   case $name in
     *:double) directory+=-double ;;
     *:faults) script=logged_faults.sh directory=${directory/logs/logged-faults} ;;
+    *:later) script=logged_faults.sh directory=${directory/logs/logged-faults}-later ;;
+    *:history) script=log_history.sh directory=${directory/logs/log-histories} ;;
   esac
   env -i PATH="$PWD/target/servers/$server:$PATH" HOME=/run LANG=C.UTF-8 TZ=UTC \
     unshare -rnmpu --kill-child --mount-proc bash tests/deployments/$script "${server%%-*}" "$PWD/$directory"

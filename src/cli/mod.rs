@@ -200,7 +200,7 @@ pub enum Command {
     Export(export::command::ExportArguments),
     /// Find faults and explain elections in server logs
     ///
-    /// Prints what each server complained about. For etcd, Vault, Nomad and Consul, it also prints each leader and why it was
+    /// Prints what is still wrong, and what is over. For etcd, Vault, Nomad and Consul, it also prints each leader and why it was
     /// replaced. It needs no access to the cluster. See docs/guide/incident.md.
     #[command(after_help = logs::EXAMPLE)]
     Logs(logs::LogsArguments),

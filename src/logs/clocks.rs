@@ -43,8 +43,9 @@ pub(super) fn align(cluster: &mut Cluster, warnings: &mut Vec<String>) -> BTreeM
         }
     }
     for group in &mut cluster.groups {
-        for time in [&mut group.first, &mut group.last].into_iter().flatten() {
-            time.us -= group.place.member.and_then(|member| offsets.get(&member)).unwrap_or(&0);
+        let offset = *group.place.member.and_then(|member| offsets.get(&member)).unwrap_or(&0);
+        for time in group.times_mut() {
+            time.us -= offset;
         }
     }
     for event in &mut cluster.events {

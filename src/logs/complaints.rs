@@ -1,15 +1,17 @@
 //! Groups warnings, errors and panics by message and peer, in bounded memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::LazyLock;
 
 use aho_corasick::AhoCorasick;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use super::bursts::{self, Burst, Span};
 use super::entry::{Entry, Level, first_word};
-use super::event::Id;
+use super::event::{Id, SECOND};
 use super::faults::{Meaning, search_in_any_case};
 use super::fields::{self, Role};
+use super::line::{after, duration};
 use super::quote;
 use super::template::{after_last, is_hex_id, push_template, stable_peer};
 use super::timestamp::Timestamp;
@@ -18,6 +20,8 @@ use crate::insight::Kind;
 /// The limit for the groups of each level in one file, so that warnings cannot crowd out a panic.
 pub(super) const GROUPS_PER_LEVEL_MAX: usize = 3_000;
 const RECENT_LINES: usize = 1_024;
+/// Servers retry at least every ten seconds, so a longer pause separates two bursts of a complaint.
+pub(super) const RETRY: i64 = 12 * SECOND;
 
 /// Some products log failures as information, and journald drops the level of old etcd releases.
 const FAILURE_WORDS: [&str; 7] = ["fail", "reject", "error", "cannot", "can't", "unable", "could not"];
@@ -40,9 +44,24 @@ pub(super) enum Topic {
     Problem,
     Start,
     Shutdown,
+    /// systemd or the kernel saw the server die.
+    Death,
+    /// A connection to the peer works.
+    Reached,
+    /// The writer knows a leader.
+    Led,
+    /// The writer's own address is given as the peer.
+    Address,
 }
 
-/// The lines that are listed whatever their level.
+impl Topic {
+    /// Whether such lines are shown to the user.
+    pub(super) const fn is_listed(self) -> bool {
+        matches!(self, Self::Problem | Self::Shutdown | Self::Death)
+    }
+}
+
+/// The lines that are kept whatever their level.
 pub(super) const NOTABLE: &[(&str, Topic)] = &[
     ("Running: ", Topic::Start),
     ("etcd Version: ", Topic::Start),
@@ -56,6 +75,13 @@ pub(super) const NOTABLE: &[(&str, Topic)] = &[
     ("shutting down server", Topic::Shutdown),
     ("Vault shutdown triggered", Topic::Shutdown),
     ("Initiating Shutdown", Topic::Shutdown),
+    ("became active", Topic::Reached),
+    ("pipelining replication", Topic::Reached),
+    ("Route connection created", Topic::Reached),
+    ("New leader elected", Topic::Led),
+    ("new metadata leader", Topic::Led),
+    ("Self is new JetStream", Topic::Led),
+    ("for route connections on", Topic::Address),
     ("has failed, no acks", Topic::Problem),
     ("Slow Consumer Detected", Topic::Problem),
     ("Stale Connection", Topic::Problem),
@@ -110,6 +136,8 @@ pub(super) struct Details<'a> {
     pub member: Option<&'a str>,
     peer: Option<&'a str>,
     pub origins: Vec<&'a str>,
+    /// How long a slow request took.
+    pub took: Option<i64>,
 }
 
 impl<'a> Details<'a> {
@@ -125,6 +153,7 @@ impl<'a> Details<'a> {
                 Role::Member if is_hex_id(field.value) && !entry.body.trim_end_matches('>').ends_with(field.value) => {
                     details.member = Some(field.value);
                 }
+                Role::Detail if field.key == "took" => details.took = duration(field.value),
                 Role::Peer => details.peer = Some(field.value),
                 // A server's own `host` field is the address of another.
                 Role::Origin if entry.structure.is_some() && !field.value.contains(':') => {
@@ -132,6 +161,9 @@ impl<'a> Details<'a> {
                 }
                 _ => {}
             }
+        }
+        if message.ends_with("to execute") {
+            details.took = after(message, "too long (").and_then(duration);
         }
         details
     }
@@ -162,6 +194,8 @@ pub(super) struct Place {
     /// The line's prefix while its file is read, and its label afterwards.
     pub label: Option<Id>,
     pub member: Option<Id>,
+    /// The program, among those of the file.
+    pub program: Option<Id>,
 }
 
 /// The lines with one message about one peer.
@@ -178,6 +212,15 @@ pub(super) struct Group {
     pub meaning: Meaning,
     /// Whether the line shows that a Raft server wrote it.
     pub is_about_raft: bool,
+    /// The name of the writer if that is not the server. It is empty if the line has no tag.
+    pub other_program: Option<String>,
+    /// Whether systemd or the kernel wrote it.
+    pub is_by_supervisor: bool,
+    /// When the lines were written, also before the window. A line without a time has a neighbor's.
+    pub bursts: VecDeque<Burst>,
+    /// The latest time in its file.
+    pub file_end: Option<Timestamp>,
+    /// The number of lines in the window, and their times.
     pub count: u64,
     pub first: Option<Timestamp>,
     pub last: Option<Timestamp>,
@@ -188,6 +231,25 @@ pub(super) struct Group {
 }
 
 impl Group {
+    pub(super) fn spans(&self) -> impl Iterator<Item = Span> {
+        self.bursts.iter().map(Burst::span)
+    }
+
+    pub(super) fn times_mut(&mut self) -> impl Iterator<Item = &mut Timestamp> {
+        let of_bursts = self.bursts.iter_mut().flat_map(|burst| [&mut burst.first, &mut burst.last]);
+        [&mut self.first, &mut self.last, &mut self.file_end].into_iter().flatten().chain(of_bursts)
+    }
+
+    /// The kind of fault that the message states.
+    pub(super) fn kind(&self) -> Option<Kind> {
+        self.meaning.fault().map(|fault| fault.kind)
+    }
+
+    fn add_burst(&mut self, burst: Burst) {
+        let repeats = matches!(self.topic, Topic::Problem | Topic::Reached) && self.level != Level::Fatal;
+        bursts::add(&mut self.bursts, burst, if repeats { RETRY } else { 0 });
+    }
+
     fn include(&mut self, time: Option<Timestamp>) {
         let Some(time) = time else { return };
         if self.first.is_none_or(|first| time.is_before(first)) {
@@ -205,12 +267,20 @@ impl Group {
             (Some(last), Some(first)) => first.us <= last.us,
             _ => self.file_span.zip(later.file_span).is_some_and(|(a, b)| a.0 <= b.1 && b.0 <= a.1),
         };
+        let is_worse = later.longest > self.longest || self.count == 0;
         if overlaps && self.place.file != later.place.file {
             self.count = self.count.max(later.count);
         } else {
             self.count += later.count;
         }
-        self.longest = self.longest.max(later.longest);
+        if is_worse {
+            self.quote.clone_from(&later.quote);
+            self.place = later.place;
+            self.longest = later.longest;
+        }
+        for burst in &later.bursts {
+            self.add_burst(*burst);
+        }
         self.include(later.first);
         self.include(later.last);
     }
@@ -224,6 +294,10 @@ pub(super) struct Complaint<'a> {
     pub level: Level,
     pub topic: Topic,
     pub delay: i64,
+    pub time: Option<Timestamp>,
+    /// The time of this line, or else of the last one that had a time.
+    pub nearest_time: Option<Timestamp>,
+    pub is_in_window: bool,
 }
 
 /// The groups of one file.
@@ -238,13 +312,23 @@ pub(super) struct Grouping {
     recent: Vec<(u64, usize)>,
     per_level: BTreeMap<Level, usize>,
     template: Vec<u8>,
+    /// The groups of the banners that wait for a time.
+    undated_banners: BTreeSet<usize>,
 }
 
 impl Grouping {
+    /// A banner has no time, so it takes that of the line after it.
+    pub(super) fn date_banners(&mut self, time: Timestamp) {
+        while let Some(index) = self.undated_banners.pop_first() {
+            self.groups[index].add_burst(Burst { first: time, last: time, count: 1, longest: 0 });
+        }
+    }
+
     pub(super) fn add(&mut self, complaint: &Complaint<'_>) {
         let Complaint { entry, details, place, level, delay, .. } = *complaint;
         let [label, member] = [place.label, place.member].map(|id| u64::from(id.unwrap_or(Id::MAX)));
-        let writer = label << 32 | member;
+        let program = place.program.unwrap_or(Id::MAX);
+        let writer = xxh3_64_with_seed(&program.to_le_bytes(), label << 32 | member);
         let mut exact = xxh3_64_with_seed(&[level as u8], writer);
         for text in [details.message, details.error, details.peer.unwrap_or_default()] {
             exact = xxh3_64_with_seed(text.as_bytes(), exact);
@@ -258,11 +342,24 @@ impl Grouping {
             };
             self.recent[slot] = (exact, index);
         }
-        if let Some(group) = self.groups.get_mut(self.recent[slot].1) {
-            group.count += 1;
-            group.longest = group.longest.max(delay);
-            group.include(entry.time());
+        let Some(group) = self.groups.get_mut(self.recent[slot].1) else { return };
+        let is_new = group.count == 0 && group.bursts.is_empty();
+        if group.topic == Topic::Start && complaint.time.is_none() {
+            self.undated_banners.insert(self.recent[slot].1);
+        } else if let Some(time) = complaint.nearest_time {
+            group.add_burst(Burst { first: time, last: time, count: 1, longest: delay });
         }
+        if !complaint.is_in_window {
+            return;
+        }
+        // Quote the worst line in the window.
+        if !is_new && (group.count == 0 || delay > group.longest) {
+            group.quote = quote::of(entry);
+            group.place = place;
+        }
+        group.count += 1;
+        group.longest = group.longest.max(delay);
+        group.include(complaint.time);
     }
 
     fn find_or_insert(&mut self, complaint: &Complaint<'_>, writer: u64) -> Option<usize> {
@@ -312,6 +409,10 @@ impl Grouping {
             last: None,
             longest: 0,
             file_span: None,
+            other_program: None,
+            is_by_supervisor: false,
+            bursts: VecDeque::new(),
+            file_end: None,
         });
         Some(self.groups.len() - 1)
     }

@@ -57,6 +57,22 @@ pub(super) enum Kind {
     ElectionTimeout,
 }
 
+impl Kind {
+    /// Whether only a Raft server logs this, and not also its agents or other programs.
+    pub(super) const fn is_of_raft(self) -> bool {
+        !matches!(
+            self,
+            Self::Shutdown
+                | Self::Fatal
+                | Self::Banner
+                | Self::Won
+                | Self::ElectionTimeout
+                | Self::Bootstrap
+                | Self::Transfer
+        )
+    }
+}
+
 /// The meaning of a line. `T` is text when it is parsed, and an `Id` when it is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Fact<T> {

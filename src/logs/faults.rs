@@ -14,7 +14,7 @@ use crate::model::steps;
 pub(super) struct Fault {
     pub kind: Kind,
     /// Lowercase texts, of which a line has one. The parts around a `*` may be anywhere in the line.
-    patterns: &'static [&'static str],
+    pub patterns: &'static [&'static str],
     pub text: &'static str,
     /// Here `{node}` is the peer if `text` names one.
     pub step: &'static str,
@@ -73,7 +73,15 @@ pub(super) const OTHER_CLUSTER_STEP: &str = "find out which member was restored 
 const REPLACE: &str = "check that {node} has its own data directory. If the data is gone and the others have a leader, remove \
     {node} and add it as a new member. Keep its files until that has worked";
 
-const CAUSES: &[Fault] = &[
+pub(super) const FORCED_STEP: &str = "make sure that the members that were left out do not run with their old data";
+
+pub(super) const CAUSES: &[Fault] = &[
+    Fault {
+        kind: Kind::Memory,
+        patterns: &["result 'oom-kill'", "out of memory: kill", "killed by the oom killer", "runtime: out of memory"],
+        text: "{node} ran out of memory",
+        step: "raise the memory limit of {node}, or find out what used the memory on its host, and start {node}",
+    },
     Fault {
         kind: Kind::DiskFull,
         patterns: &["no space left on device", "not enough space on the disk", "disk quota exceeded"],
@@ -138,7 +146,7 @@ const CAUSES: &[Fault] = &[
         kind: Kind::OtherCluster,
         patterns: &["forcing restart", "found peers.json", "raft recovery initiated"],
         text: "{node} started with a forced membership (--force-new-cluster or peers.json)",
-        step: "make sure that the members that were left out do not run with their old data",
+        step: FORCED_STEP,
     },
     Fault {
         kind: Kind::NotMember,
@@ -175,6 +183,12 @@ const CAUSES: &[Fault] = &[
         patterns: &["no installed keys could decrypt", "encryption is not configured", "remote state is not encrypted"],
         text: "{node} received gossip with different encryption",
         step: "give {node} and the sender the same gossip key, in their settings and their keyring files",
+    },
+    Fault {
+        kind: Kind::Excluded,
+        patterns: &[" rid:*authorization violation", " rid:*authentication error"],
+        text: "{node} reported that the credentials of a route were rejected",
+        step: "compare the cluster's user and password in the settings of all servers, starting with the one that restarted last",
     },
     Fault {
         kind: Kind::StorageLimit,

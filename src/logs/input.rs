@@ -11,11 +11,13 @@ use super::labels::{Prefixes, Usage};
 use super::members::Cluster;
 use super::messages::{Messages, Recognized};
 use super::omissions::{Omissions, Skip};
+use super::programs::Programs;
 use super::quote::Unquoted;
 use super::records::{self, Record};
 use super::store::{STRINGS_MAX, Store, Strings};
 use super::timestamp::Timestamp;
-use super::{Report, clocks, etcd, invalid, several_clusters, timeline, timestamp};
+use super::window::{Side, Window};
+use super::{Report, addresses, clocks, etcd, invalid, several_clusters, timeline, timestamp};
 use crate::util::archive;
 use crate::util::text::safe;
 
@@ -29,13 +31,18 @@ pub(crate) struct Reader {
     store: Store,
     groups: Vec<Group>,
     omissions: Omissions,
+    window: Window,
+    /// Says which file has the Raft messages of two products.
+    mixed_products: Option<String>,
     /// The number of lines with a time or a level.
     log_lines: u64,
 }
 
 impl Reader {
-    pub(crate) fn new() -> io::Result<Self> {
+    pub(crate) fn new(window: Window) -> io::Result<Self> {
         Ok(Self {
+            window,
+            mixed_products: None,
             messages: Messages::new()?,
             strings: Strings::default(),
             store: Store::default(),
@@ -79,19 +86,7 @@ impl Reader {
 
     /// Returns the Raft library that wrote the logs, if they show it.
     fn raft_library(&self) -> io::Result<Option<Library>> {
-        let is_specific = |event: &&Event| {
-            !matches!(
-                event.fact.kind,
-                Kind::Shutdown
-                    | Kind::Fatal
-                    | Kind::Banner
-                    | Kind::Won
-                    | Kind::ElectionTimeout
-                    | Kind::Bootstrap
-                    | Kind::Transfer
-            )
-        };
-        let mut events = self.store.events.iter().filter(is_specific);
+        let mut events = self.store.events.iter().filter(|event| event.fact.kind.is_of_raft());
         let Some(first) = events.next() else { return Ok(None) };
         let describe =
             |event: &Event| format!("{} has lines of {}", self.strings.get(event.file), event.library.name());
@@ -119,11 +114,15 @@ impl Reader {
         if self.strings.len() > STRINGS_MAX {
             return Err(several_clusters("they name too many members"));
         }
+        if let Some(reason) = &self.mixed_products {
+            return Err(several_clusters(reason));
+        }
+        self.window.check()?;
         let library = self.raft_library()?;
-        if library.is_none() && self.groups.is_empty() {
+        if library.is_none() && !self.groups.iter().any(|it| it.topic.is_listed() || it.topic == Topic::Start) {
             return Err(self.nothing_found());
         }
-        let Self { strings, store, mut groups, omissions, .. } = self;
+        let Self { strings, store, mut groups, omissions, window, .. } = self;
         let Store { mut events, dropped_until, .. } = { store };
         events.retain(|event| Some(event.library) == library);
         let mut warnings = omissions.warnings();
@@ -132,7 +131,7 @@ impl Reader {
                 "too many Raft messages: elections up to {until} were left out; pass those logs separately"
             ));
         }
-        let of_groups = groups.iter_mut().flat_map(|group| [&mut group.first, &mut group.last]).flatten();
+        let of_groups = groups.iter_mut().flat_map(Group::times_mut);
         complete_times(
             events.iter_mut().map(|event| &mut event.time).chain(of_groups).collect(),
             now_us,
@@ -140,8 +139,9 @@ impl Reader {
         );
         let mut cluster = Cluster::new(library, events, groups, strings, &mut warnings)?;
         let offsets = clocks::align(&mut cluster, &mut warnings);
+        addresses::link(&mut cluster);
         let leaderships = timeline::leaderships(&cluster)?;
-        Ok(Report::new(&cluster, &leaderships, &offsets, warnings))
+        Ok(Report::new(&cluster, &leaderships, &offsets, window.since, warnings))
     }
 }
 
@@ -167,6 +167,10 @@ impl archive::Visitor for Reader {
             file,
             prefixes: Prefixes::default(),
             grouping: Grouping::default(),
+            programs: Programs::default(),
+            last_time: None,
+            side: Side::Inside,
+            end: None,
             last_term: None,
             continued: None,
             log_lines: 0,
@@ -189,6 +193,12 @@ struct Scan<'a> {
     file: Id,
     prefixes: Prefixes,
     grouping: Grouping,
+    programs: Programs,
+    /// The time of the last line that had one, and where that is in the window.
+    last_time: Option<Timestamp>,
+    side: Side,
+    /// The latest time up to the end of the window.
+    end: Option<Timestamp>,
     last_term: Option<u64>,
     /// The level of the last complaint, while lines may still continue it.
     continued: Option<Level>,
@@ -208,8 +218,32 @@ impl records::Sink for Scan<'_> {
 }
 
 impl Scan<'_> {
+    fn advance(&mut self, time: Timestamp) {
+        self.side = self.reader.window.place(time);
+        // A time without a year would be out of order among those with one.
+        if self.side == Side::After || (!time.has_year && self.end.is_some_and(|end| end.has_year)) {
+            return;
+        }
+        self.last_time = Some(time);
+        self.grouping.date_banners(time);
+        if self.end.is_none_or(|end| end.is_before(time)) {
+            self.end = Some(time);
+        }
+    }
+
     fn add(&mut self, record: &Record<'_>, entry: &Entry<'_>) {
         self.log_lines += u64::from(entry.has_log_form() || entry.wrapper.is_some_and(Entry::has_log_form));
+        self.programs.read_heading(entry.body);
+        let time = entry.time();
+        // In a banner, a line may end with the time of the build.
+        if let Some(time) = time
+            && (entry.level.is_some() || entry.message.len() > "UTC".len())
+        {
+            self.advance(time);
+        }
+        if self.side == Side::After {
+            return;
+        }
         if entry.message.is_empty() {
             let is_lost = entry.structure.is_some() && entry.has_log_form() && !entry.has_blank_message();
             return self.reader.omissions.skip(Skip::NoMessage, is_lost.into());
@@ -230,22 +264,26 @@ impl Scan<'_> {
         }
         let details = Details::of(entry);
         let label = self.prefixes.of(entry, &details.origins);
+        let program = self.programs.of(entry, event.is_some_and(|(_, fact)| fact.kind.is_of_raft()));
         if let Some(level) = level {
             let member = details.member.map(|member| self.reader.strings.intern(member));
             self.grouping.add(&Complaint {
                 entry,
                 details: &details,
-                place: Place { file: self.file, line: record.line, label, member },
+                place: Place { file: self.file, line: record.line, label, member, program },
                 level,
                 topic: topic.unwrap_or(Topic::Problem),
-                delay: event.map_or(0, |(_, fact)| fact.duration),
+                delay: event.map(|(_, fact)| fact.duration).or(details.took).unwrap_or(0),
+                time,
+                nearest_time: time.or(self.last_time),
+                is_in_window: self.side == Side::Inside,
             });
         }
         let Some((library, fact)) = event else { return };
         if self.may_be_cut(record, entry, &fact) {
             return self.reader.omissions.skip(Skip::Cut, 1);
         }
-        let Some(time) = entry.time() else { return self.reader.omissions.skip(Skip::Untimed, 1) };
+        let Some(time) = time else { return self.reader.omissions.skip(Skip::Untimed, 1) };
         let Fact { kind, member, peer, former, term, duration } = fact;
         self.last_term = term.or(self.last_term);
         let [member, peer, former] = [member, peer, former].map(|text| Some(self.reader.strings.intern(text?)));
@@ -279,10 +317,14 @@ impl Scan<'_> {
 
     /// Replaces the prefixes with labels, and returns whether the file was a log.
     fn finish(self) -> bool {
-        let Reader { strings, store, groups: all_groups, omissions, log_lines, .. } = self.reader;
+        let Reader { strings, store, groups: all_groups, omissions, log_lines, mixed_products, .. } = self.reader;
         *log_lines += self.log_lines;
         omissions.skip(Skip::TooManyGroups, self.grouping.left_out);
         let mut groups = self.grouping.groups;
+        self.programs.mark(&mut groups);
+        if let [one, other, ..] = self.programs.products()[..] {
+            *mixed_products = Some(format!("{} has Raft messages of {one} and of {other}", strings.get(self.file)));
+        }
         let first = store.events.partition_point(|event| event.file < self.file);
         let events = &mut store.events[first..];
         let usages: Vec<_> = events
@@ -297,6 +339,7 @@ impl Scan<'_> {
         let file_span = events.iter().map(Event::at).min().zip(events.iter().map(Event::at).max());
         for group in &mut groups {
             group.file_span = file_span;
+            group.file_end = self.end;
         }
         all_groups.append(&mut groups);
         if all_groups.len() > GROUPS_MAX {

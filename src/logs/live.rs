@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::complaints::{self, Complaint, Details, Grouping, Place, Topic};
 use super::entry::{self, Level};
 use super::faults::Meaning;
-use super::{findings, quote};
+use super::{quote, ranking};
 
 const QUOTES_MAX: usize = 3;
 const QUOTE_BYTES: usize = 300;
@@ -32,7 +32,10 @@ pub(crate) fn main_complaints(log: &str) -> Vec<Quote> {
                     place: Place::default(),
                     level,
                     topic: Topic::Problem,
-                    delay: 0,
+                    delay: details.took.unwrap_or(0),
+                    time: None,
+                    nearest_time: None,
+                    is_in_window: true,
                 });
             }
         });
@@ -40,7 +43,7 @@ pub(crate) fn main_complaints(log: &str) -> Vec<Quote> {
     let mut groups = grouping.groups;
     groups
         .retain(|group| group.meaning != Meaning::Routine && !REQUEST_WORDS.iter().any(|it| group.quote.contains(it)));
-    groups.sort_by_key(findings::rank);
+    groups.sort_by_key(ranking::rank);
     let mut seen = BTreeSet::new();
     groups.retain(|it| seen.insert((it.meaning, if it.meaning == Meaning::Unknown { it.template } else { 0 })));
     groups

@@ -36,7 +36,7 @@ pub(super) struct Cluster {
     pub election_timeout: i64,
     names: BTreeMap<Id, String>,
     /// The other IDs and addresses of members.
-    aliases: BTreeMap<Id, Id>,
+    pub aliases: BTreeMap<Id, Id>,
 }
 
 impl Cluster {
@@ -144,6 +144,21 @@ impl Cluster {
     /// Returns the name of the member that has an ID or address, or else that text.
     pub(super) fn peer_name<'a>(&'a self, peer: &'a str) -> &'a str {
         self.strings.find(peer).map_or(peer, |id| self.name(*self.aliases.get(&id).unwrap_or(&id)))
+    }
+
+    /// Returns the time of the last line of the members' logs.
+    pub(super) fn end(&self) -> i64 {
+        let groups = self.groups.iter().filter(|group| !self.is_by_other_program(group));
+        groups.filter_map(|group| Some(group.file_end?.us)).chain(self.events.last().map(Event::at)).max().unwrap_or(0)
+    }
+
+    pub(super) fn writer(&self, group: &Group) -> &str {
+        self.name(group.place.member.unwrap_or(group.place.file))
+    }
+
+    /// Whether the line shows another program, or nothing links its log to Raft while others are those of members.
+    pub(super) fn is_by_other_program(&self, group: &Group) -> bool {
+        group.other_program.is_some() || group.place.member.is_some_and(|member| self.outsiders.contains(&member))
     }
 
     pub(super) fn is_etcd(&self) -> bool {

@@ -2,13 +2,17 @@
 //! built on etcd-io/raft or hashicorp/raft.
 //!
 //! `input` streams files, which `records` splits and `entry` decodes. It keeps the lines that
-//! `messages` recognizes, and the groups that `complaints` forms. `labels` and `members` decide who
-//! wrote each line, and `clocks` aligns their times. `findings` applies the table in `faults`.
-//! `timeline` finds the leaders, and `causes` explains why each one was replaced.
+//! `messages` recognizes, and the groups that `complaints` forms. `programs`, `labels` and `members`
+//! decide who wrote each line, and `clocks` aligns their times. `timeline` finds the leaders, `causes`
+//! explains why each one was replaced, and `downtime` says when each member was down. `findings`
+//! combines these with the table in `faults`, and decides what is over.
 
+mod addresses;
+mod bursts;
 mod causes;
 mod clocks;
 mod complaints;
+mod downtime;
 mod entry;
 mod etcd;
 mod event;
@@ -25,10 +29,13 @@ mod members;
 mod messages;
 mod omissions;
 mod overview;
+mod programs;
 mod quote;
+mod ranking;
 mod records;
 mod report;
 mod store;
+mod summary;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -36,12 +43,14 @@ mod text;
 mod timeline;
 mod timestamp;
 mod trace;
+mod window;
 
 use std::io;
 
 pub(crate) use input::Reader;
 pub(crate) use live::main_complaints;
 pub(crate) use report::Report;
+pub(crate) use window::{Bound, Window};
 
 fn invalid(message: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message)

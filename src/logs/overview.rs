@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use super::complaints::Topic;
 use super::entry::Level;
 use super::faults::Meaning;
+use super::findings::{Finding, State};
 use super::report::{Complaint, Report, Time};
 use super::text::file_name;
 use super::{findings, quote};
@@ -15,7 +16,7 @@ use crate::util::units::{counted, grouped};
 pub(super) const COLUMNS: usize = 120;
 pub(super) const ROWS: usize = 36;
 
-const FINDING_ROWS: usize = 5;
+const FINDING_ROWS: usize = 14;
 const ELECTION_ROWS: usize = 3;
 const WARNING_ROWS: usize = 4;
 const QUOTE_MIN: usize = 100;
@@ -34,16 +35,26 @@ impl Overview {
     pub(super) fn of(report: &Report) -> Self {
         let clock = Clock::of(report);
         let mut overview = Self { lines: vec![title(report, &clock), String::new()], rest: Vec::new() };
-        let findings = report.findings.iter().map(|finding| match clock.span(finding.first_at, finding.last_at) {
-            Some(span) => format!("* {} ({span})", finding.text),
-            None => format!("* {}", finding.text),
-        });
-        overview.add(findings, FINDING_ROWS);
+        let mut findings = Vec::new();
+        for alike in report.findings.chunk_by(|one, next| one.state == next.state) {
+            findings.push(
+                match alike[0].state {
+                    State::Ongoing => "Still wrong at the end of the logs:",
+                    State::Latest => "The latest outage that is over:",
+                    State::Over => "Over:",
+                }
+                .to_owned(),
+            );
+            findings.extend(alike.iter().flat_map(|finding| describe_finding(finding, &clock)));
+        }
+        overview.add(findings.into_iter(), FINDING_ROWS);
         overview.add(report.summary.iter().cloned(), ELECTION_ROWS);
         overview.lines.extend(report.next_step.iter().map(|step| format!("Next: {step}")));
         overview.add(report.warnings.iter().map(|warning| format!("Warning: {warning}.")), WARNING_ROWS);
-        overview.lines.push(String::new());
-        overview.add_complaints(report, &clock);
+        if !report.is_healthy || !by_novelty(report).is_empty() {
+            overview.lines.push(String::new());
+            overview.add_complaints(report, &clock);
+        }
         overview
     }
 
@@ -60,7 +71,7 @@ impl Overview {
         let mut free = (ROWS - 1).saturating_sub(self.lines.iter().map(|line| rows(line)).sum());
         let quote_rows = if report.complaints.len() * 4 < free { 4 } else { 2 };
         let mut sections: BTreeMap<&str, BTreeMap<usize, String>> = BTreeMap::new();
-        for index in by_novelty(&report.complaints) {
+        for index in by_novelty(report) {
             let complaint = &report.complaints[index];
             let line = describe(complaint, clock, if complaint.level == Level::Fatal { 4 } else { quote_rows });
             let name = complaint.member.as_str();
@@ -98,21 +109,50 @@ impl Overview {
 
 /// Orders the ranked complaints so that each member's first one, and each new message, precede the repeats.
 /// What healthy servers log too is left out.
-fn by_novelty(complaints: &[Complaint]) -> Vec<usize> {
+fn by_novelty(report: &Report) -> Vec<usize> {
     let mut members = BTreeSet::new();
     let mut seen: BTreeMap<(Meaning, u64), usize> = BTreeMap::new();
     let mut order = Vec::new();
-    for (index, complaint) in complaints.iter().enumerate().filter(|(_, it)| it.meaning != Meaning::Routine) {
+    for (index, complaint) in report.complaints.iter().enumerate() {
+        let is_expected = complaint.is_noise || complaint.is_by_other_program || complaint.topic == Topic::Shutdown;
+        if complaint.meaning == Meaning::Routine || (report.is_healthy && is_expected) {
+            continue;
+        }
+        // Old noise would distract from a fault that lasts.
+        if complaint.is_noise && report.findings.first().is_some_and(|it| it.state == State::Ongoing) {
+            continue;
+        }
         let is_alike = complaint.meaning.fault().is_some() && complaint.level != Level::Fatal;
         let repeats = seen.entry((complaint.meaning, if is_alike { 0 } else { complaint.template })).or_default();
         let is_first = members.insert(&complaint.member) && members.len() <= 5 && !complaint.is_by_other_program;
         let is_grave = complaint.level == Level::Fatal || matches!(complaint.meaning, Meaning::Cause(_));
-        let is_minor = complaint.is_by_other_program && !is_grave;
+        let is_minor = is_expected && !is_grave;
         order.push((is_minor, !is_first, *repeats, index));
         *repeats += 1;
     }
     order.sort_unstable();
     order.into_iter().map(|(.., index)| index).collect()
+}
+
+fn describe_finding(finding: &Finding, clock: &Clock) -> Vec<String> {
+    let mut line = format!("* {}", finding.text);
+    if let Some(last) = finding.episodes.last()
+        && let Some(span) = clock.span(Some(Time(last.from)), Some(Time(last.to)))
+    {
+        let earlier = match finding.episodes.len() - 1 {
+            0 => String::new(),
+            1 => ", and once before".to_owned(),
+            times => format!(", and {times} times before"),
+        };
+        let _ = write!(line, " ({span}{earlier})");
+    }
+    let mut lines = vec![line];
+    if finding.state != State::Over {
+        lines.extend(
+            finding.last_words.iter().map(|text| quote::shortened(&format!("    last words: {text}"), 2 * COLUMNS)),
+        );
+    }
+    lines
 }
 
 fn title(report: &Report, clock: &Clock) -> String {
@@ -129,7 +169,11 @@ fn title(report: &Report, clock: &Clock) -> String {
 
 fn heading(report: &Report, name: &str) -> String {
     let own = report.complaints.iter().filter(|complaint| complaint.member == name);
-    let lines: u64 = own.clone().filter(|it| it.topic == Topic::Problem).map(|complaint| complaint.count).sum();
+    let lines: u64 = own
+        .clone()
+        .filter(|it| it.topic != Topic::Shutdown && it.other_program.is_none())
+        .map(|complaint| complaint.count)
+        .sum();
     let mut parts = vec![counted(lines as usize, "warning or error", "warnings and errors")];
     let runs =
         report.members.iter().find(|member| member.name == name).and_then(|member| member.runs).unwrap_or_default();
@@ -138,7 +182,11 @@ fn heading(report: &Report, name: &str) -> String {
             parts.push(counted(count as usize, singular, plural));
         }
     }
-    let remark = if own.take(1).any(|it| it.is_by_other_program) { " (no sign of Raft)" } else { "" };
+    let remark = if own.take(1).any(|it| it.is_by_other_program && it.other_program.is_none()) {
+        " (no sign of Raft)"
+    } else {
+        ""
+    };
     format!("{name}{remark}: {}", parts.join(", "))
 }
 
@@ -153,6 +201,9 @@ fn describe(complaint: &Complaint, clock: &Clock, rows: usize) -> String {
     let mut start = format!("{:>5}x {level:5} ", grouped(complaint.count));
     if let Some(span) = clock.span(complaint.first_at, complaint.last_at) {
         let _ = write!(start, "{span}  ");
+    }
+    if let Some(program) = &complaint.other_program {
+        let _ = write!(start, "another program ({program}): ");
     }
     if let Some(peer) = complaint.peer.as_ref().filter(|peer| !complaint.text.contains(*peer)) {
         let _ = write!(start, "about {peer}: ");

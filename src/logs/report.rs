@@ -1,18 +1,21 @@
 //! The result of the analysis. Its JSON form is described in `docs/reference/formats.md`.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Serialize, Serializer};
 
 use super::causes::{self, Cause};
 use super::complaints::{Group, Topic};
+use super::downtime::{Reason, Timelines};
 use super::entry::Level;
 use super::event::{Event, Id, Kind, Library};
 use super::faults::Meaning;
-use super::findings::{self, Finding, Runs};
+use super::findings::{Finding, Noise, Sources};
 use super::members::Cluster;
-use super::text::wording;
+use super::ranking::{self, Runs};
+use super::summary;
+use super::window::Bound;
+
 use super::timeline::{Ending, Leadership};
 use super::timestamp;
 use super::trace::{self, TraceLine};
@@ -36,6 +39,9 @@ pub(crate) struct Report {
     pub(super) summary: Vec<String>,
     pub(super) next_step: Option<String>,
     pub(super) warnings: Vec<String>,
+    /// Whether the logs show a working cluster, and no fault.
+    #[serde(skip)]
+    pub(super) is_healthy: bool,
     /// The incident as a node trace. It quotes no log line.
     #[serde(skip)]
     pub(crate) trace: Vec<TraceLine>,
@@ -49,6 +55,15 @@ pub(super) struct Member {
     pub clock_offset_ms: Option<i64>,
     #[serde(flatten)]
     pub runs: Option<Runs>,
+    pub downtimes: Vec<Absence>,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Absence {
+    pub from: Time,
+    pub to: Option<Time>,
+    pub reason: Reason,
+    pub planned: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -62,6 +77,11 @@ pub(super) struct Complaint {
     pub file: String,
     pub line: u64,
     pub text: String,
+    pub longest_ms: Option<i64>,
+    pub other_program: Option<String>,
+    /// Whether it only accompanied a start, a downtime or an election that is over.
+    #[serde(skip)]
+    pub is_noise: bool,
     #[serde(skip)]
     pub meaning: Meaning,
     #[serde(skip)]
@@ -73,10 +93,18 @@ pub(super) struct Complaint {
 }
 
 impl Complaint {
-    fn new(cluster: &Cluster, group: Group) -> Self {
+    fn new(cluster: &Cluster, group: Group, is_covered: bool) -> Self {
         Self {
-            member: findings::writer(cluster, &group).to_owned(),
-            is_by_other_program: findings::is_by_other_program(cluster, &group),
+            member: cluster.writer(&group).to_owned(),
+            is_by_other_program: cluster.is_by_other_program(&group),
+            is_noise: is_covered
+                && group.level != Level::Fatal
+                && !matches!(group.meaning, Meaning::Cause(_))
+                && group.kind() != Some(crate::insight::Kind::SlowDisk),
+            longest_ms: (group.longest > 0).then_some(group.longest / 1_000),
+            other_program: group
+                .other_program
+                .map(|name| if name.is_empty() { "klog".to_owned() } else { crate::util::text::safe(&name) }),
             level: group.level,
             peer: group.peer,
             count: group.count,
@@ -126,8 +154,13 @@ impl Report {
         cluster: &Cluster,
         leaderships: &[Leadership],
         offsets: &BTreeMap<Id, i64>,
+        since: Option<Bound>,
         mut warnings: Vec<String>,
     ) -> Self {
+        let groups = ranking::ranked(cluster);
+        let own: Vec<_> = groups.iter().filter(|group| !cluster.is_by_other_program(group)).collect();
+        let timelines = Timelines::of(cluster, &own);
+
         let campaigns = cluster.events.iter().filter(|event| event.is(Kind::Campaign));
         let contested: BTreeSet<u64> = campaigns.filter_map(|event| event.fact.term).collect();
         let period = |(index, old): (usize, &Leadership)| Period {
@@ -136,15 +169,33 @@ impl Report {
             leader_id: cluster.strings.get(old.leader).to_owned(),
             elected_at: old.is_start_known.then_some(Time(old.first.at())),
             first_seen_at: Time(old.first.at()),
-            end: Ending::find(cluster, *old, &leaderships[index + 1..])
-                .map(|ending| End::new(cluster, &ending, &contested)),
+            end: Ending::find(
+                cluster,
+                *old,
+                &leaderships[index + 1..],
+                timelines.open(old.leader).is_some_and(|it| it.reason != Reason::Unreachable),
+            )
+            .map(|ending| End::new(cluster, &ending, &contested)),
         };
-        let periods: Vec<Period> = leaderships.iter().enumerate().map(period).collect();
-        let mut groups = findings::ranked(cluster);
-        let runs = findings::runs(cluster, &groups);
-        let findings = findings::find(cluster, &groups, &runs);
-        groups.retain(|group| group.topic != Topic::Start);
-        let complaints: Vec<_> = groups.into_iter().map(|group| Complaint::new(cluster, group)).collect();
+        let mut periods: Vec<Period> = leaderships.iter().enumerate().map(period).collect();
+        let since = since.map_or(i64::MIN, |bound| bound.resolve(timelines.end));
+        let runs = ranking::runs(cluster, &own, since);
+        let noise = Noise::of(&timelines, &periods);
+        let findings = Sources {
+            cluster,
+            groups: &own,
+            timelines: &timelines,
+            periods: &periods,
+            runs: &runs,
+            noise: &noise,
+            since,
+        }
+        .findings();
+        let mut complaints = Vec::new();
+        for group in groups.into_iter().filter(|group| group.topic.is_listed() && group.count > 0) {
+            let is_covered = noise.covers(&group, since);
+            complaints.push(Complaint::new(cluster, group, is_covered));
+        }
         if cluster.resets.is_empty()
             && !periods.iter().filter_map(|period| period.elected_at).is_sorted_by_key(|time| time.0)
         {
@@ -156,42 +207,49 @@ impl Report {
             has_log: cluster.logged.contains(&id),
             clock_offset_ms: offsets.get(&id).map(|offset| offset / 1_000),
             runs: cluster.logged.contains(&id).then(|| runs.get(&id).copied().unwrap_or_default()),
+            downtimes: timelines
+                .of_member(id)
+                .filter(|it| it.span().to >= since)
+                .map(|it| Absence {
+                    from: Time(it.dated_start()),
+                    to: it.to.map(Time),
+                    reason: it.reason,
+                    planned: it.reason.is_planned(),
+                })
+                .collect(),
         };
-        let (mut summary, main_cause) = if cluster.raft.is_some() { summarize(&periods) } else { (Vec::new(), None) };
         let missing: Vec<_> = cluster
             .members()
             .into_iter()
             .filter(|id| !cluster.logged.contains(id))
             .map(|id| cluster.name(id))
             .collect();
-        let has_errors = complaints.iter().any(|complaint| complaint.level <= Level::Error);
-        let next_step = match advice(findings.first(), main_cause) {
-            Some(step) => Some(step),
-            None if has_errors => Some("Start with the errors below; there is no advice for them here.".into()),
-            None if !missing.is_empty() => Some(format!("Add the log of {}.", missing.join(" and "))),
-            None if periods.is_empty() => {
-                Some("If this does not explain it, add the other members' logs, and older ones.".into())
-            }
-            None => None,
-        };
+
         if !missing.is_empty() && !cluster.is_etcd() && !periods.is_empty() {
             warnings.push(format!(
                 "only the winner logs an election, so any won by {} may be missing",
                 missing.join(" or ")
             ));
         }
-        summary.extend(cluster.members().into_iter().filter_map(|member| leaderless(cluster, member, periods.last())));
-        Self {
+        // Keep the leadership in which the window begins.
+        let earlier = periods.iter().skip(1).take_while(|next| next.first_seen_at.0 < since).count();
+        periods.drain(..earlier);
+        let trace =
+            trace::lines(cluster, &timelines, &leaderships[earlier..], &periods, &findings, since, warnings.len());
+        let mut report = Self {
             library: cluster.raft.map(Library::name),
             findings,
             complaints,
             members: cluster.members().into_iter().map(member).collect(),
-            trace: trace::lines(cluster, leaderships, &periods, warnings.len()),
+            trace,
             leaderships: periods,
-            summary,
-            next_step,
+            summary: Vec::new(),
+            next_step: None,
+            is_healthy: false,
             warnings,
-        }
+        };
+        summary::conclude(&mut report, cluster, &timelines);
+        report
     }
 }
 
@@ -242,63 +300,4 @@ impl End {
             evidence: lines.into_iter().map(quote).collect(),
         }
     }
-}
-
-/// Counts the elections by cause and member, and returns the most frequent fault.
-fn summarize(periods: &[Period]) -> (Vec<String>, Option<(Cause, &str)>) {
-    let Some((last, replaced)) = periods.split_last() else {
-        return (vec!["These logs show no completed election.".into()], None);
-    };
-    let mut counts: BTreeMap<(Cause, &str), usize> = BTreeMap::new();
-    for end in replaced.iter().filter_map(|period| period.end.as_ref()) {
-        *counts.entry((end.cause, &end.member)).or_default() += 1;
-    }
-    let mut counts: Vec<_> = counts.into_iter().collect();
-    counts.sort_by_key(|(_, count)| Reverse(*count));
-    let total: usize = counts.iter().map(|(_, count)| count).sum();
-    let noun = if total == 1 { "election" } else { "elections" };
-    let mut lines: Vec<_> = counts
-        .iter()
-        .map(|((cause, member), count)| {
-            format!("{count} of {total} {noun} followed {} {member}.", wording(*cause).summary)
-        })
-        .collect();
-    if last.end.is_some() {
-        lines.push(format!("These logs show no successor to {}.", last.leader));
-    } else if replaced.is_empty() {
-        lines.push("These logs show only one leadership.".into());
-    }
-    let causes = counts.iter().map(|(key, _)| *key).chain(last.end.iter().map(|end| (end.cause, end.member.as_str())));
-    let main = causes.min_by_key(|(cause, _)| matches!(cause, Cause::Shutdown | Cause::Transfer | Cause::Removed));
-    (lines, main)
-}
-
-/// A stated cause comes first, then the cause of the elections, and then a symptom.
-fn advice(finding: Option<&Finding>, elections: Option<(Cause, &str)>) -> Option<String> {
-    let is_explained = elections.is_some_and(|(cause, _)| cause != Cause::Unknown);
-    match finding {
-        Some(finding) if !finding.is_symptom || !is_explained => {
-            let (first, rest) = finding.next_step.split_at(1);
-            Some(format!("{}{rest}.", first.to_uppercase()))
-        }
-        _ => elections.map(|(cause, member)| wording(cause).advice.replace("MEMBER", member)),
-    }
-}
-
-/// Says so if a member's log ends without a leader.
-fn leaderless(cluster: &Cluster, member: Id, last: Option<&Period>) -> Option<String> {
-    let name = cluster.name(member);
-    let own = cluster.events.iter().filter(|event| event.is_by(member));
-    let has_leader = |event: &Event| {
-        matches!(event.fact.kind, Kind::Leader | Kind::Follows)
-            || (event.is(Kind::Follower) && event.fact.peer.is_some())
-    };
-    let recent = own.rev().take_while(|event| {
-        !has_leader(event)
-            && last.is_none_or(|last| {
-                event.at() > last.first_seen_at.0 || (last.elected_at.is_none() && event.at() == last.first_seen_at.0)
-            })
-    });
-    let since = recent.filter(|event| event.is(Kind::Campaign) || event.is(Kind::LostLeader)).last();
-    since.map(|first| format!("{name} had no leader at {}, and its log names none after that.", Time(first.at())))
 }

@@ -10,49 +10,47 @@ use crate::model::narrate::describe_leaderless;
 
 pub(super) struct Wording {
     pub label: &'static str,
-    /// Goes between "elections followed" and a member's name.
+    /// Goes between "after" and a member's name.
     pub summary: &'static str,
-    /// `MEMBER` stands for the member's name.
+    /// `{node}` stands for the member's name.
     pub advice: &'static str,
 }
 
 pub(super) fn wording(cause: Cause) -> Wording {
     let (label, summary, advice) = match cause {
         Cause::SlowDisk => {
-            ("slow disk", "slow syncs on", "Check the disk latency of MEMBER, and what else writes to that disk.")
+            ("slow disk", "slow syncs on", "check the disk latency of {node}, and what else writes to that disk")
         }
         Cause::Crash => {
-            ("crash", "a crash of", "Look for a panic, an OOM kill, a failed liveness probe or a reboot on MEMBER.")
+            ("crash", "a crash of", "look for a panic, an OOM kill, a failed liveness probe or a reboot on {node}")
         }
-        Cause::Down => ("down", "an outage of", "Check the system log of MEMBER for why the server stopped."),
-        Cause::Stall => {
-            ("stall", "a stall of", "Check MEMBER for CPU throttling, swapping, blocked I/O and VM pauses.")
-        }
+        Cause::Down => ("down", "an outage of", "check the system log of {node} for why the server stopped"),
+        Cause::Stall => ("stall", "a stall of", "check {node} for CPU throttling, swapping, blocked I/O and VM pauses"),
         Cause::LostQuorum => (
             "lost quorum",
             "a loss of contact between the majority and",
-            "Check that the other members were running and not overloaded, then the network to and from MEMBER.",
+            "check that the other members were running and not overloaded, then the network to and from {node}",
         ),
         Cause::MajorityDown => (
             "majority down",
             "an outage of the followers of",
-            "Find out why the followers of MEMBER were down at the same time.",
+            "find out why the followers of {node} were down at the same time",
         ),
         Cause::HigherTerm => {
-            ("higher term", "a higher term from", "Check the network and the load of MEMBER, and turn on pre-vote.")
+            ("higher term", "a higher term from", "check the network and the load of {node}, and turn on pre-vote")
         }
         Cause::Restart => {
-            ("restart", "a restart of", "Check the service manager's log on MEMBER for the reason of the restart.")
+            ("restart", "a restart of", "check the service manager's log on {node} for the reason of the restart")
         }
-        Cause::Removed => ("removed", "the removal of", "If it was not planned, find out who removed MEMBER."),
-        Cause::Shutdown => ("shutdown", "a shutdown of", "If it was not planned, find out what stopped MEMBER."),
+        Cause::Removed => ("removed", "the removal of", "if it was not planned, find out who removed {node}"),
+        Cause::Shutdown => ("shutdown", "a shutdown of", "if it was not planned, find out what stopped {node}"),
         Cause::Transfer => {
-            ("transfer", "a transfer by", "If it was not planned, find out who asked MEMBER to step down.")
+            ("transfer", "a transfer by", "if it was not planned, find out who asked {node} to step down")
         }
         Cause::Unknown => (
             "unknown",
             "an unexplained loss of",
-            "Get the complete log of MEMBER, including the run before a restart, and its system log.",
+            "get the complete log of {node}, including the run before a restart, and its system log",
         ),
     };
     Wording { label, summary, advice }

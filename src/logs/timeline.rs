@@ -125,7 +125,12 @@ impl<'a> Ending<'a> {
     }
 
     /// Returns `None` if `old` still leads when the logs end.
-    pub(super) fn find(cluster: &'a Cluster, old: Leadership<'a>, later: &[Leadership<'a>]) -> Option<Self> {
+    pub(super) fn find(
+        cluster: &'a Cluster,
+        old: Leadership<'a>,
+        later: &[Leadership<'a>],
+        is_leader_gone: bool,
+    ) -> Option<Self> {
         let new = later.first().copied().filter(|new| new.first.history == old.first.history);
         // A log that lacks the victory may begin much later, with the end of another leadership.
         let limit = new
@@ -160,7 +165,7 @@ impl<'a> Ending<'a> {
         let mut losses: Vec<_> = losses.into_values().collect();
         losses.sort_by_key(|event| (event.at(), event.fact.member.map(|member| cluster.name(member))));
         // A minority that loses the leader may only be cut off from it.
-        if new.is_none() && own.is_none() && losses.len() * 2 < cluster.members().len().max(3) {
+        if new.is_none() && own.is_none() && !is_leader_gone && losses.len() * 2 < cluster.members().len().max(3) {
             return None;
         }
         let last = losses.last().map_or(0, |event| event.at());

@@ -1,11 +1,13 @@
 //! Converts an incident into a node trace, from which a recording can be made.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
 use super::causes::Cause;
+use super::downtime::{Reason, Timelines};
 use super::event::{Id, Kind};
+use super::findings::{Finding, Weight};
 use super::members::Cluster;
 use super::report::{Period, Time};
 use super::timeline::Leadership;
@@ -28,18 +30,27 @@ pub(crate) struct TraceLine {
 
 pub(super) fn lines(
     cluster: &Cluster,
+    timelines: &Timelines,
     leaderships: &[Leadership],
     periods: &[Period],
+    findings: &[Finding],
+    since: i64,
     warnings: usize,
 ) -> Vec<TraceLine> {
+    // Without Raft messages, a recording would seem to show that there never was a leader.
+    if cluster.raft.is_none() {
+        return Vec::new();
+    }
     let members = cluster.members();
-    let start = cluster.events.first().map_or(0, |event| event.time.us);
+    let times = timelines.starts.values().flatten().copied().chain(timelines.downtimes.iter().map(|it| it.from));
+    let start = times.chain(cluster.events.first().map(|event| event.time.us)).min().unwrap_or(0).max(since);
     let line = |ev, member: Id, at: i64, term| TraceLine {
         ev,
         node: format!("n{}", members.iter().take_while(|other| **other != member).count() + 1),
         name: cluster.name(member).to_owned(),
-        at_us: at - start,
-        unix_us: at.max(0),
+        // What happened before the window gives the state at its start.
+        at_us: at.max(start) - start,
+        unix_us: at.max(start).max(0),
         term,
         why: None,
         at_least_us: None,
@@ -50,20 +61,14 @@ pub(super) fn lines(
         let why = Some(format!("the report on these logs had {}", counted(warnings, "warning", "warnings")));
         lines.push(TraceLine { why, ..line("note", first.leader, start, None) });
     }
-    for event in &cluster.events {
-        let ev = match event.fact.kind {
-            Kind::Start => "boot",
-            Kind::Shutdown => "stop",
-            Kind::Follower => "step_down",
-            _ => continue,
-        };
-        // In hashicorp/raft, a follower's term may be that of a pre-vote.
-        let term = event.fact.term.filter(|_| cluster.is_etcd());
-        lines.extend(event.fact.member.map(|member| line(ev, member, event.at(), term)));
+    let mut changes: Vec<Change> = Vec::new();
+    for member in &members {
+        changes.extend(changes_of(cluster, timelines, *member, since));
     }
+    lines.extend(changes.into_iter().map(|it| line(it.ev, it.member, it.at, it.term)));
     // A member that was killed logs nothing, so its state is unknown from when its peers lose it.
     let mut still_running = BTreeSet::new();
-    for event in cluster.events.iter().rev() {
+    for event in cluster.events.iter().rev().take_while(|event| event.at() >= since) {
         match (event.fact.kind, event.fact.member, event.fact.peer) {
             (Kind::PeerGone, _, Some(peer)) if !still_running.contains(&peer) => {
                 lines.push(line("gap", peer, event.at(), None));
@@ -84,33 +89,89 @@ pub(super) fn lines(
         lines.push(line("leader", leadership.leader, since, leadership.term));
         let Some(end) = &period.end else { continue };
         let Time(at) = end.at;
-        if end.cause == Cause::Crash
-            && !end.evidence.iter().any(|line| line.at == end.at && line.member.as_ref() == Some(&end.member))
-        {
-            lines.push(line("crash", leadership.leader, at, None));
-        }
         if end.cause == Cause::MajorityDown {
             let is_quoted =
                 |member| end.evidence.iter().any(|line| line.member.as_deref() == Some(cluster.name(member)));
             let down = members.iter().filter(|member| **member != leadership.leader && is_quoted(**member));
             lines.extend(down.map(|member| line("gap", *member, at, None)));
         }
-        if end.cause == Cause::Down || !cluster.logged.contains(&leadership.leader) {
+        if matches!(end.cause, Cause::Crash | Cause::Down) || !cluster.logged.contains(&leadership.leader) {
             lines.push(line("gap", leadership.leader, at, None));
         }
         let gone = line("leader_gone", leadership.leader, at, None);
         lines.push(TraceLine { why: Some(end.text.clone()), at_least_us: end.leaderless_us(), ..gone });
     }
+    for finding in findings.iter().filter(|it| matches!(it.weight, Weight::Deadly | Weight::Cause | Weight::Symptom)) {
+        if let Some(member) = members.iter().find(|it| finding.members.iter().any(|name| name == cluster.name(**it)))
+            && let Some(episode) = finding.episodes.last()
+        {
+            lines.push(TraceLine { why: Some(finding.text.clone()), ..line("note", *member, episode.from, None) });
+        }
+    }
+    if let Some(open) = timelines.downtimes.iter().find(|it| it.to.is_none()) {
+        lines.push(TraceLine {
+            why: Some("is not back when the logs end".to_owned()),
+            ..line("note", open.member, timelines.end, None)
+        });
+    }
     lines.sort_by_key(|line| line.at_us);
     let mut ended = BTreeSet::new();
     lines.retain(|line| match line.ev {
-        "stop" | "crash" => ended.insert(line.node.clone()),
-        "gap" => !ended.contains(&line.node),
-        "boot" | "leader" => {
+        "stop" | "crash" | "unreachable" => {
+            ended.insert(line.node.clone());
+            true
+        }
+        "gap" | "step_down" => !ended.contains(&line.node),
+        "boot" | "leader" | "reachable" => {
             ended.remove(&line.node);
             true
         }
         _ => true,
     });
     lines
+}
+
+struct Change {
+    ev: &'static str,
+    member: Id,
+    at: i64,
+    term: Option<u64>,
+}
+
+/// Returns when a member started, went down, came back and stepped down. Of those before `since`, only the last is kept.
+fn changes_of(cluster: &Cluster, timelines: &Timelines, member: Id, since: i64) -> Vec<Change> {
+    let mut changes = Vec::new();
+    let mut start_terms = BTreeMap::new();
+    for event in cluster.events.iter().filter(|event| event.is_by(member)) {
+        // In hashicorp/raft, a follower's term may be that of a pre-vote.
+        let term = if cluster.is_etcd() { event.fact.term } else { None };
+        match event.fact.kind {
+            Kind::Start => start_terms.extend(term.map(|term| (event.at(), term))),
+            Kind::Follower if event.at() >= since => {
+                changes.push(Change { ev: "step_down", member, at: event.at(), term });
+            }
+            _ => {}
+        }
+    }
+    let mut starts: BTreeSet<i64> = timelines.starts.get(&member).into_iter().flatten().copied().collect();
+    for downtime in timelines.of_member(member) {
+        let ev = match downtime.reason {
+            Reason::Shutdown | Reason::Removed => "stop",
+            Reason::Fatal | Reason::Crash => "crash",
+            Reason::Restart | Reason::Silent | Reason::Unreachable => "unreachable",
+        };
+        changes.push(Change { ev, member, at: downtime.dated_start(), term: None });
+        match downtime.to {
+            Some(at) if ev == "unreachable" => changes.push(Change { ev: "reachable", member, at, term: None }),
+            to => starts.extend(to),
+        }
+    }
+    changes.extend(starts.into_iter().map(|at| Change {
+        ev: if at < since { "reachable" } else { "boot" },
+        member,
+        at,
+        term: start_terms.get(&at).copied(),
+    }));
+    changes.sort_by_key(|change| change.at);
+    changes.split_off(changes.partition_point(|change| change.at < since).saturating_sub(1))
 }

@@ -398,6 +398,12 @@ impl TracedNode {
             "boot" => return Some(self.boot(line, stated, peer)),
             "note" => return line.why.as_deref().map(sanitize_str).map(TraceEvent::Note),
             "leader_gone" => return None,
+            "unreachable" => {
+                self.run_state = RunState::Unreachable { since_us: real_us, reason: "its peers lost it".to_owned() };
+                self.report = NodeReport::default();
+                self.log = None;
+                return Some(TraceEvent::Ended(self.run_state.clone()));
+            }
             "gap" => {
                 self.run_state = no_data(real_us);
                 self.report = NodeReport::default();

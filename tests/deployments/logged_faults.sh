@@ -20,6 +20,13 @@ save() {
   tar czf "$prefix-$1.tar.gz" --transform 's/^/n/' [123].log
   rm [123].log
   found_again || true # some members are down already
+  [ "$1" = forced ] || earlier_events
+}
+
+earlier_events() {
+  [[ $prefix = *-later ]] || return 0
+  assign_roles; rolling_restart; sleep 15
+  assign_roles; crash "$L"; sleep 10; rejoin "$L"; sleep 40
 }
 
 lead_on_1() { assign_roles; [ "$L" = 1 ] || ctl "$L" move-leader "$(member_id 1)"; assign_roles; }
@@ -27,6 +34,7 @@ lead_on_1() { assign_roles; [ "$L" = 1 ] || ctl "$L" move-leader "$(member_id 1)
 etcd_faults() {
   remember EXTRA '--quota-backend-bytes 4000000'
   deploy
+  earlier_events
   lead_on_1
   crash 3
   for _ in 1 2 3; do wipe 3; start 3 --initial-cluster-state existing; wait_for not signal 0 3; done

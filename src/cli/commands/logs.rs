@@ -13,7 +13,7 @@ use super::{Output, OutputArguments};
 use crate::cli::Exit;
 use crate::cli::errors::UsageError;
 use crate::insight::report::VERSION;
-use crate::logs::{Reader, Report};
+use crate::logs::{Bound, Reader, Report, Window};
 use crate::recording::traces::Traces;
 use crate::util::text::safe;
 use crate::util::{input, units};
@@ -34,6 +34,14 @@ pub struct LogsArguments {
     /// Logs as text, JSON or CSV, or directories and archives of them [default: standard input]
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
+
+    /// Leave out what ended before this time in UTC, such as 14:05 or '2026-03-02 14:05', or this long ago, such as 2h
+    #[arg(long, value_name = "TIME")]
+    since: Option<Bound>,
+
+    /// Read the logs as if they ended at this time
+    #[arg(long, value_name = "TIME")]
+    until: Option<Bound>,
 
     /// Also save a recording for `raft-tui replay` and `raft-tui export`
     #[arg(long, value_name = "FILE")]
@@ -98,9 +106,9 @@ impl Read for Counted<'_> {
     }
 }
 
-fn analyze(paths: &[PathBuf]) -> anyhow::Result<Report> {
+fn analyze(paths: &[PathBuf], window: Window) -> anyhow::Result<Report> {
     let name = |path: &Path| safe(&path.display().to_string());
-    let mut reader = Reader::new()?;
+    let mut reader = Reader::new(window)?;
     let mut files = Vec::new();
     for path in paths {
         if path.is_dir() {
@@ -131,12 +139,13 @@ fn save(report: &Report, path: &Path) -> anyhow::Result<()> {
 }
 
 pub(crate) fn run(arguments: &LogsArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+    let window = Window::new(arguments.since, arguments.until);
     let report = match arguments.files.as_slice() {
         [] if io::stdin().is_terminal() => {
             return Err(UsageError("no logs to read: name files or a directory, or pipe the logs in".into()).into());
         }
-        [] => analyze(&["-".into()])?,
-        paths => analyze(paths)?,
+        [] => analyze(&["-".into()], window)?,
+        paths => analyze(paths, window)?,
     };
     let document = Document { version: VERSION, report: &report };
     let mut out = BufWriter::new(out);

@@ -415,7 +415,26 @@ fn a_saved_incident_agrees_with_the_report_of_its_logs() {
         assert_eq!(html["outage_labels"], json!(labels));
         check_lanes(&html);
         assert_has(&report, "Writes were not measured");
-        assert!(report.starts_with("# incident") && !report.contains("unreachable"), "{report}");
+        assert!(report.starts_with("# incident"), "{report}");
+
+        let mut downtimes = 0;
+        for member in serde_json::from_str::<Value>(&json).unwrap()["members"].as_array().unwrap() {
+            for downtime in member["downtimes"].as_array().unwrap() {
+                let start = format!("| {} |", shown(&downtime["from"]));
+                let name = format!("| {} ", member["name"].as_str().unwrap());
+                assert!(
+                    report.lines().any(|row| row.starts_with(&start) && row.contains(&name)),
+                    "{downtime}\n{report}"
+                );
+                downtimes += 1;
+            }
+        }
+        assert_eq!(html["faults"].as_array().unwrap().len(), downtimes, "{report}");
+        let outages =
+            html["outages"].as_array().unwrap().iter().map(|it| it[0].as_u64().unwrap()..=it[1].as_u64().unwrap());
+        let longest = outages.max_by_key(|span| span.end() - span.start()).unwrap();
+        let opens = html["clock"].as_array().unwrap().iter().find(|row| row[0] == html["opens_ms"]).unwrap();
+        assert!(longest.contains(&opens[1].as_u64().unwrap()), "{set}: {longest:?} {opens}");
     }
 }
 

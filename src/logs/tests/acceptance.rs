@@ -1,6 +1,7 @@
 //! Compares the reported causes with the faults that were injected.
 
 use super::*;
+use crate::logs::findings::Weight;
 use crate::logs::report::Period;
 use crate::logs::store::EVENTS_MAX;
 
@@ -45,7 +46,10 @@ fn no_cause_is_wrong_and_nine_in_ten_are_named() {
         let set = entry.file_name().into_string().unwrap();
         let report = analyze(&logs(&set));
         assert!(report.members.iter().all(|member| member.clock_offset_ms.unwrap_or(0) == 0), "{set}\n{report}");
-        assert!(report.findings.iter().all(|it| it.is_symptom || it.kind == "restarts"), "{set}\n{report}");
+        assert!(
+            report.findings.iter().all(|it| !matches!(it.weight, Weight::Cause | Weight::Deadly)),
+            "{set}\n{report}"
+        );
         let faults = faults(&set, &report);
         let ended = report.leaderships.iter().filter(|period| period.end.is_some()).count();
         assert_eq!(faults.iter().map(|(_, periods)| periods.len()).sum::<usize>(), ended, "{set}\n{report}");

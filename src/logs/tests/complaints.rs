@@ -3,6 +3,7 @@
 use super::*;
 use crate::logs::complaints::GROUPS_PER_LEVEL_MAX;
 use crate::logs::entry::Level;
+use crate::logs::findings::{Finding, State};
 use crate::logs::main_complaints;
 use crate::logs::overview::{Overview, ROWS, rows};
 
@@ -30,6 +31,15 @@ fn faults_of_real_servers_are_on_the_first_screen() {
         let screen = first_screen(&report);
         assert!(report.findings[0].kind == kind && texts.iter().all(|text| screen.contains(text)), "{report}");
         assert_eq!(report.members.len(), 3, "{report}");
+
+        // The same fault after a rolling restart, and after a crash that was repaired.
+        let later = bundle(&format!("{ETCD}-later-{name}"));
+        let is_new = |finding: &Finding| finding.kind == kind && finding.state != State::Over;
+        // After the restore, these logs end while m3 is still starting.
+        assert!(
+            is_new(&later.findings[usize::from(name == "restored")]) && first_screen(&later).contains(texts[0]),
+            "{later}"
+        );
     }
 }
 
@@ -133,4 +143,18 @@ fn a_failed_connection_to_another_service_is_quoted_but_is_no_finding() {
         analyze(&["[ERR] agent: 1 error occurred:\n\n* check web: dial tcp 10.0.0.1:40000: connection refused\n"]);
     assert!(report.findings.is_empty() && first_screen(&report).contains("check web"), "{report}");
     assert!(report.complaints.iter().all(|complaint| complaint.level == Level::Error), "{report}");
+}
+
+#[test]
+fn the_worst_slow_request_is_quoted_and_one_short_delay_is_no_finding() {
+    for layout in [
+        r#"{"level":"warn","ts":"2026-01-01T10:00:00.1Z","msg":"apply request took too long","took":"TOOK"}"#,
+        "2026-01-01 10:00:00.1 W | etcdserver: request took too long (TOOK) to execute",
+    ] {
+        let lines = ["100.3ms", "6.7s", "156ms"].map(|took| layout.replace("TOOK", took) + "\n");
+        let report = analyze(&[lines.concat()]);
+        assert!(report.complaints[0].text.contains("6.7s") && report.complaints[0].line == 2, "{report}");
+        assert!(report.findings[0].text.ends_with("up to 6.7s"), "{report}");
+        assert!(analyze(&lines[..1]).findings.is_empty());
+    }
 }

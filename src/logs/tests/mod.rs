@@ -5,6 +5,8 @@ mod archives;
 mod complaints;
 mod excerpts;
 mod forms;
+mod histories;
+mod programs;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -14,7 +16,7 @@ use std::path::{Path, PathBuf};
 use super::causes::Cause;
 use super::event::SECOND;
 use super::faults::Meaning;
-use super::{Reader, Report, timestamp};
+use super::{Reader, Report, Window, timestamp};
 
 const ETCD: &str = "etcd-3.5.30";
 const NOMAD: &str = "nomad-1.11.3";
@@ -33,7 +35,7 @@ fn logs(set: &str) -> [String; 3] {
 }
 
 fn analyze_files<T: AsRef<[u8]>>(files: impl IntoIterator<Item = (String, T)>) -> io::Result<Report> {
-    let mut reader = Reader::new()?;
+    let mut reader = Reader::new(Window::default())?;
     for (name, content) in files {
         reader.read(&name, &mut content.as_ref());
     }

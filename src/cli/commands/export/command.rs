@@ -65,7 +65,7 @@ pub struct ExportArguments {
     #[arg(long, visible_alias = "scenario", value_name = "FILE", group = "form")]
     pub script: Option<PathBuf>,
 
-    /// Offset or clock time for --svg and --html. For a directory, the clock time around which to export [default: the end; the page opens at its start]
+    /// Offset or clock time for --svg and --html. For a directory, the clock time around which to export [default: the end; the page opens in the longest outage]
     #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
     pub at: Option<Moment>,
 

@@ -70,3 +70,16 @@ pub(super) fn outage_label(outage: &Interruption, now_us: u64) -> String {
         None => duration(outage.outage(now_us).duration_us),
     }
 }
+
+/// Returns the middle of the longest outage or, without any, of the longest fault. By then the events
+/// that caused it are on the page.
+pub(super) fn worst_moment(view: &ClusterView) -> Option<u64> {
+    let past = &view.history;
+    let mut spans: Vec<_> =
+        past.interruptions.iter().map(|it| it.began_us..it.ended_us.unwrap_or(view.now_us)).collect();
+    if spans.is_empty() {
+        spans.extend(past.faults.iter().map(|it| it.began_us..it.ended_us.unwrap_or(view.now_us)));
+    }
+    let longest = spans.into_iter().max_by_key(|span| span.end.saturating_sub(span.start))?;
+    Some(longest.start.midpoint(longest.end))
+}

@@ -216,7 +216,7 @@ const fn tone(tone: Tone) -> &'static str {
 }
 
 impl ReplayData {
-    /// Converts a recording. The page opens at `at`, or else after the cluster's startup.
+    /// Converts a recording. The page opens at `at`, or else in the longest outage, or after the cluster's startup.
     pub(crate) fn from_recording(recording: Recording, grammar: Grammar, at: Option<Seek>) -> Self {
         let mut replay = Replay::from_recording(recording, grammar);
         let mut times: Vec<_> = replay.view_times().iter().map(|(at_ms, _)| *at_ms).collect();
@@ -226,7 +226,7 @@ impl ReplayData {
             Some(at) => _ = replay.seek(at),
             None => replay.skip_startup(),
         }
-        let initial_ms = replay.position().at_ms - first_ms;
+        let mut initial_ms = replay.position().at_ms - first_ms;
         let mut strings = StringTable::default();
         let mut clock = Vec::new();
         let mut cluster = Vec::new();
@@ -268,6 +268,12 @@ impl ReplayData {
         let past = &last.history;
         let leaders = past.leaders.iter();
         let faults = past.faults.iter();
+        if at.is_none()
+            && let Some(us) = lanes::worst_moment(&last)
+            && let Some((ms, _)) = clock.iter().rfind(|(_, seen_us)| *seen_us <= us)
+        {
+            initial_ms = *ms;
+        }
         let began_us = clock.first().map_or(0, |(_, us)| *us);
         Self {
             version: 1,

@@ -1,0 +1,105 @@
+//! Remembers when a message was logged, as a few spans of time instead of each line's time.
+
+use std::collections::VecDeque;
+
+use super::timestamp::Timestamp;
+
+/// Beyond this number, the oldest bursts of a message are forgotten.
+const BURSTS_MAX: usize = 64;
+
+/// A span of Unix time, with both ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Span {
+    pub from: i64,
+    pub to: i64,
+}
+
+impl Span {
+    pub(super) const fn at(time: i64) -> Self {
+        Self { from: time, to: time }
+    }
+
+    pub(super) const fn widened(self, before: i64, after: i64) -> Self {
+        Self { from: self.from.saturating_sub(before), to: self.to.saturating_add(after) }
+    }
+
+    pub(super) const fn contains(self, time: i64) -> bool {
+        self.from <= time && time <= self.to
+    }
+
+    pub(super) const fn overlaps(self, other: Self) -> bool {
+        self.from <= other.to && other.from <= self.to
+    }
+}
+
+/// Sorts spans, and joins those that are at most `gap` apart.
+pub(super) fn joined(mut spans: Vec<Span>, gap: i64) -> Vec<Span> {
+    spans.sort_unstable();
+    let mut joined: Vec<Span> = Vec::new();
+    for span in spans {
+        match joined.last_mut() {
+            Some(last) if last.widened(0, gap).overlaps(span) => last.to = last.to.max(span.to),
+            _ => joined.push(span),
+        }
+    }
+    joined
+}
+
+/// Returns the parts of `span` that lie outside `covers`, which `joined` has returned.
+pub(super) fn uncovered(mut span: Span, covers: &[Span]) -> Vec<Span> {
+    let mut parts = Vec::new();
+    for cover in &covers[covers.partition_point(|cover| cover.to < span.from)..] {
+        if cover.from > span.to {
+            break;
+        }
+        if cover.from > span.from {
+            parts.push(Span { from: span.from, to: cover.from });
+        }
+        if cover.to >= span.to {
+            return parts;
+        }
+        span.from = cover.to;
+    }
+    parts.push(span);
+    parts
+}
+
+/// Lines with one message that follow each other closely.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Burst {
+    pub first: Timestamp,
+    pub last: Timestamp,
+    pub count: u64,
+    /// The longest delay that the lines report, or zero.
+    pub longest: i64,
+}
+
+impl Burst {
+    pub(super) const fn span(&self) -> Span {
+        Span { from: self.first.us, to: self.last.us }
+    }
+}
+
+/// Adds `new` to sorted bursts. It joins one that is at most `gap` away.
+pub(super) fn add(bursts: &mut VecDeque<Burst>, new: Burst, gap: i64) {
+    let index = bursts.partition_point(|known| known.last.us + gap < new.first.us);
+    match bursts.get_mut(index) {
+        Some(known) if known.span().widened(gap, gap).overlaps(new.span()) => {
+            if new.first.us < known.first.us {
+                known.first = new.first;
+            }
+            if new.last.us > known.last.us {
+                known.last = new.last;
+            }
+            known.count += new.count;
+            known.longest = known.longest.max(new.longest);
+        }
+        _ => {
+            bursts.reserve_exact(1);
+            bursts.insert(index, new);
+        }
+    }
+    if bursts.len() > BURSTS_MAX {
+        bursts.pop_front();
+    }
+}

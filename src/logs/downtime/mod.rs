@@ -1,0 +1,172 @@
+//! Works out when each member was down, whether that was planned, and whether it came back.
+//!
+//! `own` reads a member's starts, shutdowns and deaths from its own log. `missed` adds the times at
+//! which its peers could not reach it. Healthy servers log little, so silence alone proves nothing: a
+//! member is down only if its log says so, or a peer's. A crash that no line shows is therefore missed.
+
+mod missed;
+mod own;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use super::bursts::{Span, joined};
+use super::complaints::{Group, RETRY, Topic};
+use super::event::{Id, Kind, SECOND};
+use super::members::Cluster;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Reason {
+    Shutdown,
+    Removed,
+    /// It logged a panic or a fatal error.
+    Fatal,
+    /// It started again without a shutdown, or systemd or the kernel saw it die.
+    Crash,
+    /// It started again, and its shutdowns would not be recognized.
+    Restart,
+    /// Its log ends without a shutdown, and its peers lost it after that.
+    Silent,
+    /// Its peers could not reach it, and its own log does not say why.
+    Unreachable,
+}
+
+impl Reason {
+    pub(super) const fn is_planned(self) -> bool {
+        matches!(self, Self::Shutdown | Self::Removed)
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Downtime {
+    pub member: Id,
+    pub reason: Reason,
+    pub from: i64,
+    /// False if `from` is only the member's last line, which may be much earlier.
+    pub is_start_known: bool,
+    /// `None` if it lasts until the logs end.
+    pub to: Option<i64>,
+    /// Whether its process has started meanwhile, without joining the cluster.
+    pub was_launched: bool,
+    /// The members that could not reach it.
+    pub witnesses: BTreeSet<Id>,
+}
+
+impl Downtime {
+    const fn new(member: Id, reason: Reason, from: i64) -> Self {
+        Self { member, reason, from, is_start_known: true, to: None, was_launched: false, witnesses: BTreeSet::new() }
+    }
+
+    pub(super) fn span(&self) -> Span {
+        Span { from: self.from, to: self.to.unwrap_or(i64::MAX) }
+    }
+
+    /// The time in which others complain about it. Requests that were under way still fail after its end.
+    pub(super) fn aftermath(&self) -> Span {
+        Span { from: self.dated_start(), ..self.span() }.widened(2 * SECOND, RETRY)
+    }
+
+    /// Returns when it began or, if that is unknown by more than a few seconds, the moment before it ended.
+    pub(super) const fn dated_start(&self) -> i64 {
+        match self.to {
+            Some(to) if !self.is_start_known && to > self.from + RETRY => to - SECOND,
+            _ => self.from,
+        }
+    }
+}
+
+pub(super) struct Timelines {
+    /// Sorted by their start.
+    pub downtimes: Vec<Downtime>,
+    /// When each member began to take part in Raft, in order.
+    pub starts: BTreeMap<Id, Vec<i64>>,
+    /// When members waited for one that had yet to start for the first time.
+    pub founding: Vec<Span>,
+    /// When each member was in contact with the others, in order.
+    pub contacts: BTreeMap<Id, Vec<i64>>,
+    /// The time of the last line.
+    pub end: i64,
+}
+
+impl Timelines {
+    /// `groups` are the servers' own, and name their peers as the report does.
+    pub(super) fn of(cluster: &Cluster, groups: &[&Group]) -> Self {
+        let ids: BTreeMap<&str, Id> = cluster.members().into_iter().map(|id| (cluster.name(id), id)).collect();
+        let mut lives = own::lives(cluster, groups);
+        let mut timelines = Self {
+            downtimes: Vec::new(),
+            starts: lives.iter().map(|(member, life)| (*member, life.starts.clone())).collect(),
+            founding: Vec::new(),
+            contacts: contacts(cluster, groups, &ids),
+            end: cluster.end(),
+        };
+        for (member, life) in &mut lives {
+            // The log of the next run may be missing, while the peers saw it begin.
+            if let Some(last) = life.downtimes.last_mut()
+                && last.to.is_none()
+            {
+                last.to = timelines.contact_after(*member, life.last_line.unwrap_or(last.from) + 2 * SECOND);
+            }
+        }
+        for (member, misses) in missed::collect(cluster, groups, &ids, &lives) {
+            timelines.add_misses(cluster, member, lives.entry(member).or_default(), &misses);
+        }
+        timelines.downtimes.extend(lives.into_values().flat_map(|life| life.downtimes));
+        timelines.downtimes.sort_by_key(|downtime| downtime.from);
+        timelines
+    }
+
+    pub(super) fn contact_after(&self, member: Id, time: i64) -> Option<i64> {
+        first_from(self.contacts.get(&member)?, time)
+    }
+
+    pub(super) fn start_after(&self, member: Id, time: i64) -> Option<i64> {
+        first_from(self.starts.get(&member)?, time)
+    }
+
+    pub(super) fn of_member(&self, member: Id) -> impl DoubleEndedIterator<Item = &Downtime> {
+        self.downtimes.iter().filter(move |downtime| downtime.member == member)
+    }
+
+    /// Returns the downtime in which a member is when the logs end.
+    pub(super) fn open(&self, member: Id) -> Option<&Downtime> {
+        self.of_member(member).next_back().filter(|downtime| downtime.to.is_none())
+    }
+}
+
+fn aftermaths(downtimes: &[Downtime]) -> Vec<Span> {
+    joined(downtimes.iter().map(Downtime::aftermath).collect(), 0)
+}
+
+fn first_from(times: &[i64], from: i64) -> Option<i64> {
+    times.get(times.partition_point(|time| *time < from)).copied()
+}
+
+fn contacts(cluster: &Cluster, groups: &[&Group], ids: &BTreeMap<&str, Id>) -> BTreeMap<Id, Vec<i64>> {
+    let mut contacts: BTreeMap<Id, Vec<i64>> = BTreeMap::new();
+    for event in &cluster.events {
+        // In hashicorp/raft, a follower also names a leader that has just died.
+        let is_contact = event.is(Kind::Leader) || (event.is(Kind::Follows) && cluster.is_etcd());
+        if is_contact {
+            for member in [event.fact.member, event.fact.peer].into_iter().flatten() {
+                contacts.entry(member).or_default().push(event.at());
+            }
+        }
+    }
+    for group in groups {
+        let member = match (group.topic, &group.peer) {
+            (Topic::Reached, Some(peer)) => ids.get(peer.as_str()).copied(),
+            (Topic::Led, _) => group.place.member,
+            _ => None,
+        };
+        if let Some(member) = member {
+            contacts.entry(member).or_default().extend(group.spans().flat_map(|span| [span.from, span.to]));
+        }
+    }
+    for times in contacts.values_mut() {
+        times.sort_unstable();
+    }
+    contacts
+}

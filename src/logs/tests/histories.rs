@@ -1,0 +1,165 @@
+//! Cuts the logs of real clusters at each stage of their history, and checks what is said to be over.
+
+use super::*;
+use crate::logs::faults::{CAUSES, FORCED_STEP};
+use crate::logs::findings::State;
+
+const SETS: [&str; 5] = [ETCD, "nats-2.15.1", "vault-2.0.1", NOMAD, "consul-1.7.3"];
+
+#[derive(serde::Deserialize)]
+struct Stage {
+    name: String,
+    members: Vec<usize>,
+    began: i64,
+    lines: [usize; 3],
+    #[serde(skip)]
+    logs: Vec<String>,
+}
+
+fn stages(set: &str) -> Vec<Stage> {
+    let set = format!("../log-histories/{set}");
+    let whole = logs(&set);
+    let mut stages: Vec<Stage> =
+        serde_json::from_reader(File::open(fixture(&set).join("stages.json")).unwrap()).unwrap();
+    for stage in &mut stages {
+        stage.logs =
+            whole.iter().zip(stage.lines).map(|(log, lines)| log.split_inclusive('\n').take(lines).collect()).collect();
+    }
+    stages
+}
+
+fn stage(set: &str, name: &str) -> Stage {
+    stages(set).into_iter().find(|stage| stage.name == name).unwrap()
+}
+
+#[test]
+fn a_first_start_and_a_rolling_restart_are_no_fault() {
+    for set in SETS {
+        for (restarts, stage) in stages(set)[..2].iter().enumerate() {
+            let report = analyze(&stage.logs);
+            assert!(report.is_healthy && report.next_step.is_none(), "{set} {}\n{report}", stage.name);
+            assert!(report.members.iter().all(|member| member.downtimes.len() == restarts), "{report:?}");
+        }
+    }
+}
+
+#[test]
+fn the_newest_event_comes_first_and_is_over_once_it_is_repaired() {
+    for set in SETS {
+        for stage in &stages(set)[2..] {
+            let report = analyze(&stage.logs);
+            let context = format!("{set} {}\n{report}", stage.name);
+            let state = if stage.name.ends_with("-back") { State::Latest } else { State::Ongoing };
+            let names: Vec<_> = stage.members.iter().map(|member| format!("m{member}")).collect();
+            assert_eq!(report.findings[0].state, state, "{context}");
+            for name in &names {
+                assert!(report.findings.iter().any(|it| it.state == state && it.text.starts_with(name)), "{context}");
+            }
+            for member in report.members.iter().filter(|member| !names.contains(&member.name)) {
+                assert!(!report.next_step.as_ref().unwrap().contains(&member.name), "{context}");
+                assert!(member.downtimes.iter().all(|it| it.to.is_some()), "{context}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_log_that_ends_early_is_no_dead_member() {
+    for set in SETS {
+        let stages = stages(set);
+        for member in 0..3 {
+            let mut logs = stages[1].logs.clone();
+            logs[member].clone_from(&stages[0].logs[member]);
+            let report = analyze(&logs);
+            assert!(
+                report.members.iter().flat_map(|it| &it.downtimes).all(|it| it.to.is_some()),
+                "{set} {member}\n{report}"
+            );
+        }
+    }
+}
+
+fn error_line(seconds: i64, text: &str) -> String {
+    serde_json::json!({"level": "error", "ts": timestamp::format(seconds * SECOND), "msg": format!("got {text} here")})
+        .to_string()
+        + "\n"
+}
+
+#[test]
+fn each_stated_fault_comes_first_after_a_rolling_restart_and_after_a_repair() {
+    for stage in [stage(ETCD, "restarted"), stage(ETCD, "leader-back")] {
+        for fault in CAUSES {
+            let mut logs = stage.logs.clone();
+            logs[0] += &error_line(stage.began + 100, &fault.patterns[0].replace('*', " "));
+            let report = analyze(&logs);
+            assert_eq!(report.findings[0].next_step, fault.step.replace("{node}", "m1"), "{report}");
+        }
+    }
+}
+
+#[test]
+fn no_repair_is_advised_for_a_member_that_has_rejoined() {
+    let killed = stage(ETCD, "follower-killed");
+    let member = killed.members[0] - 1;
+    let back = stage(ETCD, "follower-back");
+    // A restart clears no alarm.
+    for fault in
+        CAUSES.iter().filter(|it| !["no-space", "diverged"].contains(&it.kind.name()) && it.step != FORCED_STEP)
+    {
+        let mut logs = back.logs.clone();
+        logs[member]
+            .insert_str(killed.logs[member].len(), &error_line(killed.began - 2, &fault.patterns[0].replace('*', " ")));
+        let report = analyze(&logs);
+        assert!(report.findings.iter().any(|it| it.kind == fault.kind.name()), "{report}");
+        assert!(report.findings.iter().all(|it| it.next_step.starts_with("this is over")), "{report}");
+    }
+}
+
+fn narrowed(logs: &[String], since: &str, until: &str) -> io::Result<Report> {
+    let mut reader = Reader::new(Window::new(Some(since.parse().unwrap()), Some(until.parse().unwrap())))?;
+    for (name, log) in ["a", "b", "c"].into_iter().zip(logs) {
+        reader.read(name, &mut log.as_bytes());
+    }
+    reader.finish(NOW)
+}
+
+#[test]
+fn a_window_narrows_the_report_and_keeps_names_and_state() {
+    let logs = stage(ETCD, "follower-stopped").logs;
+    let killed = stage(ETCD, "leader-killed");
+    let [since, until] = [10, 20].map(|seconds| timestamp::format((killed.began + seconds) * SECOND));
+    for skipped in [0, "2027-01-01T".len()] {
+        let report = narrowed(&logs, since.split_at(skipped).1, until.split_at(skipped).1).unwrap();
+        assert_eq!((report.findings.len(), report.leaderships.len()), (1, 1), "{report}");
+        assert!(report.findings[0].text.starts_with(&format!("m{} is gone", killed.members[0])), "{report}");
+        assert!(report.complaints.iter().all(|it| it.first_at.unwrap().0 >= (killed.began + 10) * SECOND), "{report}");
+    }
+    assert!(narrowed(&logs, &until, &since).unwrap_err().to_string().contains("no line"));
+    let days = [error_line(0, "one") + &error_line(100_000, "two")];
+    assert!(narrowed(&days, "00:00", "23:00").unwrap_err().to_string().contains("add the date"));
+}
+
+#[test]
+fn an_unknown_error_that_goes_on_comes_before_an_outage_that_is_over() {
+    let mut stage = stage(ETCD, "follower-back");
+    for seconds in 100..120 {
+        stage.logs[0] += &error_line(stage.began + seconds, "wedged");
+    }
+    assert_eq!(analyze(&stage.logs).findings[0].text, "m1 keeps logging a new error");
+}
+
+#[test]
+fn a_full_disk_is_over_once_its_member_is_elected() {
+    let log = error_line(NOW / SECOND, "no space left on device")
+        + &timestamp::format(NOW + 5 * SECOND)
+        + " a became leader at term 3\n";
+    assert_eq!(analyze(&[log]).findings[0].state, State::Latest);
+}
+
+#[test]
+fn a_follower_that_lost_its_leader_for_a_while_is_a_finding() {
+    let report = analyze(&[
+        "2026-01-01 10:00:00.0 b lost leader a at term 2\n2026-01-01 10:00:12.0 b elected leader a at term 2\n",
+    ]);
+    assert_eq!(report.findings[0].kind, "isolated", "{report}");
+}
