@@ -171,7 +171,7 @@ impl Timelines {
         (life.was_empty || has_whole_log).then_some(Span { from: first.span.from, to: start + RETRY })
     }
 
-    /// Judges complaints that follow each other closely, and that the member's own log does not explain.
+    /// Evaluates complaints that follow each other closely, and that the member's own log does not explain.
     fn absence(&self, cluster: &Cluster, member: Id, life: &Life, misses: &[Miss]) -> Option<Downtime> {
         let from = misses.first()?.span.from;
         let last = misses.iter().map(|miss| miss.span.to).max()?;
@@ -192,7 +192,7 @@ impl Timelines {
         let to = match back {
             Some(back) if back <= last + 2 * PAUSE || may_be_forgotten => Some(back),
             None if may_be_forgotten => None,
-            None if last + PAUSE >= self.end && !is_unwatched => None,
+            None if self.logged_after(last) <= PAUSE && !is_unwatched => None,
             _ => Some(last),
         };
         let reason = if is_silent && to.is_none() { Reason::Silent } else { Reason::Unreachable };

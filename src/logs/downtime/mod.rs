@@ -63,7 +63,7 @@ impl Downtime {
         Span { from: self.from, to: self.to.unwrap_or(i64::MAX) }
     }
 
-    /// The time in which others complain about it. Requests that were under way still fail after its end.
+    /// The time in which others complain about it. Requests that were in flight still fail after its end.
     pub(super) fn aftermath(&self) -> Span {
         Span { from: self.dated_start(), ..self.span() }.widened(2 * SECOND, RETRY)
     }
@@ -88,6 +88,8 @@ pub(super) struct Timelines {
     pub contacts: BTreeMap<Id, Vec<i64>>,
     /// The time of the last line.
     pub end: i64,
+    /// The times that each member's logs cover.
+    covered: Vec<Span>,
 }
 
 impl Timelines {
@@ -101,6 +103,7 @@ impl Timelines {
             founding: Vec::new(),
             contacts: contacts(cluster, groups, &ids),
             end: cluster.end(),
+            covered: covered(cluster),
         };
         for (member, life) in &mut lives {
             // The log of the next run may be missing, while the peers saw it begin.
@@ -116,6 +119,12 @@ impl Timelines {
         timelines.downtimes.extend(lives.into_values().flat_map(|life| life.downtimes));
         timelines.downtimes.sort_by_key(|downtime| downtime.from);
         timelines
+    }
+
+    /// Returns for how long after a time the logs continue. Logs that begin later do not count, because
+    /// people paste excerpts from different times.
+    pub(super) fn logged_after(&self, time: i64) -> i64 {
+        self.covered.iter().filter(|span| span.contains(time)).map(|span| span.to - time).max().unwrap_or(0)
     }
 
     pub(super) fn contact_after(&self, member: Id, time: i64) -> Option<i64> {
@@ -134,6 +143,18 @@ impl Timelines {
     pub(super) fn open(&self, member: Id) -> Option<&Downtime> {
         self.of_member(member).next_back().filter(|downtime| downtime.to.is_none())
     }
+}
+
+fn covered(cluster: &Cluster) -> Vec<Span> {
+    let mut spans: BTreeMap<Option<Id>, Span> = BTreeMap::new();
+    let groups = cluster.groups.iter().filter(|group| !cluster.is_by_other_program(group));
+    let of_groups = groups
+        .filter_map(|it| Some((it.place.member, Span { from: it.bursts.front()?.first.us, to: it.file_end?.us })));
+    for (member, span) in of_groups.chain(cluster.events.iter().map(|it| (it.fact.member, Span::at(it.at())))) {
+        let known = spans.entry(member).or_insert(span);
+        *known = Span { from: known.from.min(span.from), to: known.to.max(span.to) };
+    }
+    spans.into_values().collect()
 }
 
 fn aftermaths(downtimes: &[Downtime]) -> Vec<Span> {

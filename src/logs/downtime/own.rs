@@ -11,7 +11,7 @@ use crate::logs::members::Cluster;
 
 /// How far apart the first lines of a run can be.
 const STARTING: i64 = 5 * SECOND;
-/// How long a server may go on after it has announced its shutdown.
+/// How long a server may keep running after it has announced its shutdown.
 const STOPPING: i64 = 60 * SECOND;
 /// A run that dies this soon has not ended the downtime before it.
 const FAILED_START: i64 = 10 * SECOND;

@@ -48,7 +48,7 @@ pub(super) enum Weight {
     Unreachable,
     Stopped,
     Symptom,
-    /// A delay, which is no outage.
+    /// A delay, which is not an outage.
     Minor,
 }
 

@@ -27,7 +27,7 @@ impl Noise {
             for start in starts {
                 let to = match timelines.contact_after(*member, *start) {
                     Some(contact) => (contact + RETRY).min(start + SETTLING),
-                    None if start + SETTLING + QUIET <= timelines.end => start + SETTLING,
+                    None if timelines.logged_after(*start) >= SETTLING + QUIET => start + SETTLING,
                     // This start may have failed.
                     None => continue,
                 };

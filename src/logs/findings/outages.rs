@@ -57,7 +57,7 @@ impl Sources<'_> {
         findings
     }
 
-    /// A shutdown is a fault only if the member has not returned, while the cluster went on without it.
+    /// A shutdown is a fault only if the member has not returned, while the cluster continued without it.
     fn is_fault(&self, downtime: &Downtime) -> bool {
         match downtime.reason {
             Reason::Removed => false,
@@ -234,7 +234,7 @@ impl Sources<'_> {
     pub(super) fn lost_leaders(&self) -> Vec<Finding> {
         let mut alike: BTreeMap<_, (&End, Vec<Span>)> = BTreeMap::new();
         for (index, period) in self.periods.iter().enumerate() {
-            let Some(end) = period.end.as_ref().filter(|end| !self.is_told_or_planned(end)) else { continue };
+            let Some(end) = period.end.as_ref().filter(|end| !self.is_reported_or_planned(end)) else { continue };
             let is_over = index + 1 < self.periods.len();
             if is_over && end.at.0 < self.since {
                 continue;
@@ -259,7 +259,7 @@ impl Sources<'_> {
         findings
     }
 
-    /// Finds the followers that lost a leader which went on leading. Their peers may not have noticed.
+    /// Finds the followers that lost a leader which kept leading. Their peers may not have noticed.
     pub(super) fn lost_contacts(&self) -> Vec<Finding> {
         let mut losses = BTreeMap::new();
         let mut episodes: BTreeMap<&str, Vec<Span>> = BTreeMap::new();
@@ -300,7 +300,7 @@ impl Sources<'_> {
     }
 
     /// Whether the end of a leadership was planned, or a downtime says as much about it.
-    fn is_told_or_planned(&self, end: &End) -> bool {
+    fn is_reported_or_planned(&self, end: &End) -> bool {
         let all = &self.timelines.downtimes;
         let begun = &all[..all.partition_point(|it| it.from <= end.at.0 + RETRY)];
         // Only the latest few can still last, which keeps this quick in a log with thousands.

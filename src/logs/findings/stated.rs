@@ -150,8 +150,11 @@ impl<'a> Sources<'a> {
             return has_won || (has_stopped_retrying && self.timelines.open(member).is_none());
         }
         // A peer's settings are repaired by restarting that peer.
-        let has_peer_started =
-            self.timelines.starts.keys().any(|peer| self.timelines.start_after(*peer, last.to + 1).is_some());
+        let has_peer_started = self
+            .timelines
+            .starts
+            .keys()
+            .any(|peer| self.timelines.start_after(*peer, last.to + 1).is_some_and(|at| at <= last.to + QUIET));
         has_peer_started || self.has_ceased(episodes)
     }
 
@@ -177,10 +180,10 @@ impl<'a> Sources<'a> {
         let (Some(first), Some(last)) = (episodes.first(), episodes.last()) else { return false };
         let pauses = i64::try_from(episodes.len() - 1).unwrap_or(i64::MAX);
         let usual_pause = if pauses >= 2 { (last.from - first.to) / pauses } else { 0 };
-        self.timelines.end - last.to > QUIET.max(2 * usual_pause)
+        self.timelines.logged_after(last.to) > QUIET.max(2 * usual_pause)
     }
 
-    /// Returns an unknown error that began after `time` and goes on, so that an outage that is over does
+    /// Returns an unknown error that began after `time` and continues, so that an outage that is over does
     /// not pass for the whole story.
     pub(super) fn new_error(&self, time: i64) -> Option<Finding> {
         for group in self.groups.iter().filter(|it| it.level == Level::Error && it.meaning == Meaning::Unknown) {
@@ -253,6 +256,8 @@ fn describe(meaning: Meaning, is_over: bool, lines: Lines<'_>) -> Option<Finding
     };
     let step = if !is_over || fault.step == FORCED_STEP {
         fault.step
+    } else if weight == Weight::Minor || fault.kind == Kind::SlowDisk {
+        &format!("this is over. To keep it from returning, {}", fault.step)
     } else {
         "this is over, and needs no repair. To keep it from returning, find out what happened to {node} at that time"
     };

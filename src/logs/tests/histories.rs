@@ -163,3 +163,9 @@ fn a_follower_that_lost_its_leader_for_a_while_is_a_finding() {
     ]);
     assert_eq!(report.findings[0].kind, "isolated", "{report}");
 }
+
+#[test]
+fn a_later_excerpt_of_another_member_ends_no_fault() {
+    let report = analyze(&[error_line(0, "cluster ID mismatch"), error_line(3_600, "wedged")]);
+    assert_eq!(report.findings[0].state, State::Ongoing, "{report}");
+}
