@@ -52,7 +52,7 @@ restart_loop() {
 overload() {
   local thread
   on 9 python3 "$TABLES/clients.py" fill "$L" 200
-  taskset -acp 0 "$(cat "$1.pid")" >/dev/null
+  wait_for taskset -acp 0 "$(cat "$1.pid")" # fails if a thread exits meanwhile
   for thread in "/proc/$(cat "$1.pid")/task"/*; do renice 5 "${thread##*/}" >/dev/null || true; done
   background now_and_then "$3" "$4" ip netns exec h9 nice -n 5 python3 "$TABLES/clients.py" read "$1" "$2"
 }
