@@ -82,7 +82,11 @@ impl Burst {
 
 /// Adds `new` to sorted bursts. It joins one that is at most `gap` away.
 pub(super) fn add(bursts: &mut VecDeque<Burst>, new: Burst, gap: i64) {
-    let index = bursts.partition_point(|known| known.last.us + gap < new.first.us);
+    let index = match bursts.back() {
+        // Most logs are in order, which saves the search.
+        Some(last) if last.first.us <= new.first.us => bursts.len() - usize::from(new.first.us <= last.last.us + gap),
+        _ => bursts.partition_point(|known| known.last.us + gap < new.first.us),
+    };
     match bursts.get_mut(index) {
         Some(known) if known.span().widened(gap, gap).overlaps(new.span()) => {
             if new.first.us < known.first.us {

@@ -317,6 +317,10 @@ pub(super) struct Grouping {
 }
 
 impl Grouping {
+    pub(super) fn has_undated_banners(&self) -> bool {
+        !self.undated_banners.is_empty()
+    }
+
     /// A banner has no time, so it takes that of the line after it.
     pub(super) fn date_banners(&mut self, time: Timestamp) {
         while let Some(index) = self.undated_banners.pop_first() {

@@ -322,6 +322,11 @@ impl<'a> Entry<'a> {
         !self.body.contains('[') && fields::json(self.body).any(|field| Role::of(field.key).is_message())
     }
 
+    /// Returns the time field, if no collector has added another time.
+    pub(super) fn only_time_field(&self) -> Option<&'a str> {
+        if self.wrapper.is_some() || self.prefix_time.is_some() { None } else { self.structure.as_ref()?.time }
+    }
+
     /// Returns the most complete timestamp, preferring the server's own to a collector's.
     pub(super) fn time(&self) -> Option<Timestamp> {
         let field = self.structure.as_ref().and_then(|it| timestamp::of_field(it.time?));

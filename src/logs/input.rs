@@ -11,6 +11,7 @@ use super::labels::{Prefixes, Usage};
 use super::members::Cluster;
 use super::messages::{Messages, Recognized};
 use super::omissions::{Omissions, Skip};
+use super::position::Position;
 use super::programs::Programs;
 use super::quote::Unquoted;
 use super::records::{self, Record};
@@ -168,9 +169,7 @@ impl archive::Visitor for Reader {
             prefixes: Prefixes::default(),
             grouping: Grouping::default(),
             programs: Programs::default(),
-            last_time: None,
-            side: Side::Inside,
-            end: None,
+            position: Position::default(),
             last_term: None,
             continued: None,
             log_lines: 0,
@@ -194,11 +193,7 @@ struct Scan<'a> {
     prefixes: Prefixes,
     grouping: Grouping,
     programs: Programs,
-    /// The time of the last line that had one, and where that is in the window.
-    last_time: Option<Timestamp>,
-    side: Side,
-    /// The latest time up to the end of the window.
-    end: Option<Timestamp>,
+    position: Position,
     last_term: Option<u64>,
     /// The level of the last complaint, while lines may still continue it.
     continued: Option<Level>,
@@ -218,32 +213,10 @@ impl records::Sink for Scan<'_> {
 }
 
 impl Scan<'_> {
-    fn advance(&mut self, time: Timestamp) {
-        self.side = self.reader.window.place(time);
-        // A time without a year would be out of order among those with one.
-        if self.side == Side::After || (!time.has_year && self.end.is_some_and(|end| end.has_year)) {
-            return;
-        }
-        self.last_time = Some(time);
-        self.grouping.date_banners(time);
-        if self.end.is_none_or(|end| end.is_before(time)) {
-            self.end = Some(time);
-        }
-    }
-
     fn add(&mut self, record: &Record<'_>, entry: &Entry<'_>) {
         self.log_lines += u64::from(entry.has_log_form() || entry.wrapper.is_some_and(Entry::has_log_form));
         self.programs.read_heading(entry.body);
-        let time = entry.time();
-        // In a banner, a line may end with the time of the build.
-        if let Some(time) = time
-            && (entry.level.is_some() || entry.message.len() > "UTC".len())
-        {
-            self.advance(time);
-        }
-        if self.side == Side::After {
-            return;
-        }
+
         if entry.message.is_empty() {
             let is_lost = entry.structure.is_some() && entry.has_log_form() && !entry.has_blank_message();
             return self.reader.omissions.skip(Skip::NoMessage, is_lost.into());
@@ -259,7 +232,20 @@ impl Scan<'_> {
             // Go lists the parts of a combined error on lines of their own.
             level = self.continued.or(level);
         }
-        if event.is_none() && level.is_none() {
+        let is_ignored = event.is_none() && level.is_none();
+        if is_ignored && !self.grouping.has_undated_banners() {
+            return self.position.skip(entry, &mut self.reader.window);
+        }
+        let time = self.position.advance(entry, &mut self.reader.window);
+        if self.position.side == Side::After {
+            return;
+        }
+        if let Some(last) = self.position.last
+            && time.is_some_and(|time| time.us == last.us)
+        {
+            self.grouping.date_banners(last);
+        }
+        if is_ignored {
             return;
         }
         let details = Details::of(entry);
@@ -275,8 +261,8 @@ impl Scan<'_> {
                 topic: topic.unwrap_or(Topic::Problem),
                 delay: event.map(|(_, fact)| fact.duration).or(details.took).unwrap_or(0),
                 time,
-                nearest_time: time.or(self.last_time),
-                is_in_window: self.side == Side::Inside,
+                nearest_time: time.or(self.position.last),
+                is_in_window: self.position.side == Side::Inside,
             });
         }
         let Some((library, fact)) = event else { return };
@@ -336,10 +322,11 @@ impl Scan<'_> {
         for label in events.iter_mut().map(|it| &mut it.label).chain(groups.iter_mut().map(|it| &mut it.place.label)) {
             *label = label.and_then(|prefix| labels.get(&prefix)).map(|text| strings.intern(&safe(text)));
         }
+        let file_end = self.position.end();
         let file_span = events.iter().map(Event::at).min().zip(events.iter().map(Event::at).max());
         for group in &mut groups {
             group.file_span = file_span;
-            group.file_end = self.end;
+            group.file_end = file_end;
         }
         all_groups.append(&mut groups);
         if all_groups.len() > GROUPS_MAX {

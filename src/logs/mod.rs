@@ -29,6 +29,7 @@ mod members;
 mod messages;
 mod omissions;
 mod overview;
+mod position;
 mod programs;
 mod quote;
 mod ranking;

@@ -45,8 +45,7 @@ fn tag<'a>(entry: &Entry<'a>) -> Option<&'a str> {
 }
 
 fn is_klog(prefix: &str) -> bool {
-    prefix.ends_with("] ")
-        && prefix.contains(".go:")
+    prefix.strip_suffix("] ").is_some_and(|rest| rest.ends_with(|c: char| c.is_ascii_digit()) && rest.contains(".go:"))
         && prefix.match_indices(['I', 'W', 'E', 'F']).any(|(at, _)| {
             let rest = prefix.split_at(at).1;
             rest.as_bytes().get(1).is_some_and(u8::is_ascii_digit) && leading_time(rest).is_some()

@@ -71,9 +71,10 @@ impl Bound {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Side {
     Before,
+    #[default]
     Inside,
     After,
 }
@@ -93,7 +94,14 @@ impl Window {
         Self { since, until, ..Self::default() }
     }
 
+    pub(super) const fn has_bounds(&self) -> bool {
+        self.since.is_some() || self.until.is_some()
+    }
+
     pub(super) fn place(&mut self, time: Timestamp) -> Side {
+        if !self.has_bounds() {
+            return Side::Inside;
+        }
         let first = *self.first.get_or_insert(time);
         self.spans_days |= first.has_year == time.has_year && first.us / DAY != time.us / DAY;
         // The report prints whole seconds, so the last one is included.
@@ -109,7 +117,7 @@ impl Window {
 
     /// Fails if the bounds are ambiguous for the lines that were placed, or select none of them.
     pub(super) fn check(&self) -> io::Result<()> {
-        if self.since.is_none() && self.until.is_none() {
+        if !self.has_bounds() {
             return Ok(());
         }
         if self.spans_days && [self.since, self.until].iter().any(|bound| matches!(bound, Some(Bound::TimeOfDay(_)))) {
