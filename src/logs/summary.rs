@@ -1,4 +1,4 @@
-//! Writes the sentences that follow a report's findings, and its next step.
+//! Writes the summary that follows a report's findings, and its next step.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

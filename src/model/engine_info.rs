@@ -43,7 +43,7 @@ pub enum Repair {
     UnsealLearner,
     /// Make room in a database that is full of live data.
     DeleteData,
-    /// Let the only member that has data go on alone, after a second one was added and never joined.
+    /// Let the only member that has data continue alone, after a second one was added and never joined.
     ContinueAlone,
 }
 

@@ -161,7 +161,7 @@ const ROWS: &[Signal] = &[
     // A slow disk delays heartbeats too, so this comes after the disk.
     Signal::new(LATE_HEARTBEATS, Form::Rate, 2.0, SLOW_PROCESS, "it sends heartbeats late, at {}")
         .proof(Proof::Excluding(0)),
-    // The network. Since 3.6, these round trips can be twice the real ones, so a follower is judged by its reads.
+    // The network. Since 3.6, these round trips can be twice the real ones, so a follower is evaluated by its reads.
     Signal::new(
         ROUND_TRIPS.about(Peers::Link("To")),
         Form::Level(1),

@@ -370,7 +370,7 @@ impl Evidence<'_> {
             format_node_ids(unseen)
         );
 
-        // Being out of sight is no sign of loss. New servers that wait to join are.
+        // Being out of sight is not a sign of loss. New servers that wait to join are.
         let has_newcomers = self.view.alarms.iter().any(|alarm| {
             matches!(alarm.kind, AlarmKind::Endpoint { cause: Cause::NotMember | Cause::Disconnected, .. })
         });

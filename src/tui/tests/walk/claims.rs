@@ -301,7 +301,7 @@ pub(super) fn check_past(screen: &Screen, truth: &Truth) -> Verdict {
             require(!command.contains("city") || truth.leaders.keys().any(has_it), claim)?;
         }
     }
-    // A node that never heard of its removal campaigns in terms that the cluster has yet to reach.
+    // A node that never learned of its removal campaigns in terms that the cluster has yet to reach.
     let last_won = truth.leaders.keys().next_back();
     for (term, candidate) in &truth.candidates {
         if Some(term) > last_won && !screen.state.view.members.is_member(*candidate) {
