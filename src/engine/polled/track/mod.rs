@@ -6,7 +6,7 @@
 mod report;
 mod signals;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
@@ -200,10 +200,26 @@ struct History {
     counters: Option<Counters>,
     /// The last member list and the commit index at that time. Both are kept if the source fails.
     members: Option<(Vec<ListedMember>, u64)>,
+    /// When each peer that joined during this history was first seen.
+    added_us: BTreeMap<String, u64>,
     cluster: Option<(u128, String)>,
     /// When `members` was last read. `cluster_read_us` is the same for `cluster`.
     members_read_us: u64,
     cluster_read_us: u64,
+}
+
+impl History {
+    /// Notes the peers that are new in the member list, or among the leader's followers.
+    fn note_added_peers(&mut self, reading: &SourceReading, now_us: u64) {
+        let Some((known, _)) = &self.members else { return };
+        let listed = reading.members.iter().flatten().map(|member| &member.id);
+        let followers = reading.position.iter().flat_map(|position| position.followers.iter().flatten());
+        for id in listed.chain(followers.map(|follower| &follower.id)) {
+            if known.iter().all(|member| member.id != *id) {
+                self.added_us.entry(id.clone()).or_insert(now_us);
+            }
+        }
+    }
 }
 
 /// Tracks the readings of the member at one address.
@@ -335,6 +351,7 @@ impl MemberTracker {
 
     fn add_reading(&mut self, source: usize, now_us: u64, reading: SourceReading, directory: &mut Directory) {
         let history = &mut self.history;
+        history.note_added_peers(&reading, now_us);
         if let Some(id) = reading.cluster {
             history.cluster_read_us = now_us;
             history.cluster =

@@ -103,7 +103,11 @@ impl MemberTracker {
     /// Returns the traffic between this member and a peer. Contact times that the engine reports
     /// take precedence over those derived from counters.
     fn traffic(&self, position: &RaftPosition, native_id: &str, peer: NodeId, now_us: u64) -> Option<LinkTraffic> {
-        let counted = self.history.counters.as_ref().and_then(|counters| counters.traffic(native_id, peer, now_us));
+        let mut counted = self.history.counters.as_ref().and_then(|counters| counters.traffic(native_id, peer, now_us));
+        // A peer owed no messages before it was added.
+        if let (Some(link), Some(added_us)) = (&mut counted, self.history.added_us.get(native_id)) {
+            link.silent_us = link.silent_us.min(now_us.saturating_sub(*added_us));
+        }
         if position.leader_silent_us.is_none() {
             return counted;
         }
