@@ -406,7 +406,7 @@ pub(crate) const CATALOG: &[Mutant] = &[
         "Z17",
         "forget_session_order",
         "the order of sessions is not rebuilt from a snapshot",
-        &[StateMachineSafety, Liveness],
+        &[StateMachineSafety, Snapshots, Liveness],
     ),
     mutant(
         "Z18",
