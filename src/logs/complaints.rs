@@ -403,6 +403,13 @@ impl Grouping {
                 meaning if meaning.fault().is_some_and(|it| it.kind == Kind::Unreachable) && !is_about_peer => {
                     Meaning::Unknown
                 }
+                // The disk in a relayed error is another server's.
+                meaning
+                    if meaning.fault().is_some_and(|it| matches!(it.kind, Kind::DiskFull | Kind::LogError))
+                        && quote.contains("rpc error") =>
+                {
+                    Meaning::Unknown
+                }
                 meaning => meaning,
             },
             is_about_raft: topic == Topic::Start

@@ -34,6 +34,12 @@ pub(super) enum Kind {
     /// The leader `peer` told the member to take over.
     TakeOver,
     Removed,
+    /// The member `peer` was removed.
+    PeerRemoved,
+    /// The members changed, and `peer` is the new list of their addresses.
+    Members,
+    /// Autopilot is about to remove a dead server.
+    Cleanup,
     Shutdown,
     Fatal,
     /// The Raft library started.
@@ -155,9 +161,10 @@ impl Event {
 
     /// The other member that the line mentions.
     pub(super) fn mentioned(&self) -> Option<Id> {
-        self.fact
-            .peer
-            .filter(|peer| !matches!(self.fact.kind, Kind::Name | Kind::Cluster | Kind::Banner) && !self.is_by(*peer))
+        match self.fact.kind {
+            Kind::Name | Kind::Cluster | Kind::Banner | Kind::PeerRemoved | Kind::Members => None,
+            _ => self.fact.peer.filter(|peer| !self.is_by(*peer)),
+        }
     }
 }
 

@@ -73,7 +73,7 @@ pub(super) const OTHER_CLUSTER_STEP: &str = "find out which member was restored 
 const REPLACE: &str = "check that {node} has its own data directory. If the data is gone and the others have a leader, remove \
     {node} and add it as a new member. Keep its files until that has worked";
 
-pub(super) const FORCED_STEP: &str = "make sure that the members that were left out do not run with their old data";
+pub(super) const FORCED_STEP: &str = "if members were left out, make sure that they do not run with their old data";
 
 pub(super) const CAUSES: &[Fault] = &[
     Fault {
@@ -96,7 +96,13 @@ pub(super) const CAUSES: &[Fault] = &[
     },
     Fault {
         kind: Kind::NoSpace,
-        patterns: &["nospace", "database space exceeded", "exceeded backend quota", "exceeds backend quota"],
+        patterns: &[
+            "nospace",
+            "etcdserver: no space",
+            "database space exceeded",
+            "exceeded backend quota",
+            "exceeds backend quota",
+        ],
         text: "{node} reported that the database had reached its quota (NOSPACE), which stops writes",
         step: steps::RECLAIM,
     },
@@ -182,7 +188,7 @@ pub(super) const CAUSES: &[Fault] = &[
         kind: Kind::Excluded,
         patterns: &["no installed keys could decrypt", "encryption is not configured", "remote state is not encrypted"],
         text: "{node} received gossip with different encryption",
-        step: "give {node} and the sender the same gossip key, in their settings and their keyring files",
+        step: "compare the gossip key in the settings and keyring files of all servers, starting with the one that restarted last",
     },
     Fault {
         kind: Kind::Excluded,
@@ -195,6 +201,17 @@ pub(super) const CAUSES: &[Fault] = &[
         patterns: &["resource limits exceeded for server"],
         text: "{node} reached its storage limit",
         step: steps::STORAGE_LIMIT,
+    },
+    Fault {
+        kind: Kind::LogError,
+        patterns: &[
+            "critical write error",
+            "failed to append to logs",
+            "failed to commit logs",
+            "write *file too large",
+        ],
+        text: "{node} could not write to its storage",
+        step: "check the disk of {node}, its permissions and its limits; the error below names the file",
     },
 ];
 
@@ -270,5 +287,6 @@ const ROUTINE: &[&str] = &[
     "closed*tcp streaming connection",
     "grpc server due to error*use of closed network connection",
     "alarm*disarmed",
+    "logs*database not open",
     "rejected msg*vote",
 ];

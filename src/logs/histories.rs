@@ -29,14 +29,16 @@ fn cluster_id(event: &Event) -> Option<Id> {
     if event.is(Kind::Cluster) { event.fact.peer } else { None }
 }
 
-/// A server that joins another cluster can get a new ID. If a stream is the log of such a server,
-/// maps its later IDs to the first.
+/// A server gets a new ID if it joins another cluster, or is removed and added again. If a stream is the log
+/// of such a server, maps its later IDs to the first.
 pub(super) fn renamed_members(stream: &[Event]) -> Vec<(Id, Id)> {
     let names: BTreeSet<_> = stream.iter().filter(|event| event.is(Kind::Name)).map(|event| event.fact.peer).collect();
     let mut starts: Vec<_> = stream.iter().filter(|event| event.is(Kind::Cluster)).collect();
     starts.dedup_by_key(|event| event.fact.member);
-    let is_sequence = starts.windows(2).all(|pair| pair[0].fact.peer != pair[1].fact.peer)
-        && stream.windows(2).all(|pair| pair[0].at() <= pair[1].latest() + SECOND);
+    let is_sequence = starts.windows(2).all(|pair| {
+        let has_ended = stream.iter().all(|it| it.fact.member != pair[0].fact.member || it.at() < pair[1].at());
+        pair[0].fact.peer != pair[1].fact.peer || (has_ended && !names.is_empty())
+    }) && stream.windows(2).all(|pair| pair[0].at() <= pair[1].latest() + SECOND);
     if names.len() > 1 || !is_sequence {
         return Vec::new();
     }

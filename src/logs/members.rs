@@ -57,6 +57,7 @@ impl Cluster {
         }
         let is_hashicorp = raft == Some(Library::Hashicorp);
         drop_bootstrap(&mut events);
+        drop_replayed_removals(&mut events);
         drop_cut_ids(&mut events, &strings, warnings);
         let find_aliases = if is_hashicorp { moved_addresses } else { histories::renamed_members };
         let mut aliases: BTreeMap<Id, Id> = events.chunk_by(same_stream).flat_map(find_aliases).collect();
@@ -144,6 +145,20 @@ impl Cluster {
     /// Returns the name of the member that has an ID or address, or else that text.
     pub(super) fn peer_name<'a>(&'a self, peer: &'a str) -> &'a str {
         self.strings.find(peer).map_or(peer, |id| self.name(*self.aliases.get(&id).unwrap_or(&id)))
+    }
+
+    /// Returns the addresses that a member has had.
+    pub(super) fn addresses(&self, member: Id) -> Vec<&str> {
+        let aliases = self.aliases.iter().filter(|(_, owner)| **owner == member).map(|(alias, _)| *alias);
+        aliases.chain([member]).map(|id| self.strings.get(id)).filter(|id| id.contains(':')).collect()
+    }
+
+    /// Returns the only member on the host of an address, such as that of its gossip port.
+    pub(super) fn member_on_host(&self, address: &str) -> Option<Id> {
+        let host = address.get(..=address.rfind(':')?)?;
+        let mut members = self.members();
+        members.retain(|member| self.addresses(*member).iter().any(|it| it.starts_with(host)));
+        if members.len() == 1 { members.pop() } else { None }
     }
 
     /// Returns the time of the last line of the members' logs.
@@ -267,6 +282,16 @@ fn drop_bootstrap(events: &mut Vec<Event>) {
         stream != Some((event.file, event.label))
     });
     events.reverse();
+}
+
+/// Keeps the first line about each removal, because etcd logs it again whenever it replays its log.
+fn drop_replayed_removals(events: &mut Vec<Event>) {
+    let mut first = BTreeMap::new();
+    for event in events.iter().filter(|event| event.is(Kind::PeerRemoved)) {
+        let at = first.entry(event.fact.peer).or_insert(i64::MAX);
+        *at = event.at().min(*at);
+    }
+    events.retain(|event| !event.is(Kind::PeerRemoved) || first[&event.fact.peer] == event.at());
 }
 
 /// If a stream is the log of one member whose address changed at restarts, maps its earlier addresses to the last.

@@ -4,22 +4,20 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::causes::Cause;
-use super::downtime::Timelines;
+use super::downtime::{Reason, Timelines};
 use super::entry::Level;
 use super::event::{Event, Id, Kind, SECOND};
 use super::faults::Meaning;
-use super::findings::list;
+use super::findings::{State, list};
 use super::members::Cluster;
-use super::report::{Period, Report, Time};
+use super::report::{Complaint, Period, Report, Time};
 use super::text::wording;
 
 pub(super) fn conclude(report: &mut Report, cluster: &Cluster, timelines: &Timelines) {
     let last = report.leaderships.last();
     let doubts: Vec<_> =
         cluster.members().into_iter().filter_map(|member| leaderless(cluster, timelines, member, last)).collect();
-    let has_errors = report.complaints.iter().any(|it| {
-        it.level <= Level::Error && !it.is_noise && !it.is_by_other_program && it.meaning != Meaning::Routine
-    });
+    let has_errors = report.complaints.iter().any(is_error);
     report.is_healthy =
         report.findings.is_empty() && doubts.is_empty() && !has_errors && !timelines.contacts.is_empty();
     if report.is_healthy {
@@ -30,7 +28,26 @@ pub(super) fn conclude(report: &mut Report, cluster: &Cluster, timelines: &Timel
         report.summary = summarize(&report.leaderships);
     }
     report.summary.extend(doubts);
+    report.summary.extend(after_last_outage(report, timelines.end));
     report.next_step = next_step(report, has_errors);
+}
+
+fn is_error(complaint: &Complaint) -> bool {
+    complaint.level <= Level::Error
+        && !complaint.is_noise
+        && !complaint.is_by_other_program
+        && complaint.meaning != Meaning::Routine
+}
+
+/// If all findings are over, says what followed them. The reader may be looking for something newer.
+fn after_last_outage(report: &Report, end: i64) -> Option<String> {
+    let last = report.findings.first().filter(|it| it.state != State::Ongoing)?.last_at;
+    let later =
+        report.complaints.iter().filter(|it| is_error(it) && it.meaning == Meaning::Unknown && it.first_at > last);
+    let writers: BTreeSet<&str> = later.map(|it| it.member.as_str()).collect();
+    let errors =
+        if writers.is_empty() { String::new() } else { format!("Later, {} logged new errors. ", list(&writers)) };
+    Some(format!("{errors}The logs end at {}.", Time(end)))
 }
 
 fn no_fault(report: &Report) -> String {
@@ -38,6 +55,7 @@ fn no_fault(report: &Report) -> String {
     let mut by_outcome: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for member in &report.members {
         let outcome = match member.downtimes.last() {
+            Some(last) if last.reason == Reason::Removed => "left the cluster",
             Some(last) if last.to.is_some() => "restarted cleanly",
             Some(_) => "shut down",
             None if member.has_log => continue,

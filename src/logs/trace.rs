@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::causes::Cause;
 use super::downtime::{Reason, Timelines};
 use super::event::{Id, Kind};
-use super::findings::{Finding, Weight};
+use super::findings::{Finding, State, Weight};
 use super::members::Cluster;
 use super::report::{Period, Time};
 use super::timeline::Leadership;
@@ -106,9 +106,19 @@ pub(super) fn lines(
             && let Some(episode) = finding.episodes.last()
         {
             lines.push(TraceLine { why: Some(finding.text.clone()), ..line("note", *member, episode.from, None) });
+            if finding.state == State::Ongoing {
+                let why = Some(format!("still wrong when the logs end: {}", finding.text));
+                lines.push(TraceLine { why, ..line("note", *member, timelines.end, None) });
+            }
         }
     }
-    if let Some(open) = timelines.downtimes.iter().find(|it| it.to.is_none()) {
+    for removed in timelines.downtimes.iter().filter(|it| it.was_removed) {
+        lines.push(TraceLine {
+            why: Some("was removed".to_owned()),
+            ..line("note", removed.member, removed.span().to, None)
+        });
+    }
+    for open in timelines.downtimes.iter().filter(|it| it.to.is_none()) {
         lines.push(TraceLine {
             why: Some("is not back when the logs end".to_owned()),
             ..line("note", open.member, timelines.end, None)
@@ -162,6 +172,7 @@ fn changes_of(cluster: &Cluster, timelines: &Timelines, member: Id, since: i64) 
         };
         changes.push(Change { ev, member, at: downtime.dated_start(), term: None });
         match downtime.to {
+            _ if downtime.was_removed => {}
             Some(at) if ev == "unreachable" => changes.push(Change { ev: "reachable", member, at, term: None }),
             to => starts.extend(to),
         }
@@ -172,6 +183,6 @@ fn changes_of(cluster: &Cluster, timelines: &Timelines, member: Id, since: i64) 
         at,
         term: start_terms.get(&at).copied(),
     }));
-    changes.sort_by_key(|change| change.at);
+    changes.sort_by_key(|change| (change.at, change.ev == "step_down"));
     changes.split_off(changes.partition_point(|change| change.at < since).saturating_sub(1))
 }

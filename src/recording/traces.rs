@@ -446,7 +446,10 @@ impl TracedNode {
             }
             _ => return self.change_log(line, stated),
         };
-        report.role = Some(role);
+        let was_follower = report.role.replace(role) == Some(Role::Follower);
+        if ev == "step_down" && was_follower && report.term.is_none() {
+            return None;
+        }
         if stated.term.is_none() && ev != "step_down" {
             // An election may have changed the term.
             report.term = None;

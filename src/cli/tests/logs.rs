@@ -4,8 +4,11 @@ use std::fs;
 
 use crate::cli::Arguments;
 use crate::cli::Command;
+use crate::cli::commands::export::markdown;
 use crate::cli::commands::logs;
 use crate::cli::commands::replay;
+use crate::model::grammar::Grammar;
+use crate::recording::Recording;
 
 pub(super) fn run(words: &[&str]) -> String {
     let mut out = Vec::new();
@@ -34,4 +37,15 @@ fn a_saved_incident_replays_with_its_causes_and_without_keys() {
     let events = run(&["replay", &saved, "--plain"]);
     assert!(events.contains("for a disk sync"), "{events}");
     assert!(!json.contains("hunter2") && !events.contains("hunter2"));
+}
+
+#[test]
+fn an_export_of_logs_does_not_suggest_that_a_lost_majority_works() {
+    let directory = tempfile::tempdir().unwrap();
+    let saved = directory.path().join("incident.rtd");
+    let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/log-histories/vault-2.0.1");
+    run(&["logs", fixture, "--until", "2027-01-02 08:34:31", "--save", saved.to_str().unwrap()]);
+    let page = markdown::page(Recording::open(&saved).unwrap().recording, Grammar::default());
+    assert_eq!(page.matches("| until the end |").count(), 2, "{page}");
+    assert!(!page.contains("may be working") && !page.contains("steps down"), "{page}");
 }

@@ -79,7 +79,7 @@ pub fn explain(view: &ClusterView) -> Option<Explanation> {
                 false,
             )
         }
-        Verdict::Unknown { .. } if evidence.is_known() => (Reason::NotMeasured, false),
+        Verdict::Unknown { .. } if evidence.is_known() || view.engine.is_traced() => (Reason::NotMeasured, false),
         Verdict::Unknown { .. } => (evidence.explain_view_lost(), false),
         Verdict::Slow { .. } => (evidence.explain_writes_wait(), false),
         Verdict::Stalled { .. } => (evidence.explain_writes_wait(), true),
@@ -393,8 +393,8 @@ impl Evidence<'_> {
     }
 
     pub(crate) fn remedy_of(&self, node: NodeId, problem: &NodeProblem) -> Option<Operation> {
-        // An attached console cannot start or resume processes on other machines.
-        let is_own = self.view.session.hosting != Hosting::Attached;
+        // The console cannot start or resume processes on other machines, or those of a trace.
+        let is_own = self.view.session.hosting != Hosting::Attached && !self.view.engine.is_traced();
         let slows = |fault: &ActiveFault| fault.disk_delay_us.is_some() && fault.nodes.contains(&node);
         let is_full = |fault: &ActiveFault| fault.disk_full && fault.nodes.contains(&node);
         match problem {

@@ -30,7 +30,7 @@ enum Sign {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Miss {
     witness: Id,
-    span: Span,
+    pub span: Span,
     sign: Sign,
 }
 

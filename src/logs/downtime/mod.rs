@@ -1,11 +1,14 @@
 //! Works out when each member was down, whether that was planned, and whether it came back.
 //!
 //! `own` reads a member's starts, shutdowns and deaths from its own log. `missed` adds the times at
-//! which its peers could not reach it. Healthy servers log little, so silence alone proves nothing: a
-//! member is down only if its log says so, or a peer's. A crash that no line shows is therefore missed.
+//! which its peers could not reach it, and `removal` ends the downtime of a member that was removed.
+//!
+//! Healthy servers log little, so silence alone proves nothing: a member
+//! is down only if its log says so, or a peer's. A crash that no line shows is therefore missed.
 
 mod missed;
 mod own;
+mod removal;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,13 +53,24 @@ pub(super) struct Downtime {
     pub to: Option<i64>,
     /// Whether its process has started meanwhile, without joining the cluster.
     pub was_launched: bool,
+    /// Whether it ended with the member's removal, and not with its return.
+    pub was_removed: bool,
     /// The members that could not reach it.
     pub witnesses: BTreeSet<Id>,
 }
 
 impl Downtime {
     const fn new(member: Id, reason: Reason, from: i64) -> Self {
-        Self { member, reason, from, is_start_known: true, to: None, was_launched: false, witnesses: BTreeSet::new() }
+        Self {
+            member,
+            reason,
+            from,
+            is_start_known: true,
+            to: None,
+            was_launched: false,
+            was_removed: false,
+            witnesses: BTreeSet::new(),
+        }
     }
 
     pub(super) fn span(&self) -> Span {
@@ -113,8 +127,13 @@ impl Timelines {
                 last.to = timelines.contact_after(*member, life.last_line.unwrap_or(last.from) + 2 * SECOND);
             }
         }
-        for (member, misses) in missed::collect(cluster, groups, &ids, &lives) {
-            timelines.add_misses(cluster, member, lives.entry(member).or_default(), &misses);
+        let misses = missed::collect(cluster, groups, &ids, &lives);
+        for (member, misses) in &misses {
+            timelines.add_misses(cluster, *member, lives.entry(*member).or_default(), misses);
+        }
+        for (member, life) in &mut lives {
+            let last_missed = misses.get(member).into_iter().flatten().map(|miss| miss.span.to).max();
+            timelines.end_with_removal(cluster, groups, life, last_missed);
         }
         timelines.downtimes.extend(lives.into_values().flat_map(|life| life.downtimes));
         timelines.downtimes.sort_by_key(|downtime| downtime.from);

@@ -61,7 +61,7 @@ impl Sources<'_> {
     fn is_fault(&self, downtime: &Downtime) -> bool {
         match downtime.reason {
             Reason::Removed => false,
-            Reason::Shutdown if downtime.to.is_some() => false,
+            Reason::Shutdown if downtime.to.is_some() => downtime.was_removed,
             Reason::Shutdown => {
                 downtime.was_launched || self.cluster.members().into_iter().any(|it| self.timelines.open(it).is_none())
             }
@@ -80,6 +80,7 @@ impl Sources<'_> {
             Reason::Fatal => (Kind::Down, Weight::Down, FATAL.to_owned()),
             Reason::Crash => (Kind::Down, Weight::Down, "crashed or was killed".to_owned()),
             Reason::Restart => (Kind::Down, Weight::Stopped, "crashed or was shut down".to_owned()),
+            Reason::Silent if last.was_removed => (Kind::Unreachable, Weight::Down, "went silent".to_owned()),
             Reason::Silent => (
                 Kind::Unreachable,
                 Weight::Down,
@@ -90,6 +91,7 @@ impl Sources<'_> {
             }
         };
         let outcome = match (last.reason, last.to) {
+            _ if last.was_removed => ", and was removed from the cluster".to_owned(),
             (Reason::Silent | Reason::Unreachable, _) => String::new(),
             (_, Some(to)) if last.is_start_known => format!(", and was back after {}", duration(to - last.from)),
             (_, Some(_)) => ", and came back".to_owned(),
@@ -110,6 +112,7 @@ impl Sources<'_> {
     fn step_for(&self, downtime: &Downtime) -> String {
         let is_vault = self.groups.iter().any(|group| group.topic == Topic::Start && group.quote.contains("Vault"));
         let step = match (downtime.reason, downtime.to) {
+            _ if downtime.was_removed => "if the removal of {node} was not planned, find out who made it",
             (_, Some(_)) if !self.cluster.logged.contains(&downtime.member) => {
                 "this is over. The log of {node} would show its cause, and whether it was planned"
             }

@@ -28,6 +28,8 @@ struct Lines<'a> {
     count: u64,
     longest: i64,
     is_deadly: bool,
+    /// Whether a writer was removed, and has not returned.
+    has_left: bool,
     /// The time and the writer of the last line.
     last: Option<(i64, &'a str)>,
 }
@@ -72,9 +74,11 @@ impl<'a> Sources<'a> {
             }
             let all = by_peer.entry((meaning, is_over, peer)).or_default();
             all.writers.insert(self.cluster.name(writer));
-            all.peers.extend(peer);
+            let member = peer.and_then(|peer| self.cluster.member_on_host(peer));
+            all.peers.extend(member.map(|member| self.cluster.name(member)).or(peer));
             all.last = all.last.max(Some((episodes.last().map_or(0, |last| last.to), self.cluster.name(writer))));
             all.longest = all.longest.max(lines.longest);
+            all.has_left |= self.timelines.of_member(writer).any(|it| it.was_removed);
             all.is_deadly |= episodes.last().is_none_or(|last| self.death_at(writer, last.to).is_some());
             all.spans.extend(episodes.into_iter().filter(|span| span.to >= self.since || !is_over));
         }
@@ -162,6 +166,10 @@ impl<'a> Sources<'a> {
         let Some(last) = episodes.last() else { return false };
         let has_recovered = match fault.kind {
             Kind::NoLeader => self.timelines.contact_after(member, last.to - SECOND).is_some(),
+            Kind::Unreachable if let Some(peer) = peer.and_then(|peer| self.cluster.member_on_host(peer)) => {
+                let mut own = self.groups.iter().filter(|it| it.place.member == Some(peer)).flat_map(|it| it.spans());
+                self.timelines.contact_after(peer, last.from).is_some() || own.any(|span| span.to > last.to)
+            }
             Kind::Unreachable => {
                 let reached = self.groups.iter().filter(|it| {
                     it.topic == Topic::Reached && (self.cluster.raft.is_some() || it.peer.as_deref() == peer)
@@ -243,6 +251,7 @@ fn describe(meaning: Meaning, is_over: bool, lines: Lines<'_>) -> Option<Finding
     }
     let subject = match lines.peers.len() {
         0 if fault.text.contains("{peer}") => "the server in the error below".to_owned(),
+        0 if is_over => list(&lines.writers),
         0 => lines.last?.1.to_owned(),
         1 => peers,
         _ => format!("each of {peers}"),
@@ -254,8 +263,10 @@ fn describe(meaning: Meaning, is_over: bool, lines: Lines<'_>) -> Option<Finding
         (_, Kind::SlowDisk | Kind::NoLeader) => Weight::Symptom,
         _ => Weight::Minor,
     };
-    let step = if !is_over || fault.step == FORCED_STEP {
+    let step = if !is_over || fault.step == FORCED_STEP || (fault.kind == Kind::NotMember && lines.has_left) {
         fault.step
+    } else if fault.kind == Kind::NoSpace {
+        "this is over. To keep it from returning, find out what filled the database, and compact it regularly"
     } else if weight == Weight::Minor || fault.kind == Kind::SlowDisk {
         &format!("this is over. To keep it from returning, {}", fault.step)
     } else {

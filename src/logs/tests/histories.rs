@@ -169,3 +169,35 @@ fn a_later_excerpt_of_another_member_ends_no_fault() {
     let report = analyze(&[error_line(0, "cluster ID mismatch"), error_line(3_600, "wedged")]);
     assert_eq!(report.findings[0].state, State::Ongoing, "{report}");
 }
+
+#[test]
+fn a_member_that_was_replaced_needs_no_repair() {
+    for (set, old) in [
+        ("etcd-added-again", "m1 lacked entries"),
+        ("vault-replaced", "m3 went silent, and was removed from the cluster"),
+    ] {
+        let report = analyze(&logs(&format!("../log-histories/{set}")));
+        assert!(report.findings[0].text.starts_with("the cluster lost its leader"), "{report}");
+        assert!(report.findings.iter().any(|it| it.state == State::Over && it.text.starts_with(old)), "{report}");
+    }
+}
+
+#[test]
+fn a_member_that_a_forced_membership_left_out_is_not_to_be_started() {
+    let stage = stage(NOMAD, "majority-killed");
+    let survivor = (0..3).find(|index| !stage.members.contains(&(index + 1))).unwrap();
+    let mut logs = stage.logs;
+    logs[survivor] += &timestamp::format((stage.began + 100) * SECOND);
+    logs[survivor] += " [INFO]  nomad: found peers.json file, recovering Raft configuration...\n";
+    let report = analyze(&logs);
+    assert_eq!(report.findings.iter().filter(|it| it.text.contains("was removed")).count(), 2, "{report}");
+    assert!(report.findings.iter().all(|it| !it.next_step.contains("start any server")), "{report}");
+}
+
+#[test]
+fn a_write_error_is_not_blamed_on_the_member_that_relays_it() {
+    let logs = logs("../log-histories/nomad-write-error");
+    assert_eq!(analyze(&logs).findings[0].text, "m1 could not write to its storage");
+    let full: Vec<_> = logs.iter().map(|log| log.replace("file too large", "no space left on device")).collect();
+    assert_eq!(analyze(&full).findings[0].text, "m1 reported a full disk");
+}
