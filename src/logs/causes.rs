@@ -19,6 +19,7 @@ const NEARBY: i64 = 120 * SECOND;
 #[serde(rename_all = "snake_case")]
 pub(super) enum Cause {
     SlowDisk,
+    WriteError,
     Crash,
     Down,
     Stall,
@@ -56,6 +57,7 @@ pub(super) fn explain<'a>(cluster: &'a Cluster, ending: &'a Ending<'a>) -> Findi
     let rules = [
         Case::announced,
         Case::unattributed,
+        Case::write_error,
         Case::transfer,
         Case::slow_disk,
         Case::crash,
@@ -129,6 +131,13 @@ impl<'a> Case<'a> {
             "may have written a line that names no member; its own log would decide",
             [line],
         ))
+    }
+
+    /// In hashicorp/raft, a leader that cannot store an entry steps down at once.
+    fn write_error(&self) -> Option<Finding<'a>> {
+        let end = self.ending.own.filter(|end| end.is(Kind::Follower))?;
+        let error = self.near(end.at(), REACTION).find(|it| it.is(Kind::WriteError) && it.is_by(self.leader))?;
+        Some(self.finding(Cause::WriteError, "could not write its log, and stepped down", [error, end]))
     }
 
     fn transfer(&self) -> Option<Finding<'a>> {

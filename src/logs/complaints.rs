@@ -11,7 +11,7 @@ use super::entry::{Entry, Level, first_word};
 use super::event::{Id, SECOND};
 use super::faults::{Meaning, search_in_any_case};
 use super::fields::{self, Role};
-use super::line::{after, duration};
+use super::line::{after, duration, word};
 use super::quote;
 use super::template::{after_last, is_hex_id, push_template, stable_peer};
 use super::timestamp::Timestamp;
@@ -167,6 +167,11 @@ impl<'a> Details<'a> {
         }
         details
     }
+}
+
+/// Returns the member that gossip or a route names without an address.
+fn named_member(message: &str) -> Option<&str> {
+    word(after(message, "Suspect ").or_else(|| after(message, "Stale Connection - Remote: "))?)
 }
 
 /// Splits a line of text at the first `key=value` or JSON object.
@@ -376,6 +381,10 @@ impl Grouping {
         push_template(details.message, &mut self.template, &mut peer);
         push_template(details.error, &mut self.template, &mut peer);
         let peer = peer.and_then(|peer| stable_peer(peer, [details.message, details.error]));
+        let peer = match peer {
+            Some(address) if address.contains(':') => peer,
+            _ => named_member(details.message).or(peer),
+        };
         let template = xxh3_64(&self.template);
         let key = xxh3_64_with_seed(peer.unwrap_or_default().as_bytes(), template ^ writer);
         if let Some(index) = self.indexes.get(&key) {

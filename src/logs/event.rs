@@ -50,6 +50,8 @@ pub(super) enum Kind {
     /// that has joined the gossip.
     Banner,
     SlowSync,
+    /// The leader failed to store new entries.
+    WriteError,
     LateHeartbeat,
     /// `peer` closed or refused a connection.
     PeerGone,

@@ -168,6 +168,12 @@ pub(super) const CAUSES: &[Fault] = &[
     },
     Fault {
         kind: Kind::Settings,
+        patterns: &["error loading configuration", "==> error parsing", "failed to verify flags"],
+        text: "{node} could not load its settings",
+        step: "correct the setting that the error below names, and start {node}",
+    },
+    Fault {
+        kind: Kind::Settings,
         patterns: &["bind: address already in use", "bind: cannot assign requested address"],
         text: "{node} could not bind to an address",
         step: "check that the host of {node} has that address, and that no other process uses the port",
@@ -240,6 +246,12 @@ const SYMPTOMS: &[Fault] = &[
         patterns: &["no route to host", "network is unreachable", "tcp*i/o timeout", "connection timed out"],
         text: "{node} got no response from {peer}",
         step: steps::UNREACHABLE,
+    },
+    Fault {
+        kind: Kind::Silent,
+        patterns: &["router connection closed: stale connection"],
+        text: "{peer} stopped replying to {node}",
+        step: "check whether {node} is frozen or overloaded, and the network to it",
     },
     Fault {
         kind: Kind::Clock,

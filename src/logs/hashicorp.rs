@@ -36,6 +36,7 @@ pub(super) const MESSAGES: &[Message] = &[
     ("pdating configuration", Kind::Members, |line, fact| {
         Some(Fact { peer: Some(after(line.text, "[{")?.split_once("}]")?.0), ..fact })
     }),
+    ("ailed to commit logs", Kind::WriteError, PLAIN),
     ("removal of failed", Kind::Cleanup, PLAIN),
     // Nomad and Consul
     ("EventMemberJoin", Kind::Banner, |line, fact| {

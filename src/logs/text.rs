@@ -21,6 +21,7 @@ pub(super) fn wording(cause: Cause) -> Wording {
         Cause::SlowDisk => {
             ("slow disk", "slow syncs on", "check the disk latency of {node}, and what else writes to that disk")
         }
+        Cause::WriteError => ("write error", "a write error on", "check the disk of {node}"),
         Cause::Crash => {
             ("crash", "a crash of", "look for a panic, an OOM kill, a failed liveness probe or a reboot on {node}")
         }

@@ -134,7 +134,7 @@ impl Sources<'_> {
                 "start {node}, unless that is done or it should stay down. If the shutdown was not planned, find out what sent the signal"
             }
             _ => {
-                "check on {node}: look for an OOM kill, a failed liveness probe or a reboot, and start any server that is not running"
+                "check on {node}: look for a hang, an OOM kill, a failed liveness probe or a reboot, and start any server that is not running"
             }
         };
         // Members that are down for the same reason need the same step.
@@ -310,13 +310,13 @@ impl Sources<'_> {
         let mut current = begun.iter().rev().take(64).filter(|it| it.aftermath().to >= end.at.0);
         match end.cause {
             Cause::Shutdown | Cause::Transfer | Cause::Removed => true,
-            Cause::Unknown if self.has_stated_cause(end) => true,
+            Cause::Unknown | Cause::WriteError if self.has_stated_cause(end) => true,
             Cause::Crash | Cause::Down | Cause::Restart | Cause::Unknown => {
                 current.any(|it| self.cluster.name(it.member) == end.member)
             }
             // Without pre-vote, a member that returns from a restart may force an election.
             Cause::HigherTerm => current.any(|it| it.reason.is_planned() && self.cluster.name(it.member) == end.member),
-            Cause::SlowDisk | Cause::Stall | Cause::LostQuorum | Cause::MajorityDown => false,
+            Cause::WriteError | Cause::SlowDisk | Cause::Stall | Cause::LostQuorum | Cause::MajorityDown => false,
         }
     }
 }

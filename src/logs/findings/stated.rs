@@ -141,6 +141,9 @@ impl<'a> Sources<'a> {
         if let Some(death) = self.death_at(member, last.to) {
             return death.to.is_some();
         }
+        if fault.kind == Kind::Settings && self.timelines.open(member).is_some() {
+            return false;
+        }
         if matches!(
             fault.kind,
             Kind::DiskFull | Kind::LogError | Kind::DiskAlarm | Kind::MissingData | Kind::StorageLimit | Kind::Memory
@@ -166,6 +169,12 @@ impl<'a> Sources<'a> {
         let Some(last) = episodes.last() else { return false };
         let has_recovered = match fault.kind {
             Kind::NoLeader => self.timelines.contact_after(member, last.to - SECOND).is_some(),
+            // The kernel accepts connections for a frozen process, so only the peer's own log shows its return.
+            Kind::Silent => {
+                let own =
+                    self.groups.iter().filter(|it| it.topic == Topic::Reached && Some(self.cluster.writer(it)) == peer);
+                own.flat_map(|group| group.spans()).any(|span| span.to >= last.to)
+            }
             Kind::Unreachable if let Some(peer) = peer.and_then(|peer| self.cluster.member_on_host(peer)) => {
                 let mut own = self.groups.iter().filter(|it| it.place.member == Some(peer)).flat_map(|it| it.spans());
                 self.timelines.contact_after(peer, last.from).is_some() || own.any(|span| span.to > last.to)
@@ -259,7 +268,7 @@ fn describe(meaning: Meaning, is_over: bool, lines: Lines<'_>) -> Option<Finding
     let weight = match (meaning, fault.kind) {
         (Meaning::Cause(_), _) if lines.is_deadly => Weight::Deadly,
         (Meaning::Cause(_), _) => Weight::Cause,
-        (_, Kind::Unreachable) => Weight::Unreachable,
+        (_, Kind::Unreachable | Kind::Silent) => Weight::Unreachable,
         (_, Kind::SlowDisk | Kind::NoLeader) => Weight::Symptom,
         _ => Weight::Minor,
     };

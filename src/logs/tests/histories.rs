@@ -198,6 +198,26 @@ fn a_member_that_a_forced_membership_left_out_is_not_to_be_started() {
 fn a_write_error_is_not_blamed_on_the_member_that_relays_it() {
     let logs = logs("../log-histories/nomad-write-error");
     assert_eq!(analyze(&logs).findings[0].text, "m1 could not write to its storage");
+    assert!(outline(&analyze(&logs)).iter().any(|(.., cause)| *cause == Some(Cause::WriteError)));
     let full: Vec<_> = logs.iter().map(|log| log.replace("file too large", "no space left on device")).collect();
     assert_eq!(analyze(&full).findings[0].text, "m1 reported a full disk");
+}
+
+#[test]
+fn a_frozen_nats_server_is_back_only_when_it_logs_again() {
+    let mut logs = logs("../log-histories/nats-frozen");
+    for state in [State::Ongoing, State::Latest] {
+        let report = analyze(&logs);
+        assert_eq!(report.findings[0].text, "m1 stopped replying to m2 and m3", "{report}");
+        assert_eq!(report.findings[0].state, state, "{report}");
+        logs[0] += "[1] 2027/01/02 13:14:40.000000 [INF] 127.0.0.1:36682 - rid:200 - Route connection created\n";
+    }
+}
+
+#[test]
+fn a_setting_that_prevents_the_start_comes_before_the_shutdown() {
+    let mut stage = stage(NOMAD, "follower-stopped");
+    stage.logs[stage.members[0] - 1] += "==> Error loading configuration from server.hcl: server unexpected keys x\n";
+    let report = analyze(&stage.logs);
+    assert!(report.findings[0].text.ends_with("could not load its settings"), "{report}");
 }
