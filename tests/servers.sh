@@ -70,5 +70,5 @@ for name in "$@"; do
   fi
   version=(--version)
   [ "$name" != kubectl ] || version=(version --client)
-  echo "$target: $(CHECKPOINT_DISABLE=1 "$target" "${version[@]}" | sed -n 1p)"
+  echo "$target: $(CHECKPOINT_DISABLE=1 SNOWFLAKE_DISABLE_PLATFORM_DETECTION=true "$target" "${version[@]}" | sed -n 1p)"
 done

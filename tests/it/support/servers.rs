@@ -15,6 +15,13 @@ use super::command::{ChildGuard, CommandOutput, clean_command, finish, run_with}
 use super::require::{Need, require, require_server};
 use super::wait::{TIMEOUT, retry};
 
+/// Turns off the update checks and cloud probes of Vault, Nomad and Consul, and of the libraries in them.
+pub const OFFLINE: [(&str, &str); 3] = [
+    ("CHECKPOINT_DISABLE", "1"),
+    ("AWS_EC2_METADATA_DISABLED", "true"),
+    ("SNOWFLAKE_DISABLE_PLATFORM_DETECTION", "true"),
+];
+
 const API_PORT: u16 = 24_200;
 const PEER_PORT: u16 = 24_201;
 /// The client port for NATS, and the gossip port for Nomad and Consul.
@@ -72,7 +79,7 @@ impl Servers {
                 .and_then(|()| std::fs::write(&file, format!("{config:#}")))
                 .expect("the file should be writable");
             let mut command = clean_command(&program);
-            command.env_clear().env("HOME", home).env("CHECKPOINT_DISABLE", "1").args(arguments.split(' ')).arg(file);
+            command.env_clear().env("HOME", home).envs(OFFLINE).args(arguments.split(' ')).arg(file);
             servers.members.push(Some(ChildGuard(
                 command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the process should start"),
             )));

@@ -18,7 +18,7 @@ use tempfile::TempDir;
 use crate::support::command::{ChildGuard, CommandOutput, clean_command, finish, run_with};
 use crate::support::etcd;
 use crate::support::require::{Need, require};
-use crate::support::servers::{is_isolated, program};
+use crate::support::servers::{OFFLINE, is_isolated, program};
 use crate::support::wait::retry;
 
 /// Variables as `NAME=VALUE …`, and what raft-tui's error must contain if it does not connect.
@@ -55,7 +55,7 @@ impl Bench {
             .current_dir(&self.directory)
             .env_clear();
         command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
-        command.env("HOME", self.directory.path()).env("CHECKPOINT_DISABLE", "1");
+        command.env("HOME", self.directory.path()).envs(OFFLINE);
         command
     }
 
