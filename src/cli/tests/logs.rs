@@ -44,7 +44,18 @@ fn an_export_of_logs_does_not_suggest_that_a_lost_majority_works() {
     let directory = tempfile::tempdir().unwrap();
     let saved = directory.path().join("incident.rtd");
     let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/log-histories/vault-2.0.1");
-    run(&["logs", fixture, "--until", "2027-01-02 08:34:31", "--save", saved.to_str().unwrap()]);
+    // Names are global, so the members must not be named like the nodes of other tests.
+    for member in 1..=3 {
+        fs::copy(format!("{fixture}/n{member}.log.gz"), directory.path().join(format!("lost{member}"))).unwrap();
+    }
+    run(&[
+        "logs",
+        directory.path().to_str().unwrap(),
+        "--until",
+        "2027-01-02 08:34:31",
+        "--save",
+        saved.to_str().unwrap(),
+    ]);
     let page = markdown::page(Recording::open(&saved).unwrap().recording, Grammar::default());
     assert_eq!(page.matches("| until the end |").count(), 2, "{page}");
     assert!(!page.contains("may be working") && !page.contains("steps down"), "{page}");
