@@ -53,7 +53,7 @@ pub(super) struct Downtime {
     pub to: Option<i64>,
     /// Whether its process has started meanwhile, without joining the cluster.
     pub was_launched: bool,
-    /// Whether it ended with the member's removal, and not with its return.
+    /// Whether the member was removed instead of returning.
     pub was_removed: bool,
     /// The members that could not reach it.
     pub witnesses: BTreeSet<Id>,

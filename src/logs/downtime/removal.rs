@@ -1,4 +1,4 @@
-//! Ends the downtime of a member that was removed, so that nobody is told to start it.
+//! Ends the downtime of a member that was removed, so that the report does not advise starting it.
 
 use super::own::Life;
 use super::{Downtime, Timelines};
