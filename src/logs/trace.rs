@@ -113,10 +113,7 @@ pub(super) fn lines(
         }
     }
     for removed in timelines.downtimes.iter().filter(|it| it.was_removed) {
-        lines.push(TraceLine {
-            why: Some("was removed".to_owned()),
-            ..line("note", removed.member, removed.span().to, None)
-        });
+        lines.push(line("member_removed", removed.member, removed.span().to, None));
     }
     for open in timelines.downtimes.iter().filter(|it| it.to.is_none()) {
         lines.push(TraceLine {

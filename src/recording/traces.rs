@@ -78,6 +78,7 @@ struct TracedNode {
     log: Option<KnownLog>,
     run_state: RunState,
     sent: Vec<SentMessage>,
+    is_removed: bool,
 }
 
 #[derive(Default)]
@@ -227,8 +228,8 @@ impl Cluster {
         self.viewed_us = Some(self.now_us);
         let now_us = self.now_us;
         let leaders = &self.leaders;
-        let members = Configuration::new(self.nodes.values().map(|node| node.id));
-        let nodes = self.nodes.values_mut().map(|node| {
+        let members = Configuration::new(self.nodes.values().filter(|node| !node.is_removed).map(|node| node.id));
+        let nodes = self.nodes.values_mut().filter(|node| !node.is_removed).map(|node| {
             node.sent.retain(|message| message.sent_us + MESSAGE_RETENTION_US >= now_us);
             node.report.leader = node.report.term.and_then(|term| leaders.get(&term).copied());
             NodeView {
@@ -331,7 +332,15 @@ impl TracedNode {
     /// Creates a node as it is before its first line. `is_new` means that it has never run.
     fn new(id: NodeId, is_new: bool) -> Self {
         let run_state = if is_new { RunState::Starting } else { no_data(0) };
-        Self { id, label: None, report: NodeReport::default(), log: None, run_state, sent: Vec::new() }
+        Self {
+            id,
+            label: None,
+            report: NodeReport::default(),
+            log: None,
+            run_state,
+            sent: Vec::new(),
+            is_removed: false,
+        }
     }
 
     fn set_name(&mut self, name: &str) {
@@ -398,6 +407,10 @@ impl TracedNode {
             "boot" => return Some(self.boot(line, stated, peer)),
             "note" => return line.why.as_deref().map(sanitize_str).map(TraceEvent::Note),
             "leader_gone" => return None,
+            "member_removed" => {
+                self.is_removed = true;
+                return Some(TraceEvent::Note("was removed".to_owned()));
+            }
             "unreachable" => {
                 self.run_state = RunState::Unreachable { since_us: real_us, reason: "its peers lost it".to_owned() };
                 self.report = NodeReport::default();

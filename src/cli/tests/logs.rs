@@ -60,3 +60,16 @@ fn an_export_of_logs_does_not_suggest_that_a_lost_majority_works() {
     assert_eq!(page.matches("| until the end |").count(), 2, "{page}");
     assert!(!page.contains("may be working") && !page.contains("steps down"), "{page}");
 }
+
+#[test]
+fn an_export_of_logs_ends_a_downtime_at_the_members_removal() {
+    let directory = tempfile::tempdir().unwrap();
+    let saved = directory.path().join("incident.rtd");
+    let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/log-histories/vault-replaced");
+    for member in 1..=3 {
+        fs::copy(format!("{fixture}/n{member}.log.gz"), directory.path().join(format!("replaced{member}"))).unwrap();
+    }
+    run(&["logs", directory.path().to_str().unwrap(), "--save", saved.to_str().unwrap()]);
+    let page = markdown::page(Recording::open(&saved).unwrap().recording, Grammar::default());
+    assert!(page.contains("| replaced3 unreachable |") && !page.contains("| until the end |"), "{page}");
+}
