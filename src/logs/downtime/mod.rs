@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+pub(super) use self::removal::last_forced;
 use super::bursts::{Span, joined};
 use super::complaints::{Group, RETRY, Topic};
 use super::event::{Id, Kind, SECOND};

@@ -16,7 +16,8 @@ impl Timelines {
         last_missed: Option<i64>,
     ) {
         let Some(downtime) = life.downtimes.last_mut().filter(|it| it.to.is_none()) else { return };
-        let removal = self.logged_removal(cluster, downtime).or_else(|| forced_removal(groups, downtime, last_missed));
+        let removal =
+            self.logged_removal(cluster, downtime).or_else(|| forced_removal(cluster, groups, downtime, last_missed));
         let Some(at) = removal else { return };
 
         // A member that was started again after its removal is still meant to run.
@@ -53,9 +54,18 @@ fn leaves_out(cluster: &Cluster, change: &Event, member: Id) -> bool {
     !addresses.is_empty() && addresses.iter().all(|address| !list.contains(address))
 }
 
-/// A forced membership has left a member out if nobody misses it afterwards.
-fn forced_removal(groups: &[&Group], downtime: &Downtime, last_missed: Option<i64>) -> Option<i64> {
+/// A forced membership has left a member out if it elects a leader, and nobody misses the member afterwards.
+fn forced_removal(cluster: &Cluster, groups: &[&Group], downtime: &Downtime, last_missed: Option<i64>) -> Option<i64> {
+    let at = last_forced(groups)?;
+    if at <= downtime.from || last_missed >= Some(at) {
+        return None;
+    }
+    let has_leader = between(&cluster.events, at, i64::MAX).iter().any(|it| it.is(Kind::Leader));
+    has_leader.then_some(at)
+}
+
+/// Returns when a member last started with a forced membership.
+pub(in crate::logs) fn last_forced(groups: &[&Group]) -> Option<i64> {
     let forced = groups.iter().filter(|group| group.meaning.fault().is_some_and(|fault| fault.step == FORCED_STEP));
-    let at = forced.flat_map(|group| group.spans()).map(|span| span.to).max()?;
-    (at > downtime.from && last_missed < Some(at)).then_some(at)
+    forced.flat_map(|group| group.spans()).map(|span| span.to).max()
 }

@@ -9,7 +9,7 @@ use crate::insight::Kind;
 use crate::logs::bursts::Span;
 use crate::logs::causes::Cause;
 use crate::logs::complaints::{RETRY, Topic};
-use crate::logs::downtime::{Downtime, Reason};
+use crate::logs::downtime::{Downtime, Reason, last_forced};
 use crate::logs::entry::Level;
 use crate::logs::event::{self, SECOND};
 use crate::logs::faults::{FORCED_STEP, Meaning};
@@ -120,6 +120,10 @@ impl Sources<'_> {
             (Reason::Fatal, Some(_)) => "this is over. For its cause, read the lines of {node} before its fatal error",
             (_, Some(_)) => {
                 "this is over. For its cause, look for an OOM kill, a failed liveness probe or a reboot on {node}"
+            }
+            // Members that were left out could form a second cluster.
+            _ if !downtime.was_launched && last_forced(self.groups) > Some(downtime.from) => {
+                "before you start {node}, check the forced membership: a member that was left out must not run with its old data"
             }
             (Reason::Unreachable, None) => steps::UNREACHABLE,
             (Reason::Fatal, None) => "start with the fatal error of {node}, and with the lines before it",

@@ -183,12 +183,35 @@ fn a_member_that_was_replaced_needs_no_repair() {
 }
 
 #[test]
+fn a_member_that_autopilot_removed_is_missing_until_another_joins() {
+    let set = "../log-histories/consul-replaced";
+    let before = narrowed(&logs(set), "15:42", "15:43").unwrap();
+    assert!(before.findings[0].state == State::Ongoing && before.findings[0].text.contains("is gone"), "{before}");
+
+    let after = analyze(&[1, 2, 3, 4].map(|member| log_of(set, member)));
+    assert_eq!(after.findings[1].text, "m3 went silent, and was removed from the cluster", "{after}");
+    assert_eq!(after.findings[1].state, State::Latest, "{after}");
+}
+
+#[test]
+fn a_member_is_recognized_by_its_gossip_address() {
+    let report = analyze(&[1, 2, 3, 4].map(|member| log_of("../log-histories/consul-replaced", member)));
+    assert_eq!(report.findings[0].text, "m2 and m4 got no response from m1", "{report}");
+}
+
+#[test]
 fn a_member_that_a_forced_membership_left_out_is_not_to_be_started() {
     let stage = stage(NOMAD, "majority-killed");
     let survivor = (0..3).find(|index| !stage.members.contains(&(index + 1))).unwrap();
     let mut logs = stage.logs;
     logs[survivor] += &timestamp::format((stage.began + 100) * SECOND);
     logs[survivor] += " [INFO]  nomad: found peers.json file, recovering Raft configuration...\n";
+    let undecided = analyze(&logs);
+    assert!(undecided.findings.iter().all(|it| !it.text.contains("was removed")), "{undecided}");
+    assert!(undecided.next_step.as_ref().unwrap().contains("check the forced membership"), "{undecided}");
+
+    logs[survivor] += &timestamp::format((stage.began + 102) * SECOND);
+    logs[survivor] += " [INFO]  nomad.raft: entering leader state\n";
     let report = analyze(&logs);
     assert_eq!(report.findings.iter().filter(|it| it.text.contains("was removed")).count(), 2, "{report}");
     assert!(report.findings.iter().all(|it| !it.next_step.contains("start any server")), "{report}");

@@ -29,9 +29,13 @@ fn fixture(set: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/logs").join(set)
 }
 
+fn log_of(set: &str, member: usize) -> String {
+    let file = File::open(fixture(set).join(format!("n{member}.log.gz"))).unwrap();
+    io::read_to_string(flate2::read::GzDecoder::new(file)).unwrap()
+}
+
 fn logs(set: &str) -> [String; 3] {
-    let open = |member| File::open(fixture(set).join(format!("n{member}.log.gz"))).unwrap();
-    [1, 2, 3].map(|member| io::read_to_string(flate2::read::GzDecoder::new(open(member))).unwrap())
+    [1, 2, 3].map(|member| log_of(set, member))
 }
 
 fn analyze_files<T: AsRef<[u8]>>(files: impl IntoIterator<Item = (String, T)>) -> io::Result<Report> {
