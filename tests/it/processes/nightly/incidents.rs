@@ -359,11 +359,11 @@ incidents! {
     }
     follower_wiped_is_diagnosed(5, incident) {
         incident.wipe("A");
-        incident.expect("{A}", WARNING, &["a peer of {A} refuses its data directory", "member replace {A}"]);
+        incident.expect("{A}", WARNING, &["{LBCD} refuse the data directory of {A}", "member replace {A}"]);
     }
     two_of_three_wiped_is_diagnosed(3, incident) {
         incident.wipe("AB");
-        incident.expect("writes", CRITICAL, &["refuses their data directory", "recover"]);
+        incident.expect("writes", CRITICAL, &["{L} refuses the data directory of {AB}", "recover"]);
     }
     simultaneous_crash_partition_and_slow_disk_is_diagnosed(5, incident) {
         incident.kill("A");
