@@ -156,11 +156,20 @@ impl Evidence<'_> {
         if !self.is_reporting(sender) || !self.is_reporting(receiver) || self.slow_disk_us(sender).is_some() {
             return false;
         }
+        // The receiver's counters may be from just before a recovery. It has heard from the sender
+        // if it began to follow the sender since then.
+        let read_ago_us = receiver.vitals.polling.as_ref().and_then(|polling| polling.counters_age_us).unwrap_or(0);
+        if receiver.leader == Some(sender.id) && receiver.vitals.in_role_us.is_some_and(|us| us < read_ago_us) {
+            return false;
+        }
+        // A sync that has just ended explains a silence of about the same length.
+        if sender.vitals.sync.p99_us.is_some_and(|us| us > inbound.silent_us / 2) {
+            return false;
+        }
         let outbound = sender.traffic_with(receiver.id);
         let is_sending = outbound.is_some_and(|outbound| outbound.sending_us > self.max_election_timeout_us);
         // The checks below infer from a node's role that it should be sending. This is valid only
         // if it already had that role one election timeout before the counters were read.
-        let read_ago_us = receiver.vitals.polling.as_ref().and_then(|polling| polling.counters_age_us).unwrap_or(0);
         let has_held = |node: &NodeView| {
             node.vitals.in_role_us.is_some_and(|us| us.saturating_sub(read_ago_us) > self.max_election_timeout_us)
         };

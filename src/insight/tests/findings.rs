@@ -1,7 +1,7 @@
 //! Tests for the list of findings, and for the event log that compares two lists.
 
 use super::outages::polled;
-use crate::insight::{Kind, ProblemLog, Resource, Severity, assess};
+use crate::insight::{Kind, ProblemLog, Resource, Severity, assess, link};
 use crate::model::{Alarm, AlarmKind, Cause, ClusterEventKind, ClusterView, Hosting, LinkTraffic, RunState, Topic};
 use crate::raft::NodeId;
 use crate::support::views::{change, healthy, replacing};
@@ -133,24 +133,49 @@ fn member_without_a_leader_is_reported_only_after_a_second_look() {
     assert_eq!(lines, ["11: n1 follows no leader", "23: n1 follows the leader again after 8.0s"]);
 }
 
-#[test]
-fn blocked_link_stays_listed_whichever_end_was_read_last() {
-    let traffic = |peer, silent_us, sending_us| LinkTraffic {
+/// Returns a cluster in which n3 has counted no bytes from n1 for 9 s.
+fn silent_link(now_us: u64, receiver_age_us: u64) -> ClusterView {
+    let traffic = |peer, silent_us| LinkTraffic {
         peer: NodeId(peer),
         received_bytes: 1,
         sent_bytes: 1,
         silent_us,
         received_within_us: None,
-        sending_us,
+        sending_us: 9_000_000,
     };
+    let mut view = polled(now_us, 3, 7);
+    view.nodes[0].vitals.traffic = vec![traffic(3, 0)];
+    view.nodes[0].vitals.polling.as_mut().unwrap().counters_age_us = Some(100);
+    view.nodes[2].vitals.traffic = vec![traffic(1, 9_000_000)];
+    view.nodes[2].vitals.polling.as_mut().unwrap().counters_age_us = Some(receiver_age_us);
+    view
+}
+
+#[test]
+fn link_is_not_blocked_if_a_long_sync_explains_its_silence() {
+    for (sync_us, is_broken) in [(300_000, true), (8_500_000, false)] {
+        let mut view = silent_link(10_000_000, 200);
+        view.nodes[0].vitals.sync.p99_us = Some(sync_us);
+        assert_eq!(link(&view, NodeId(1), NodeId(3)).is_broken, is_broken);
+    }
+}
+
+#[test]
+fn link_is_not_blocked_if_the_receiver_has_since_begun_to_follow_the_sender() {
+    for (following_us, is_broken) in [(300, true), (100, false)] {
+        let mut view = silent_link(10_000_000, 200);
+        view.nodes[2].leader = Some(NodeId(1));
+        view.nodes[2].vitals.in_role_us = Some(following_us);
+        assert_eq!(link(&view, NodeId(1), NodeId(3)).is_broken, is_broken);
+    }
+}
+
+#[test]
+fn blocked_link_stays_listed_whichever_end_was_read_last() {
     let mut log = ProblemLog::default();
     let mut listed = Vec::new();
     for (look, receiver_age_us) in (0..).zip([200, 0, 200, 200, 0, 200]) {
-        let mut view = polled(10_000_000 + look * 100_000, 3, 7);
-        view.nodes[0].vitals.traffic = vec![traffic(3, 0, 9_000_000)];
-        view.nodes[0].vitals.polling.as_mut().unwrap().counters_age_us = Some(100);
-        view.nodes[2].vitals.traffic = vec![traffic(1, 9_000_000, 9_000_000)];
-        view.nodes[2].vitals.polling.as_mut().unwrap().counters_age_us = Some(receiver_age_us);
+        let mut view = silent_link(10_000_000 + look * 100_000, receiver_age_us);
         log.update(&mut view);
         listed.push(kinds(&view).contains(&Kind::LinkDown));
     }
