@@ -38,6 +38,12 @@ has_no_leader() { prints '^etcd_server_has_leader 0' on "$1" curl -sm 2 "${2:-10
 put() { head -c "$2k" /dev/zero | tr '\0' x | ctl "$L" put "$1"; }
 fill_quota() { while put key 900; do :; done; wait_for prints NOSPACE ctl "$L" alarm list; }
 
+# restore_as_suggested MEMBER FILE: fills in the placeholders of the command that `why` has printed, and runs it.
+restore_as_suggested() {
+  wipe "$1"
+  eval "$(sed "s|FILE|$2|; s|DIR|d$1|; s|NAME|m$1|; s|PEER_URL|$scheme://10.9.0.$1:2380|; s|MEMBERS|$founders|" suggested)"
+}
+
 # restore MEMBER FILE [CLUSTER [FLAG…]]
 restore() {
   wipe "$1"

@@ -102,9 +102,11 @@ pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {
             Repair::Recover,
             "back up {node}, which has the highest commit index of the reachable members, with \
              `raft-tui snapshot save FILE --access operator --arm recovery`. If that fails, stop {node}, copy its member/snap/db, and add --skip-hash-check below. Then stop all members \
-             and Kubernetes API servers, and restore every member from that one file with `etcdutl snapshot restore \
-             --bump-revision 1000000000 --mark-compacted`, so that watchers drop their caches. Writes that had not \
-             reached {node} are lost",
+             and Kubernetes API servers, and move each member's data directory DIR aside. Restore every member from that \
+             one file, with its own NAME and PEER_URL. MEMBERS is the same for all, and lists NAME=PEER_URL of every member, \
+             separated by commas: `etcdutl snapshot restore FILE --data-dir DIR --name NAME \
+             --initial-advertise-peer-urls PEER_URL --initial-cluster MEMBERS --bump-revision 1000000000 --mark-compacted`. \
+             Give DIR its former owner, and start the members as usual. Writes that had not reached {node} are lost",
             None,
         ),
         Procedure::new(
