@@ -7,6 +7,7 @@
 //! The state machine defines the arguments of `submit` and `read`, so a [`Grammar`] holds a
 //! [`CommandSet`]. The free functions use the default state machine.
 
+mod shorthand;
 mod simulation;
 mod vocabulary;
 

@@ -150,6 +150,8 @@ pub(super) const SUGGESTIONS: &[(&str, &str)] = &[
     ("sleep", "wait converged"),
     ("write", SUBMIT),
     ("get", READ),
+    ("add", "member add n6"),
+    ("remove", "member remove n2"),
     ("kill", "crash n2"),
     ("start", "restart n2"),
     ("timeout", "campaign n3"),

@@ -297,25 +297,18 @@ fn accept(state: &mut State) -> Vec<Effect> {
     }
 }
 
-/// Parses a line. A write or a read is also accepted at a prompt that is meant for something else.
+/// Parses a line. The prompt for writes also takes a query, which changes nothing.
 fn parse(grammar: Grammar, view: &ClusterView, kind: PromptKind, line: &str) -> Result<Operation, GrammarError> {
-    let error = match grammar.parse(&view.with_node_numbers(&command_line(kind, line))) {
-        Ok(operation) => return Ok(operation),
-        Err(error) => error,
-    };
-    // Another state machine may take any text, and would run a misspelled operation.
-    if !grammar.is_key_value() || kind == PromptKind::Load {
-        return Err(error);
+    if kind == PromptKind::Command {
+        return grammar.parse_typed(line, view);
     }
-    let mut others = vec![PromptKind::Submit];
-    // A single word would be read as a key.
-    if line.split_whitespace().any(|word| ["get", "list"].contains(&word.to_lowercase().as_str())) {
-        others.push(PromptKind::Read);
+    let parsed = grammar.parse(&view.with_node_numbers(&command_line(kind, line)));
+    // Without one of these keywords, any single word would be read as a key.
+    let is_query = line.split_whitespace().any(|word| ["get", "list"].contains(&word.to_lowercase().as_str()));
+    if parsed.is_err() && kind == PromptKind::Submit && grammar.is_key_value() && is_query {
+        return parse(grammar, view, PromptKind::Read, line).or(parsed);
     }
-    others
-        .into_iter()
-        .find_map(|other| grammar.parse(&view.with_node_numbers(&command_line(other, line))).ok())
-        .ok_or(error)
+    parsed
 }
 
 fn push_history(history: &mut Vec<String>, line: String) {

@@ -4,6 +4,7 @@ use crate::model::{ClusterView, ElectionRules, EntryContent, LogEntry, Operation
 use crate::support::screen::Screen;
 use crate::support::views;
 use crate::tui::keymap::Keymap;
+use crate::tui::panels::prompt::{self, PromptKind};
 
 #[test]
 fn popups_leave_every_node_of_the_diagram_visible() {
@@ -123,6 +124,39 @@ fn prompts_do_what_was_plainly_meant() {
     ] {
         let sent = Screen::new(80, 24, views::healthy(5)).keys(keys).keys("<enter>").take_requests();
         assert_eq!(sent, Vec::from_iter(meant.map(|line| grammar::parse(line).unwrap())), "{keys}");
+    }
+}
+
+#[test]
+fn ambiguous_line_gets_a_hint_and_changes_nothing() {
+    for (line, hint) in [
+        ("remove n1", "`member remove n1`"),
+        ("rm 3", "`member remove 3`"),
+        ("DELETE n2", "`submit DELETE n2`"),
+        ("del partition", "`submit del partition`"),
+        ("set theme nord", "`theme nord`"),
+        ("set pace real", "`pace real`"),
+        ("set nodes=3", "`submit set nodes=3`"),
+        ("set n2 leader", "`submit set n2 leader`"),
+        ("put node2 down", "`submit put node2 down`"),
+        ("incr term", "`submit incr term`"),
+        ("set pre_vote on", "`submit set pre_vote on`"),
+        ("leader=n2", "`submit leader=n2`"),
+        ("pace = 2", "`submit pace = 2`"),
+        ("add", "`member add n6`"),
+    ] {
+        let mut screen = Screen::new(80, 24, views::healthy(5));
+        assert_eq!(screen.keys(&format!(":{line}<enter>")).take_requests(), [], "{line}");
+        assert!(screen.shows(&[hint]), "{}", screen.text());
+    }
+}
+
+#[test]
+fn prompt_for_reads_never_writes() {
+    for line in ["del city", "set a 1", "a = 1"] {
+        let mut screen = Screen::new(80, 24, views::healthy(5));
+        prompt::open_with(&mut screen.state, PromptKind::Read, line.to_owned());
+        assert_eq!(screen.keys("<enter>").take_requests(), [], "{line}");
     }
 }
 
