@@ -1,13 +1,17 @@
 //! Rewrites a command line into the form that clap knows, if only one harmless thing can be meant.
 //!
 //! A line that is valid already is never changed. Guesses that would write or start anything get a
-//! hint from `help.rs` instead.
+//! hint from `help.rs` instead. A word that has a meaning in the selected cluster, as a key or as a
+//! member's name, is never taken for the address of another.
 
 use std::ffi::OsString;
 
 use clap::Command;
 
+use super::connect::contexts::{ContextsFile, TargetError};
+use super::connect::{ConnectArgs, Environment};
 use super::hyphen_values::flag;
+use crate::machine::default_commands;
 use crate::model::grammar::Grammar;
 
 /// The commands of other tools that only read, with their equivalents. The first match applies.
@@ -48,19 +52,43 @@ pub(super) const TAKE_ADDRESSES: [&str; 8] =
 /// Flags that other tools put before an address. That of etcdctl asks all members, as we always do.
 const ADDRESS_FLAGS: [&str; 6] = ["--cluster", "--addr", "--address", "--server", "--host", "--url"];
 
-/// `line` starts with the program's name.
-pub(super) fn rewrite(root: &Command, line: Vec<OsString>) -> Vec<OsString> {
+/// The cluster that the environment or the current context selects.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Selected {
+    Nothing,
+    Native,
+    Foreign,
+}
+
+impl Selected {
+    pub(super) fn from_process() -> Self {
+        let environment = Environment::from_process();
+        if environment == Environment::default() && ContextsFile::path().is_err() {
+            return Self::Nothing;
+        }
+        match ConnectArgs::default().resolve(&[], &environment) {
+            Ok(target) if target.is_foreign() => Self::Foreign,
+            Err(error) if matches!(error.downcast_ref(), Some(TargetError::NoEndpoints)) => Self::Nothing,
+            // A faulty selection is still a selection, and the command will report the fault.
+            _ => Self::Native,
+        }
+    }
+}
+
+/// `line` starts with the program's name. `selected` is called only if a word is ambiguous.
+pub(super) fn rewrite(root: &Command, line: Vec<OsString>, selected: &dyn Fn() -> Selected) -> Vec<OsString> {
     let words: Option<Vec<_>> = line.iter().skip(1).map(|word| word.to_str().map(str::to_owned)).collect();
     let Some(mut words) = words else { return line };
     let literal = words.split_off(words.iter().position(|word| word == "--").unwrap_or(words.len()));
     move_command_first(root, &mut words);
+    let names_prefix = words.iter().any(|word| word == "--prefix");
     replace_synonym(&mut words);
     if words.first().is_some_and(|word| is_address(word)) {
         words.insert(0, "attach".into());
     }
     if words.first().is_some_and(|word| word == "read") {
-        rewrite_read(root, &mut words);
-    } else {
+        rewrite_read(root, &mut words, &|| names_prefix || selected() != Selected::Nothing);
+    } else if !asks_about_member(root, &words, selected) {
         name_addresses(root, &mut words);
     }
     line.into_iter().take(1).chain(words.into_iter().chain(literal).map(Into::into)).collect()
@@ -116,6 +144,15 @@ fn replace_synonym(words: &mut Vec<String>) {
     }
 }
 
+/// Whether the line is `why HOST:PORT` on another engine, whose members may be named after their addresses.
+fn asks_about_member(root: &Command, words: &[String], selected: &dyn Fn() -> Selected) -> bool {
+    let Some(why) = root.find_subcommand("why") else { return false };
+    let [0, topic] = operands(why, words)[..] else { return false };
+    let topic = &words[topic];
+    let may_be_name = is_address(topic) && !topic.contains(['/', ',']) && !topic.starts_with("lab:");
+    words[0] == "why" && may_be_name && selected() == Selected::Foreign
+}
+
 /// Turns `status HOST:PORT` into `status --endpoints=HOST:PORT`.
 fn name_addresses(root: &Command, words: &mut Vec<String>) {
     let mut commands = Vec::new();
@@ -164,8 +201,8 @@ fn is_store_command(line: &str) -> bool {
 }
 
 /// Accepts an address beside the query, and the flags of other tools. A key may look like an address, so
-/// the address must be a word that the query has no use for.
-fn rewrite_read(root: &Command, words: &mut Vec<String>) {
+/// if `prefers_keys`, the address must be a word that the query has no use for.
+fn rewrite_read(root: &Command, words: &mut Vec<String>, prefers_keys: &dyn Fn() -> bool) {
     let Some(read) = root.find_subcommand("read") else { return };
     let has_prefix = words.extract_if(.., |word| word == "--prefix").count() > 0;
     for word in words.iter_mut() {
@@ -177,34 +214,46 @@ fn rewrite_read(root: &Command, words: &mut Vec<String>) {
         }
     }
     let positions = operands(read, words);
-    if let [_, first, ref rest @ ..] = positions[..]
-        && !names_cluster(words)
-        && !["get", "list"].contains(&words[first].to_lowercase().as_str())
+    let query: Vec<_> = positions.iter().skip(1).map(|position| words[*position].clone()).collect();
+    if !names_cluster(words)
+        && let Some(address) = address_in_query(&query, has_prefix)
+        && !(is_query(&query, has_prefix) && prefers_keys())
     {
-        match rest {
-            // A prefix such as `user:1` is more likely than a host without a dot.
-            [] if has_prefix && is_address(&words[first]) && words[first].contains('.') => {
-                words[first].insert_str(0, "--endpoints=");
-            }
-            [next, ..] if is_address(&words[first]) && !is_address(&words[*next]) => {
-                words[first].insert_str(0, "--endpoints=");
-            }
-            [next] if !is_address(&words[first]) && is_address(&words[*next]) => {
-                words[*next].insert_str(0, "--endpoints=");
-            }
-            _ => {}
-        }
+        words[positions[address + 1]].insert_str(0, "--endpoints=");
     }
     if has_prefix {
         words.insert(1, "LIST".into());
     }
 }
 
+/// Returns the position of the word that may be an address.
+fn address_in_query(query: &[String], is_listing: bool) -> Option<usize> {
+    match query {
+        [first, ..] if ["get", "list"].contains(&first.to_lowercase().as_str()) => None,
+        // A prefix such as `user:1` is more likely than a host without a dot.
+        [only] if is_listing && is_address(only) && only.contains('.') => Some(0),
+        [first, next, ..] if is_address(first) && !is_address(next) => Some(0),
+        [first, next] if !is_address(first) && is_address(next) => Some(1),
+        _ => None,
+    }
+}
+
+fn is_query(words: &[String], is_listing: bool) -> bool {
+    let verb = if is_listing { "read LIST" } else { "read" };
+    Grammar::default().parse(&format!("{verb} {}", default_commands().join_words(words))).is_ok()
+}
+
 #[cfg(test)]
 mod tests {
+    use super::Selected;
+
     fn rewritten(line: &str) -> String {
+        rewritten_with(Selected::Nothing, line)
+    }
+
+    fn rewritten_with(selected: Selected, line: &str) -> String {
         let words = format!("raft-tui {line}").split(' ').map(Into::into).collect();
-        super::rewrite(&crate::cli::definition(), words)[1..]
+        super::rewrite(&crate::cli::definition(), words, &|| selected)[1..]
             .join(" ".as_ref() as &std::ffi::OsStr)
             .into_string()
             .unwrap()
@@ -237,6 +286,25 @@ mod tests {
         ] {
             assert_eq!(rewritten(guess), meant);
             assert!(crate::cli::Arguments::read(format!("raft-tui {guess}").split(' ')).is_ok(), "{guess}");
+        }
+    }
+
+    #[test]
+    fn key_or_member_is_not_taken_for_an_address() {
+        for (selected, line, meant) in [
+            (Selected::Nothing, "get 10.0.0.9:80 --prefix", "read LIST 10.0.0.9:80"),
+            (Selected::Native, "keys https://shop.example/", "read LIST https://shop.example/"),
+            (Selected::Native, "keys user:1 10", "read LIST user:1 10"),
+            (Selected::Native, "read local user:1", "read local user:1"),
+            (Selected::Foreign, "why 10.0.0.2:2380 -o json", "why 10.0.0.2:2380 -o json"),
+            // These mean nothing in the selected cluster.
+            (Selected::Native, "read a:1 city", "read --endpoints=a:1 city"),
+            (Selected::Native, "why a:1", "why --endpoints=a:1"),
+            (Selected::Foreign, "why etcd://a:1", "why --endpoints=etcd://a:1"),
+            (Selected::Foreign, "why lab:3", "why --endpoints=lab:3"),
+            (Selected::Foreign, "why --addr a:1", "why --endpoints=a:1"),
+        ] {
+            assert_eq!(rewritten_with(selected, line), meant);
         }
     }
 

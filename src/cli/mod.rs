@@ -246,7 +246,7 @@ impl Arguments {
     ) -> Result<Self, Exit> {
         let mut command = preferences.set_defaults(with_lenient_values(definition()));
         let line = help::with_flags_for_words(line.into_iter().map(Into::into).collect());
-        let line = intent::rewrite(&command, line);
+        let line = intent::rewrite(&command, line, &intent::Selected::from_process);
         // `check` acts as a monitoring plugin. Monitoring systems read only standard output, so it
         // must report usage errors there, with the state UNKNOWN.
         let is_plugin =

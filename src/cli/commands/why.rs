@@ -82,6 +82,9 @@ pub async fn run(
         (Err(_), [word]) if view.nodes.iter().any(|node| node.label.is_some()) => {
             let members = format_node_ids(view.nodes.iter().map(|node| &node.id));
             writeln!(err, "there is no `{}` in this cluster; its members are {members}", safe(word))?;
+            if crate::cli::intent::is_address(word) {
+                writeln!(err, "to ask another cluster, put --endpoints before its address")?;
+            }
             return Ok(Exit::Failed);
         }
         (Err(error), _) => return Err(error.into()),
