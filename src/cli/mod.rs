@@ -12,6 +12,7 @@ mod hyphen_values;
 mod intent;
 pub mod lines;
 mod moment;
+mod notes;
 pub mod parse;
 pub mod paths;
 pub mod plain;

@@ -18,9 +18,9 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::Exit;
 use super::lines::{InputLine, LineFormat};
 use super::repeats::EventCollapser;
+use super::{Exit, notes, stdio};
 use crate::machine::CommandSet;
 use crate::model::grammar::Grammar;
 use crate::model::impact::{self, Impact};
@@ -232,6 +232,9 @@ impl Plain {
                 };
                 self.failed |= !answer.is_success(self.commands) && !input_line.text.starts_with(TRY);
                 self.print(self.form.response(&input_line, &answer, self.commands));
+                if let Some(note) = notes::on_preview(&answer, self.commands) {
+                    stdio::report(note);
+                }
                 is_quit && answer.is_ok()
             }
         }

@@ -111,6 +111,7 @@ const KV_STORE_USERS: &[&str] = &[
     // These commands list keys in pages.
     "cli/commands/client.rs",
     "cli/commands/submit.rs",
+    "cli/notes.rs",
     // The history checker and the simulated clients depend on the meaning of key-value commands.
     "check/",
     "sim/",

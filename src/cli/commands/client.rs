@@ -40,7 +40,10 @@ pub(crate) const EXAMPLE: &str = "Example:
     raft-tui client --endpoints 10.0.0.1:7101
 
 Operations are set, get, del, cas, incr and list; the fields are op, f, k, a,
-after, limit, via, level and timeout_ms. See docs/reference/formats.md.";
+after, limit, via, level and timeout_ms. See docs/reference/formats.md.
+
+Operations run concurrently, in no particular order. To order two, wait for the
+result of the first.";
 
 /// The maximum number of concurrent operations. Reading pauses at this limit.
 const IN_FLIGHT_MAX: usize = 1_024;

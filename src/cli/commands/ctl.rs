@@ -13,9 +13,9 @@ use clap::Args;
 
 use super::plan::{Approval, planner};
 use super::{Endpoints, Output, OutputArguments, ShutdownSignal, arming_error, time};
-use crate::cli::Exit;
 use crate::cli::errors::{NotAllowed, UnreachableError, UsageError};
 use crate::cli::lines::{InputLine, LineFormat};
+use crate::cli::{Exit, notes};
 use crate::engine::plan::{PlanRequest, PlannedOperation};
 use crate::insight;
 use crate::insight::report::forecast::ForecastDocument;
@@ -369,11 +369,21 @@ pub async fn run(
         {
             writeln!(err, "{}; before the change: {}", plan.tolerance(), plan.before)?;
         }
+        if let Script::Words(words) = script {
+            for note in notes::on_words(words, &operation, session.commands) {
+                writeln!(err, "{note}")?;
+            }
+        }
         let forecast = forecast_document(&session.latest(), &operation);
         let answer = tokio::select! {
             answer = send_operation(&session, &input_line, operation, &arguments.endpoints) => answer,
             () = end.requested() => Err(NoReply::OutcomeUnknown),
         };
+        if let Ok(answer) = &answer
+            && let Some(note) = notes::on_preview(answer, session.commands)
+        {
+            writeln!(err, "{note}")?;
+        }
         let (line, succeeded) = match answer {
             Ok(answer) => (
                 form.response_with_forecast(forecast, &input_line, &answer, session.commands),

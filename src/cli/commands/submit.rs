@@ -9,15 +9,14 @@ use clap::Args;
 
 use super::outcome::OperationOutcome;
 use super::{Endpoints, Output, OutputArguments};
-use crate::cli::Exit;
 use crate::cli::errors::NotAllowed;
+use crate::cli::{Exit, notes};
 use crate::machine::kv::print_word;
 use crate::machine::{self, CommandSet, ReplyValue};
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::{Access, Answer, Operation, ReadLevel, RefusalCode, values};
 use crate::raft::NodeId;
 use crate::session::Session;
-use crate::util::text::{is_safe, shell_word};
 
 /// The examples at the end of `--help`.
 pub(crate) const SUBMIT_EXAMPLE: &str = "Examples:
@@ -94,13 +93,13 @@ fn parse(
     Grammar::new(commands).parse(&format!("{verb} {via}{}", commands.join_words(words)))
 }
 
-/// Warns about an invisible character in the input. The input is still sent, because the character
-/// may be intentional.
-fn warn_about_invisible_characters(words: &[String], err: &mut dyn Write) -> std::io::Result<()> {
-    let is_hidden = |c: &char| !c.is_ascii() && !is_safe(c.encode_utf8(&mut [0; 4]));
-    match words.iter().flat_map(|word| word.chars()).find(is_hidden) {
-        Some(hidden) => writeln!(err, "note: the input contains the invisible character U+{:04X}", u32::from(hidden)),
-        None => Ok(()),
+/// Returns the words of a query. A single argument that is not a valid query is a key, such as `New York`.
+fn query_words(words: &[String], commands: &dyn CommandSet) -> Vec<String> {
+    match words {
+        [key] if machine::is_default(commands) && !key.is_empty() && commands.parse_query(key).is_err() => {
+            vec!["GET".to_owned(), print_word(key.as_bytes(), usize::MAX)]
+        }
+        _ => words.to_vec(),
     }
 }
 
@@ -112,7 +111,9 @@ pub async fn submit(
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let operation = parse(session.commands, "submit", arguments.via, &arguments.command)?;
-    warn_about_invisible_characters(&arguments.command, err)?;
+    for note in notes::on_words(&arguments.command, &operation, session.commands) {
+        writeln!(err, "{note}")?;
+    }
     let timeout = arguments.endpoints.timeout_or_default();
     let response = session.request_armed(operation, Access::Operator, &arguments.arm, timeout).await;
     if let Ok(Answer::Refused { code: RefusalCode::AccessDenied, message }) = response {
@@ -133,12 +134,20 @@ pub(crate) async fn read(
         ReadLevel::Linearizable => "read".to_owned(),
         level => format!("read {}", level.name()),
     };
-    let operation = parse(session.commands, &verb, arguments.via, &arguments.query)?;
-    warn_about_invisible_characters(&arguments.query, err)?;
-    let timeout = arguments.endpoints.timeout_or_default();
-    let outcome = OperationOutcome::from_result(session.request(operation, Some(timeout)).await, session.commands);
+    let operation = parse(session.commands, &verb, arguments.via, &query_words(&arguments.query, session.commands))?;
+    for note in notes::on_words(&arguments.query, &operation, session.commands) {
+        writeln!(err, "{note}")?;
+    }
+    let reply = session.request(operation.clone(), Some(arguments.endpoints.timeout_or_default())).await;
+    let outcome = OperationOutcome::from_result(reply, session.commands);
     let options = PrintOptions { output: arguments.output.output, raw: arguments.raw, is_read: true };
-    print_outcome(&outcome, session.commands, options, out, err)
+    let exit = print_outcome(&outcome, session.commands, options, out, err)?;
+    if let OperationOutcome::Ok { value, .. } = &outcome
+        && let Some(note) = notes::on_listing(&operation, value, session.commands)
+    {
+        writeln!(err, "{note}")?;
+    }
+    Ok(exit)
 }
 
 /// The options for printing an outcome.
@@ -165,14 +174,6 @@ fn print_outcome(
             // Report a missing key on standard error, so that `value=$(raft-tui read key)` does not
             // mistake the message for a value.
             ReplyValue::Missing if is_read => writeln!(err, "{}", commands.print_reply(reply))?,
-            ReplyValue::Entries { entries, more: true }
-                if machine::is_default(commands)
-                    && let Some((last, _)) = entries.last() =>
-            {
-                writeln!(out, "{}", commands.print_reply(reply))?;
-                let last = shell_word(&print_word(last, usize::MAX));
-                writeln!(err, "the next page is: LIST PREFIX [LIMIT] AFTER {last}  (the prefix '' matches all keys)")?;
-            }
             _ => writeln!(out, "{}", commands.print_reply(reply))?,
         },
         OperationOutcome::Ok { .. } => {}

@@ -44,7 +44,7 @@ pub const LIST_BYTES_MAX: usize = 1_000_000;
 const PREVIEW_CELLS: usize = 40;
 
 /// The maximum number of entries in a one-line preview of a `LIST` reply.
-const PREVIEW_ENTRIES: usize = 8;
+pub(crate) const PREVIEW_ENTRIES: usize = 8;
 
 /// A command that modifies the store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

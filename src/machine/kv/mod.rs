@@ -14,6 +14,7 @@ mod store;
 
 use bytes::Bytes;
 
+pub(crate) use command::PREVIEW_ENTRIES;
 pub use command::{
     FORMAT_VERSION, KvCommand, KvError, KvQuery, KvReply, LIST_BYTES_MAX, LIST_DEFAULT, LIST_MAX, describe_command,
     describe_query, describe_reply, mask_values,

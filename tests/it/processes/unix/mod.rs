@@ -1,6 +1,7 @@
 //! Table-driven tests of the behavior that all commands share: pipes, inputs, outputs and settings.
 
 mod inputs;
+mod keys;
 mod outputs;
 mod pipes;
 mod pki;
