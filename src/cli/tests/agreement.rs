@@ -491,6 +491,32 @@ fn markdown_export_does_not_date_an_election_before_the_recording() {
 }
 
 #[test]
+fn exported_script_has_the_exact_value_or_a_remark() {
+    let grammar = Grammar::default();
+    let long = ["x".repeat(54), format!("'{}'", "x ".repeat(54))];
+    let short = [r"C:\dir", r#""a\nb\xff""#, r#"{"a":1}"#, "'a: b'", "a…(+14)", "''"].map(str::to_owned);
+    for value in short.iter().chain(&long) {
+        let operation = grammar.parse(&format!("submit SET k {value}")).unwrap();
+        let line = grammar.print(&operation);
+        // Earlier releases recorded only the answer.
+        for has_request in [true, false] {
+            let mut recorder = SessionRecorder::new(DEFAULT_LIMIT_BYTES);
+            if has_request {
+                recorder.record(0, Record::Sent { line: line.clone() });
+            }
+            recorder.record(
+                1,
+                Record::Answer { at_us: 0, line: format!("$ {line}: stored"), is_ok: true, is_milestone: true },
+            );
+            let script = script::script(&recorder.recording(), grammar);
+            let operations: Vec<_> = script.lines().filter_map(|line| grammar.read_line(line).unwrap()).collect();
+            let expected = if long.contains(value) { (vec![], 1) } else { (vec![operation.clone()], 0) };
+            assert_eq!((operations, script.matches("is left out").count()), expected, "{script}");
+        }
+    }
+}
+
+#[test]
 fn exported_script_waits_for_a_leader_that_had_not_committed_yet() {
     let mut elected = views::healthy(3);
     elected.nodes[2].term = Some(crate::raft::Term(8));

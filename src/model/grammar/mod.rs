@@ -259,6 +259,13 @@ impl Grammar {
         }
     }
 
+    /// Whether [`Self::print`] has abbreviated a key or a value in `line`, so that running the line would
+    /// store something else. If the mark of an abbreviation is part of a value, the line round-trips.
+    pub(crate) fn is_abbreviated(self, line: &str) -> bool {
+        line.contains('…')
+            && !self.parse(line).is_ok_and(|operation| self.is_key_value() && self.print(&operation) == line)
+    }
+
     /// If `example` is just `submit` or `read`, appends a sample argument from the state machine.
     /// Returns any other example unchanged.
     fn example(self, example: &'static str) -> Cow<'static, str> {

@@ -158,6 +158,9 @@ fn copy_command(state: &mut State) -> Vec<Effect> {
     let Some(line) = state.requests.last_line() else {
         return warn(state, "nothing to copy: you have not changed anything yet");
     };
+    if state.session.grammar().is_abbreviated(line) {
+        return warn(state, "not copied: only the start of that long key or value was kept");
+    }
     let line =
         state.session.attachment().shell_command(&state.view, line, state.session.grammar().parse(line).ok().as_ref());
     vec![Effect::Copy(ClipboardContent::Line(line))]

@@ -10,12 +10,17 @@ use crate::model::grammar::Grammar;
 use crate::model::{ClusterView, Hosting, Operation, SimulationOperation, Target, impact};
 use crate::raft::{NodeId, Term};
 use crate::recording::{Record, Recording};
-use crate::util::text::sanitize_str;
+use crate::util::text::{is_safe, safe};
 use crate::util::units::clock;
 
-/// Extracts the command from an answer such as `crash n3: n3 crashed`.
+/// Extracts the command from an answer such as `crash n3: n3 crashed`. Returns `None` for a write or a
+/// read whose end is unclear, because a key contains the separator.
 fn extract_command(answer: &str, grammar: Grammar) -> Option<&str> {
-    answer.match_indices(": ").filter_map(|(end, _)| answer.get(..end)).find(|line| grammar.parse(line).is_ok())
+    let starts = answer.match_indices(": ").filter_map(|(end, _)| answer.get(..end));
+    let mut commands = starts.filter(|line| grammar.parse(line).is_ok());
+    let first = commands.next()?;
+    let is_unclear = is_client(&grammar.parse(first).ok()?) && commands.next().is_some();
+    if is_unclear { None } else { Some(first) }
 }
 
 /// Rewrites an operation so that it still works if a transfer to the recorded leader fails.
@@ -78,6 +83,8 @@ struct Script {
     /// Whether all nodes had the same log in the last view since the previous operation.
     is_converged: bool,
     unanswered: Vec<Unanswered>,
+    /// The commands that were left out, and whose answers have not been read yet.
+    abbreviated: Vec<String>,
 }
 
 impl Script {
@@ -96,8 +103,10 @@ impl Script {
                     && view.nodes.iter().all(|node| node.is_running() && node.last == last);
                 self.view = view;
             }
-            Record::Sent { line } => self.send(&sanitize_str(&line)),
-            Record::Answer { line, is_ok, .. } => self.answer(&sanitize_str(line.trim_start_matches("$ ")), is_ok),
+            // The lines were recorded with their escapes. Escaping one again would change its values.
+            Record::Sent { line } if is_safe(&line) => self.send(&line),
+            Record::Answer { line, is_ok, .. } if is_safe(&line) => self.answer(line.trim_start_matches("$ "), is_ok),
+            Record::Answer { line, .. } => self.lines.push(omitted(&safe(&line), "it contains control characters")),
             _ => {}
         }
     }
@@ -127,14 +136,17 @@ impl Script {
     }
 
     fn send(&mut self, command: &str) {
+        if self.grammar.is_abbreviated(command) {
+            self.abbreviated.push(command.to_owned());
+            return self.lines.push(omitted(command, "the recording has only the start of a long key or value"));
+        }
         let Ok(operation) = self.grammar.parse(command) else { return };
-        let omitted = |reason: &str| format!("# differs: `{command}` is left out, because {reason}");
         let text = match &operation {
             Operation::Quit | Operation::Arm { .. } | Operation::Disarm => format!("# {command}"),
             Operation::Stop | Operation::Resume | Operation::Simulation(SimulationOperation::Step) => {
-                omitted("a script needs a running clock")
+                omitted(command, "a script needs a running clock")
             }
-            Operation::Simulation(_) => omitted("it needs a simulated cluster"),
+            Operation::Simulation(_) => omitted(command, "it needs a simulated cluster"),
             _ => {
                 self.catch_up();
                 if self.view.nodes.iter().any(|node| self.is_new(node.term)) {
@@ -147,7 +159,11 @@ impl Script {
                 if matches!(operation, Operation::Load { duration_us: None, .. }) {
                     self.lines.push("# differs: the load runs for a shorter time, so it writes less".to_owned());
                 }
-                self.grammar.print(&generalize(operation.clone(), &self.view))
+                if is_client(&operation) {
+                    command.to_owned()
+                } else {
+                    self.grammar.print(&generalize(operation.clone(), &self.view))
+                }
             }
         };
         let line = self.lines.len();
@@ -156,15 +172,22 @@ impl Script {
     }
 
     fn answer(&mut self, answer: &str, is_ok: bool) {
+        if let Some(position) = self.abbreviated.iter().position(|command| answer.starts_with(command)) {
+            self.abbreviated.remove(position);
+            return;
+        }
         let is_answered =
             |sent: &Unanswered| answer.strip_prefix(&sent.command).is_some_and(|rest| rest.starts_with(": "));
         // Drills and earlier releases record only the answers.
         let was_sent = self.unanswered.iter().any(is_answered);
-        if !was_sent && let Some(command) = extract_command(answer, self.grammar) {
+        if !was_sent
+            && let Some(command) = extract_command(answer, self.grammar)
+            && !self.grammar.is_abbreviated(command)
+        {
             self.send(command);
         }
         let Some(position) = self.unanswered.iter().position(is_answered) else {
-            self.lines.push(format!("# differs: `{answer}` is left out, because it is masked or incomplete"));
+            self.lines.push(omitted(answer, "it is masked or incomplete"));
             return;
         };
         let sent = self.unanswered.remove(position);
@@ -195,6 +218,10 @@ impl Script {
     }
 }
 
+fn omitted(command: &str, reason: &str) -> String {
+    format!("# differs: `{command}` is left out, because {reason}")
+}
+
 fn preamble(view: &ClusterView) -> Vec<String> {
     let processes = if view.session.hosting == Hosting::Processes { " --processes" } else { "" };
     let mut lines = vec![
@@ -218,6 +245,7 @@ pub(crate) fn script(recording: &Recording, grammar: Grammar) -> String {
         established: None,
         is_converged: false,
         unanswered: Vec::new(),
+        abbreviated: Vec::new(),
     };
     for timed in recording.blocks.iter().flat_map(|block| block.records().unwrap_or_default()) {
         script.read(timed.record);
