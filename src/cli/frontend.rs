@@ -14,6 +14,7 @@ use tracing_subscriber::filter::Targets;
 use super::commands::LineOutputArguments;
 use super::commands::drill::save_report;
 use super::errors::UsageError;
+use super::plain::PlainMode;
 use super::shutdown::{RUNTIME_SHUTDOWN_TIMEOUT, termination_signal};
 use super::telemetry::{self, Telemetry};
 use super::{Exit, lines, plain, stdio};
@@ -189,27 +190,28 @@ impl FrontendArguments {
     }
 
     fn wants_dashboard(&self) -> bool {
-        !self.plain && !self.output.is_json() && io::stdout().is_terminal()
+        !self.plain && !self.output.is_json()
     }
 
     pub(super) fn has_dashboard(&self) -> bool {
-        self.wants_dashboard() && tui::can_draw(std::env::var("TERM").ok().as_deref())
+        self.wants_dashboard() && terminal_problem().is_none()
     }
 
     /// Returns the dashboard's options, or `None` if the output is plain text or JSON. Fails if a
     /// flag would have no effect in the chosen mode.
     fn dashboard(&self) -> anyhow::Result<Option<TuiOptions>> {
-        let term = std::env::var("TERM").ok();
-        if self.wants_dashboard() {
-            if tui::can_draw(term.as_deref()) {
-                let logs_to_screen =
-                    self.log_file.as_deref().is_some_and(telemetry::is_stderr) && io::stderr().is_terminal();
-                anyhow::ensure!(!logs_to_screen, UsageError("the log would overwrite the dashboard: redirect standard error, or name a file with --log-file".into()));
-                tui::check(&self.tui_options())?;
-                return Ok(Some(self.tui_options()));
-            }
-            let term = sanitize_str(term.as_deref().unwrap_or_default());
-            stdio::report(&format!("a terminal with TERM={term} cannot show the dashboard: type commands, or `help`"));
+        if self.has_dashboard() {
+            let logs_to_screen =
+                self.log_file.as_deref().is_some_and(telemetry::is_stderr) && io::stderr().is_terminal();
+            anyhow::ensure!(
+                !logs_to_screen,
+                UsageError(
+                    "the log would overwrite the dashboard: redirect standard error, or name a file with --log-file"
+                        .into()
+                )
+            );
+            tui::check(&self.tui_options())?;
+            return Ok(Some(self.tui_options()));
         }
         let needs_dashboard = [("--record", self.record.is_some()), ("--present", !self.scenes.is_empty())];
         match needs_dashboard.into_iter().find(|(_, is_given)| *is_given) {
@@ -268,7 +270,16 @@ impl FrontendArguments {
             }
             let form =
                 if self.output.is_json() { lines::LineFormat::Json } else { lines::LineFormat::text_for_locale() };
-            let plain_exit = print_lines(session, form, end).await;
+            let mut mode = PlainMode::Requested;
+            if self.wants_dashboard()
+                && let Some(problem) = terminal_problem()
+            {
+                stdio::report(&format!(
+                    "cannot show the dashboard, because {problem}; reading commands from standard input (try `status` or `help`)"
+                ));
+                mode = PlainMode::NoTerminal;
+            }
+            let plain_exit = print_lines(session, form, mode, end).await;
             // Plain mode has already waited for the cluster to stop, so a short timeout is enough.
             let halt_reason = tokio::time::timeout(RUNTIME_SHUTDOWN_TIMEOUT, guard.join()).await.ok().flatten();
             anyhow::Ok(match halt_reason {
@@ -288,8 +299,27 @@ impl FrontendArguments {
     }
 }
 
+/// Returns why the dashboard cannot be drawn, if it cannot.
+fn terminal_problem() -> Option<String> {
+    let term = std::env::var("TERM").unwrap_or_default();
+    if !io::stdout().is_terminal() {
+        Some("standard output is not a terminal".to_owned())
+    } else if term.is_empty() {
+        Some("TERM is not set".to_owned())
+    } else if !tui::can_draw(Some(&term)) {
+        Some(format!("the terminal has TERM={}", sanitize_str(&term)))
+    } else {
+        None
+    }
+}
+
 /// Runs the commands on standard input. Fails if standard output is closed before they finish.
-async fn print_lines(session: Session, form: lines::LineFormat, end: impl Future<Output = ()>) -> Exit {
+async fn print_lines(
+    session: Session,
+    form: lines::LineFormat,
+    mode: PlainMode,
+    end: impl Future<Output = ()>,
+) -> Exit {
     let mut is_abandoned = false;
     let end = async {
         tokio::select! {
@@ -298,7 +328,7 @@ async fn print_lines(session: Session, form: lines::LineFormat, end: impl Future
         }
     };
     let input = tokio::io::BufReader::new(tokio::io::stdin());
-    let exit = plain::run_plain(session, input, tokio::io::stdout(), form, end).await;
+    let exit = plain::run_plain(session, input, tokio::io::stdout(), form, mode, end).await;
     if is_abandoned && exit == Exit::Success { Exit::Io } else { exit }
 }
 

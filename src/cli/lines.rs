@@ -18,7 +18,7 @@ use crate::insight;
 use crate::insight::report::VERSION;
 use crate::insight::report::forecast::ForecastDocument;
 use crate::insight::report::status::StatusDocument;
-use crate::insight::report::table::table;
+use crate::insight::report::table::{LastColumns, table, table_with};
 use crate::machine::{CommandSet, ReplyValue};
 use crate::model::grammar::Grammar;
 use crate::model::narrate::{self, describe_event, safe, severity};
@@ -164,10 +164,7 @@ impl LineFormat {
                 let mark = if answer.is_success(commands) { '=' } else { '!' };
                 let mut lines = format!("{mark} {}: {text}", clip(&echo(input, commands), COMMAND_CELLS));
                 if let Answer::Status(view) = answer {
-                    for line in table(view) {
-                        lines.push_str("\n= ");
-                        lines.push_str(&self.transliterate(line.trim_end()));
-                    }
+                    lines += &self.response_lines(&table(view));
                 }
                 lines
             }
@@ -192,6 +189,21 @@ impl LineFormat {
                 json(&object)
             }
         }
+    }
+
+    /// Formats the response to `status` as text, with the message counts that the dashboard shows.
+    pub(crate) fn status_with_messages(self, view: &ClusterView) -> String {
+        let table = table_with(view, &insight::assess(view, None), LastColumns::Messages);
+        format!("= status: {}{}", insight::summary(view), self.response_lines(&table))
+    }
+
+    fn response_lines(self, lines: &[String]) -> String {
+        let mut text = String::new();
+        for line in lines {
+            text.push_str("\n= ");
+            text.push_str(&self.transliterate(line.trim_end()));
+        }
+        text
     }
 
     /// Formats the error for an invalid or rejected input line. The message must already be

@@ -16,16 +16,17 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWrit
 use tokio::sync::mpsc;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::lines::{InputLine, LineFormat};
 use super::repeats::EventCollapser;
 use super::{Exit, notes, stdio};
 use crate::machine::CommandSet;
-use crate::model::grammar::Grammar;
+use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::impact::{self, Impact};
-use crate::model::{ClusterEventKind, ClusterView, Hosting, Observation, Operation, OperationId, Request};
+use crate::model::{Answer, ClusterEventKind, ClusterView, Hosting, Observation, Operation, OperationId, Request};
 use crate::raft::EventKind;
+use crate::session::handle::has_started;
 use crate::session::{Channels, Session};
 use crate::util::input::{COMMAND_LINE, SKIP_BYTES_MAX, check_line};
 use crate::util::text::shell_word;
@@ -44,6 +45,19 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 const INTERRUPTED_STOP_TIMEOUT: Duration = Duration::from_millis(550);
 /// The timeout for flushing the output after a signal.
 const INTERRUPTED_WRITE_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// How long after the start of the session `status` and `why` may still wait for the nodes to start.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Why the program runs in plain mode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PlainMode {
+    /// The user has asked for it.
+    Requested,
+    /// It stands in for the dashboard. The status then has the dashboard's figures, and is printed
+    /// if the input has no command.
+    NoTerminal,
+}
 
 /// The reason that the session ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,6 +80,7 @@ pub(crate) async fn run_plain<R, W>(
     input: R,
     output: W,
     form: LineFormat,
+    mode: PlainMode,
     end: impl Future<Output = ()>,
 ) -> Exit
 where
@@ -83,7 +98,11 @@ where
         channels: session.into_channels(),
         form,
         lines,
+        mode,
         pending: None,
+        held: None,
+        start_deadline: Some(Instant::now() + START_TIMEOUT),
+        has_input: false,
         repeats: EventCollapser::new(form),
         last_id: 0,
         last_event_number: 0,
@@ -110,7 +129,13 @@ struct Plain {
     commands: &'static dyn CommandSet,
     form: LineFormat,
     lines: mpsc::Sender<String>,
+    mode: PlainMode,
     pending: Option<PendingCommand>,
+    /// The pending command's request, while it waits for the nodes to start.
+    held: Option<Request>,
+    /// Until when a request may be held, or `None` once the nodes have started.
+    start_deadline: Option<Instant>,
+    has_input: bool,
     repeats: EventCollapser,
     last_id: OperationId,
     last_event_number: u64,
@@ -136,8 +161,17 @@ impl Plain {
                     None if matches!(self.pending, Some(PendingCommand { is_quit: true, .. })) => return EndReason::Quit,
                     None => return EndReason::ClusterGone,
                 },
+                () = started(self.view.clone(), self.start_deadline), if self.held.is_some() => {
+                    self.start_deadline = None;
+                    if let Some(request) = self.held.take() {
+                        self.send(request);
+                    }
+                }
                 read = next_command(&output, &mut commands), if self.pending.is_none() => match read {
                     Some(read) => self.begin(read),
+                    None if self.mode == PlainMode::NoTerminal && !self.has_input => {
+                        self.begin(ReadLine::Line(InputLine { line: 0, text: "status".to_owned() }));
+                    }
                     None => return EndReason::InputEnded,
                 },
             }
@@ -146,6 +180,7 @@ impl Plain {
 
     /// Starts the command on an input line, or prints why the line is rejected.
     fn begin(&mut self, read: ReadLine) {
+        self.has_input |= !matches!(&read, ReadLine::Line(line) if line.text.trim().is_empty());
         let input_line = match read {
             ReadLine::Line(input_line) => input_line,
             ReadLine::Invalid(input_line, message) => return self.refuse(&input_line, &message),
@@ -160,7 +195,7 @@ impl Plain {
             }
             return;
         }
-        let operation = match grammar.read_line(input_line.text.strip_prefix(TRY).unwrap_or(&input_line.text)) {
+        let operation = match self.parse(input_line.text.strip_prefix(TRY).unwrap_or(&input_line.text)) {
             Ok(Some(operation)) => operation,
             Ok(None) => return,
             Err(error) => return self.refuse(&input_line, &error.message),
@@ -179,9 +214,31 @@ impl Plain {
         }
         let is_quit = operation == Operation::Quit;
         self.last_id += 1;
-        match self.channels.requests.try_send(Request::new(self.last_id, operation)) {
-            Ok(()) => self.pending = Some(PendingCommand { id: self.last_id, input_line, is_quit }),
-            Err(_) => self.refuse(&input_line, "the cluster is not accepting commands right now"),
+        self.pending = Some(PendingCommand { id: self.last_id, input_line, is_quit });
+        let judges_nodes = matches!(operation, Operation::Status | Operation::Why(_));
+        let request = Request::new(self.last_id, operation);
+        if judges_nodes && self.start_deadline.is_some() {
+            self.held = Some(request);
+        } else {
+            self.send(request);
+        }
+    }
+
+    fn parse(&self, line: &str) -> Result<Option<Operation>, GrammarError> {
+        let grammar = Grammar::new(self.commands);
+        let is_comment = line.trim_start().starts_with('#');
+        match grammar.read_line(line) {
+            Err(_) if !is_comment => grammar.parse_typed(line, &self.view.borrow()).map(Some),
+            parsed => parsed,
+        }
+    }
+
+    /// Sends the request of the pending command.
+    fn send(&mut self, request: Request) {
+        if self.channels.requests.try_send(request).is_err()
+            && let Some(PendingCommand { input_line, .. }) = self.pending.take()
+        {
+            self.refuse(&input_line, "the cluster is not accepting commands right now");
         }
     }
 
@@ -231,7 +288,12 @@ impl Plain {
                     return false;
                 };
                 self.failed |= !answer.is_success(self.commands) && !input_line.text.starts_with(TRY);
-                self.print(self.form.response(&input_line, &answer, self.commands));
+                self.print(match &answer {
+                    Answer::Status(view) if self.mode == PlainMode::NoTerminal && !view.is_polled() => {
+                        self.form.status_with_messages(view)
+                    }
+                    _ => self.form.response(&input_line, &answer, self.commands),
+                });
                 if let Some(note) = notes::on_preview(&answer, self.commands) {
                     stdio::report(note);
                 }
@@ -310,6 +372,13 @@ impl Plain {
             }
             self.observe(observation);
         }
+    }
+}
+
+/// Waits until the nodes have started, at most until `deadline`. This function is cancel-safe.
+async fn started(mut view: watch::Receiver<Arc<ClusterView>>, deadline: Option<Instant>) {
+    if let Some(deadline) = deadline {
+        let _ = timeout_at(deadline, view.wait_for(|view| has_started(view))).await;
     }
 }
 

@@ -10,10 +10,13 @@ use tokio::time::{self, Instant};
 use super::hub::backups::Backups;
 use super::hub::clients::Clients;
 use super::router::{Channels, Router};
+use crate::insight;
 use crate::machine::{CommandSet, default_commands};
 use crate::model::{
-    Access, Answer, Capabilities, ClusterEvent, ClusterView, Operation, RefusalCode, Refused, RunState, SessionMode,
+    Access, Answer, Capabilities, ClusterEvent, ClusterView, Hosting, NodeView, Operation, RefusalCode, Refused,
+    RunState, SessionMode,
 };
+use crate::raft::Index;
 
 /// How long [`Session::arm`] unlocks changes to a cluster, in microseconds of real time.
 const ARM_DURATION_US: u64 = 15 * 60 * 1_000_000;
@@ -241,7 +244,7 @@ fn warm_up(view: &ClusterView) -> Duration {
 
 /// Returns whether every node has reported or is known to be unreachable.
 pub(crate) fn is_settled(view: &ClusterView) -> bool {
-    let known = |node: &crate::model::NodeView| match &node.run_state {
+    let known = |node: &NodeView| match &node.run_state {
         // A node also appears unreachable while the first connection is still being made.
         RunState::Unreachable { .. } => view.real_us >= CONNECT_GRACE_US,
         _ if node.is_warming_up() => false,
@@ -250,9 +253,30 @@ pub(crate) fn is_settled(view: &ClusterView) -> bool {
     !view.nodes.is_empty() && view.nodes.iter().all(known)
 }
 
+/// Returns whether the nodes have had their time to start, so that a verdict on them means something.
+///
+/// Nodes that the console has started need their first election and its first entry too. That may
+/// never come once a fault or a stopped clock has interfered.
+pub(crate) fn has_started(view: &ClusterView) -> bool {
+    if view.session.hosting == Hosting::Attached {
+        return is_settled(view);
+    }
+    let is_stopped = |node: &NodeView| {
+        matches!(node.run_state, RunState::Crashed { .. } | RunState::Halted { .. } | RunState::Paused)
+    };
+    if view.stopped || !view.history.interruptions.is_empty() {
+        return true;
+    }
+    if !view.faults.is_empty() || view.nodes.iter().any(is_stopped) {
+        return view.nodes.iter().all(|node| node.is_running() || is_stopped(node));
+    }
+    let has_applied = |node: &NodeView| node.is_learner || (node.is_running() && node.applied != Some(Index::ZERO));
+    is_settled(view) && insight::verdict(view).is_healthy() && view.nodes.iter().all(has_applied)
+}
+
 /// Returns whether any node of the cluster has responded.
 pub(crate) fn is_reached(view: &ClusterView) -> bool {
-    let has_responded = |node: &crate::model::NodeView| match &node.run_state {
+    let has_responded = |node: &NodeView| match &node.run_state {
         RunState::Unreachable { .. } => false,
         _ => node.connection.as_ref().is_none_or(|reach| reach.age_us.is_some()),
     };

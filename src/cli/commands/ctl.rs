@@ -286,7 +286,7 @@ fn forecast_document(view: &ClusterView, operation: &Operation) -> Option<Foreca
 /// without waiting for unresponsive nodes to report.
 fn needs_whole_view(operation: &Operation) -> bool {
     policy::required_for(operation).armed_for() == Access::Chaos
-        || matches!(operation, Operation::Members(_) | Operation::Transfer(_))
+        || matches!(operation, Operation::Members(_) | Operation::Transfer(_) | Operation::Status | Operation::Why(_))
 }
 
 /// Prints a forecast for each operation, up to the first that would be refused. All forecasts start

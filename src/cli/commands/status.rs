@@ -12,7 +12,7 @@ use crate::cli::lines::LineFormat;
 use crate::cli::thresholds::LimitArguments;
 use crate::insight::report::coverage;
 use crate::insight::report::status::StatusDocument;
-use crate::insight::report::table::{table_with, wrap};
+use crate::insight::report::table::{LastColumns, table_with, wrap};
 use crate::insight::{self, Assessment};
 use crate::model::ClusterView;
 use crate::session::Session;
@@ -66,7 +66,7 @@ fn write(view: &ClusterView, assessment: &Assessment, output: Output, out: &mut 
     match output {
         Output::Table => {
             let form = LineFormat::text_for_locale();
-            let mut lines = table_with(view, assessment);
+            let mut lines = table_with(view, assessment, LastColumns::Delays);
             lines.extend(coverage::lines(view, &assessment.findings).iter().flat_map(|line| wrap("  ", line)));
             lines.iter().try_for_each(|line| writeln!(out, "{}", form.transliterate(line)))?;
         }

@@ -15,7 +15,7 @@ use crate::cli::commands::export::{markdown, script};
 use crate::cli::commands::{ShutdownSignal, drill, recorder};
 use crate::cli::lines::LineFormat;
 use crate::cli::moment::parse_position;
-use crate::cli::plain::run_plain;
+use crate::cli::plain::{PlainMode, run_plain};
 use crate::cli::{Exit, recordings};
 use crate::drill::DrillSettings;
 use crate::drill::report::{self, SuiteReport};
@@ -286,7 +286,15 @@ async fn run_script(console: &Console, seed: u64, extra: &str) -> (Exit, String)
     eprintln!("{script}");
     let (session, _guard) = start(seed + 1_000);
     let (writer, mut reader) = tokio::io::duplex(1 << 24);
-    let exit = run_plain(session, std::io::Cursor::new(script), writer, LineFormat::Text, std::future::pending()).await;
+    let exit = run_plain(
+        session,
+        std::io::Cursor::new(script),
+        writer,
+        LineFormat::Text,
+        PlainMode::Requested,
+        std::future::pending(),
+    )
+    .await;
     let mut output = String::new();
     tokio::io::AsyncReadExt::read_to_string(&mut reader, &mut output).await.unwrap();
     (exit, output)

@@ -15,7 +15,7 @@ use crate::cli::commands::outcome::OperationOutcome;
 use crate::cli::commands::watch::{self, WatchArguments};
 use crate::cli::commands::{Headless, ShutdownSignal};
 use crate::cli::lines::LineFormat;
-use crate::cli::plain::run_plain;
+use crate::cli::plain::{PlainMode, run_plain};
 use crate::cli::thresholds::Thresholds;
 use crate::cli::{Arguments, Command, Exit};
 use crate::insight::report::VERSION;
@@ -248,7 +248,7 @@ async fn plain_json_matches_golden_file() {
     let task = tokio::spawn(mock_cluster.answers(answers));
     let (output, mut taken) = tokio::io::duplex(1 << 20);
     let never = std::future::pending();
-    let exit = run_plain(session, script.as_bytes(), output, LineFormat::Json, never).await;
+    let exit = run_plain(session, script.as_bytes(), output, LineFormat::Json, PlainMode::Requested, never).await;
     assert_eq!(exit, Exit::Failed);
     task.await.expect("the task should not panic");
     let mut text = String::new();

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use crate::cli::Exit;
 use crate::cli::lines::LineFormat;
-use crate::cli::plain::run_plain;
+use crate::cli::plain::{PlainMode, run_plain};
 use crate::insight::report::VERSION;
 use crate::machine::default_commands;
 use crate::model::{
@@ -133,7 +133,7 @@ impl Harness {
                 std::future::pending::<()>().await;
             }
         };
-        let task = tokio::spawn(run_plain(session, BufReader::new(read), output, form, ended));
+        let task = tokio::spawn(run_plain(session, BufReader::new(read), output, form, PlainMode::Requested, ended));
         Self { request, sender, input: Some(input), captured, end: Some(end), task, _view: published }
     }
 

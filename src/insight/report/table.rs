@@ -16,14 +16,45 @@ use crate::util::units::{age, checks, clock, counted, duration, or_dash, percent
 /// The maximum line width, which leaves two columns for a prefix in an 80-column terminal.
 pub(crate) const COLUMNS: usize = 78;
 
+/// What the last two columns show. All four would not fit.
+#[derive(Clone, Copy)]
+pub(crate) enum LastColumns {
+    /// The time that a sync takes, and the age of the node's report.
+    Delays,
+    /// The numbers of messages sent and received.
+    Messages,
+}
+
+impl LastColumns {
+    const fn headings(self) -> [&'static str; 2] {
+        match self {
+            Self::Delays => ["SYNC99", "SEEN"],
+            Self::Messages => ["SENT", "RECEIVED"],
+        }
+    }
+
+    fn cells(self, node: &NodeView) -> [String; 2] {
+        match self {
+            Self::Delays => {
+                let age_us = node.connection.as_ref().and_then(|connection| connection.age_us);
+                [node.vitals.sync.p99_us, age_us].map(|us| or_dash(us.map(duration)))
+            }
+            Self::Messages => {
+                let metrics = node.native.as_ref().map(|report| &report.metrics);
+                [metrics.map(|it| it.messages_out), metrics.map(|it| it.messages_in)].map(or_dash)
+            }
+        }
+    }
+}
+
 /// Returns the lines of the status table: the findings, a summary, one row per node, and notes.
 #[must_use]
 pub fn table(view: &ClusterView) -> Vec<String> {
-    table_with(view, &insight::assess(view, None))
+    table_with(view, &insight::assess(view, None), LastColumns::Delays)
 }
 
 /// Like [`table`], with findings that may include those of other Raft groups.
-pub(crate) fn table_with(view: &ClusterView, assessment: &Assessment) -> Vec<String> {
+pub(crate) fn table_with(view: &ClusterView, assessment: &Assessment, last: LastColumns) -> Vec<String> {
     let findings = &assessment.findings;
     let mut lines = Vec::new();
     for finding in findings {
@@ -33,9 +64,10 @@ pub(crate) fn table_with(view: &ClusterView, assessment: &Assessment) -> Vec<Str
     lines.extend(wrap("", &format!("{name}: {}", summary_with(view, &format!("writes {}", insight::verdict(view))))));
     lines.extend(session_note(view).into_iter().flat_map(|text| wrap("", &text)));
     lines.extend(safety_note(view).into_iter().flat_map(|text| wrap("", &text)));
+    let [ninth, tenth] = last.headings();
     let heading =
-        ["NODE", "ROLE", "TERM", "LENGTH", "LAST", "COMMIT", "APPLIED", "LAG", "SYNC99", "SEEN"].map(str::to_owned);
-    let rows: Vec<_> = [heading].into_iter().chain(view.nodes.iter().map(|node| node_row(view, node))).collect();
+        ["NODE", "ROLE", "TERM", "LENGTH", "LAST", "COMMIT", "APPLIED", "LAG", ninth, tenth].map(str::to_owned);
+    let rows: Vec<_> = [heading].into_iter().chain(view.nodes.iter().map(|node| node_row(view, node, last))).collect();
     lines.extend(align(&rows));
     let mut notes: Vec<String> = view.nodes.iter().flat_map(|node| node_notes(view, node)).collect();
     notes.extend(health_notes(view, findings));
@@ -109,7 +141,8 @@ fn health_notes(view: &ClusterView, findings: &[Finding]) -> Vec<String> {
     notes
 }
 
-fn node_row(view: &ClusterView, node: &NodeView) -> [String; 10] {
+fn node_row(view: &ClusterView, node: &NodeView, last: LastColumns) -> [String; 10] {
+    let [ninth, tenth] = last.cells(node);
     let role = match (node.role_name(), presence(view, node)) {
         (_, silent @ Presence::Silent { .. }) if node.is_running() => silent.name(),
         (Some(role), _) if node.is_running() => role,
@@ -125,8 +158,8 @@ fn node_row(view: &ClusterView, node: &NodeView) -> [String; 10] {
         or_dash(node.commit),
         or_dash(node.applied),
         or_dash(view.lag(node)),
-        or_dash(node.vitals.sync.p99_us.map(duration)),
-        or_dash(node.connection.as_ref().and_then(|connection| connection.age_us).map(duration)),
+        ninth,
+        tenth,
     ]
 }
 

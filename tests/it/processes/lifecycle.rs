@@ -67,7 +67,8 @@ fn help_succeeds_and_invalid_flags_exit_with_64() {
 fn program_exits_with_0_at_end_of_input_and_creates_requested_log_file() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let log = dir.path().join("a.log");
-    let arguments = ["--nodes", "1", "--memory", "--pace", "real", "--log-file", path(&log), "--log-level", "debug"];
+    let arguments =
+        ["--plain", "--nodes", "1", "--memory", "--pace", "real", "--log-file", path(&log), "--log-level", "debug"];
     let (code, out, err) = run(&arguments, "wait leader\nsubmit SET a 1\nread a\n");
     assert_eq!((code, err.as_str()), (0, ""), "{out}");
     assert!(out.contains("\n= wait leader: n1 leads"), "{out}");
@@ -102,10 +103,33 @@ fn temporary_files_are_removed_except_log_after_failure() {
 }
 
 #[test]
+fn cluster_is_shown_without_a_terminal_or_input() {
+    let (code, out, err) = run(&["--nodes", "5", "--memory"], "");
+    assert!(code == 0 && err.contains("not a terminal") && err.contains("standard input"), "{err}");
+    let table = out.lines().skip_while(|line| !line.starts_with("= NODE"));
+    let rows: Vec<Vec<_>> = table.take(6).map(|line| line.split_whitespace().skip(2).collect()).collect();
+    assert_eq!(rows[0], ["ROLE", "TERM", "LENGTH", "LAST", "COMMIT", "APPLIED", "LAG", "SENT", "RECEIVED"]);
+    assert_eq!(rows.iter().filter(|row| row[0] == "leader").count(), 1, "{out}");
+    for row in &rows[1..6] {
+        assert!([1, 2, 4, 5, 7, 8].iter().all(|column| row[*column].parse::<u64>().unwrap() > 0), "{out}");
+    }
+    let (code, out, err) = run(&["--plain", "--memory"], "");
+    assert!(code == 0 && err.is_empty() && !out.contains("NODE"), "{out}");
+}
+
+#[test]
+fn first_status_waits_for_a_leader_and_short_forms_work() {
+    let (code, out, _) = run(&["--plain", "--nodes", "3", "--memory"], "status\nset b 2\nget b\nq\nnonsense\n");
+    assert!(code == 0 && out.contains("\n= status: n") && out.contains("SYNC99"), "{out}");
+    assert!(!out.contains("UNKNOWN") && !out.contains("status: no") && out.contains("\n= get b: 2 "), "{out}");
+}
+
+#[test]
 fn data_dir_persists_and_refuses_different_node_count() {
     let dir = tempfile::tempdir().expect("the temp dir should be created");
     let data = dir.path().join("demo");
-    let arguments_for = |nodes: &'static str| ["--pace", "real", "--nodes", nodes, "--data-dir", path(&data)];
+    let arguments_for =
+        |nodes: &'static str| ["--plain", "--pace", "real", "--nodes", nodes, "--data-dir", path(&data)];
     let (code, out, err) = run(&arguments_for("3"), "wait leader\nsubmit SET a 1\n");
     assert_eq!((code, err.as_str()), (0, ""), "{out}");
     assert!(data.join("raft-tui.log").exists());
@@ -157,7 +181,7 @@ fn termination_signals_cause_clean_exit() {
 
 #[test]
 fn closed_stdout_stops_program_without_error_message() {
-    let (mut child, output) = start(&["--nodes", "3", "--memory", "--pace", "real"]);
+    let (mut child, output) = start(&["--plain", "--nodes", "3", "--memory", "--pace", "real"]);
     drop(output);
     let mut input = child.stdin.take().expect("the stream should be piped");
     // Ignore write errors, because the program may exit without reading its input.
