@@ -85,6 +85,7 @@ pub(crate) struct InputParser {
     reported_bracket: Option<(u8, u64)>,
     /// Whether replies to the startup queries are still expected.
     expects_replies: bool,
+    previous_byte: u8,
 }
 
 impl InputParser {
@@ -100,6 +101,7 @@ impl InputParser {
         for byte in bytes {
             self.last_ms = now_ms;
             self.feed(*byte, now_ms, events);
+            self.previous_byte = *byte;
         }
     }
 
@@ -249,6 +251,8 @@ impl InputParser {
         match byte {
             ESC => self.begin(ParseState::Escape, now_ms),
             b'\r' => events.push(key(KeyCode::Enter)),
+            // CRLF ends one line. A second Enter could confirm what the first has asked for.
+            b'\n' if self.previous_byte == b'\r' => {}
             b'\t' => events.push(key(KeyCode::Tab)),
             0x7f => events.push(key(KeyCode::Backspace)),
             0 => events.push(ctrl(' ')),

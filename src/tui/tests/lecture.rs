@@ -3,8 +3,11 @@
 use crate::model::{ClusterView, ElectionRules, EntryContent, LogEntry, Operation, Pace, grammar};
 use crate::support::screen::Screen;
 use crate::support::views;
+use crate::tui::input::InputParser;
 use crate::tui::keymap::Keymap;
 use crate::tui::panels::prompt::{self, PromptKind};
+use crate::tui::state::InputMode;
+use crate::tui::update::update;
 
 #[test]
 fn popups_leave_every_node_of_the_diagram_visible() {
@@ -157,6 +160,20 @@ fn prompt_for_reads_never_writes() {
         let mut screen = Screen::new(80, 24, views::healthy(5));
         prompt::open_with(&mut screen.state, PromptKind::Read, line.to_owned());
         assert_eq!(screen.keys("<enter>").take_requests(), [], "{line}");
+    }
+}
+
+#[test]
+fn each_line_ending_is_one_enter() {
+    for ending in ["\r", "\n", "\r\n"] {
+        let mut events = Vec::new();
+        InputParser::default().read(format!("sSET a 1{ending}").as_bytes(), 0, &mut events);
+        let mut screen = Screen::new(80, 24, views::healthy(5));
+        for event in events {
+            screen.effects.extend(update(&mut screen.state, event));
+        }
+        assert_eq!(requests(&mut screen), ["submit SET a 1"]);
+        assert!(matches!(screen.state.mode, InputMode::Browse), "{ending:?}");
     }
 }
 

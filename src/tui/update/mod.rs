@@ -123,7 +123,11 @@ pub(crate) fn key_context(mode: &InputMode) -> Context {
     }
 }
 
+/// A line feed, with which scripts end a line. It counts as Enter unless the user has bound it.
+const LINE_FEED: Key = Key { code: KeyCode::Char('j'), ctrl: true, alt: false };
+
 fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
+    let key = if key == LINE_FEED && !state.keymap.has_key(key) { Key::plain(KeyCode::Enter) } else { key };
     let context = key_context(&state.mode);
     let typing = matches!(state.mode, InputMode::Prompt(_) | InputMode::Help(_) | InputMode::Groups(_));
     if !typing && state.clock.pasted_at_ms().is_some_and(|at| state.clock.now_ms() < at + PASTE_TAIL_MS) {
