@@ -46,13 +46,15 @@ pub struct Presentation {
     pub shows_selection: bool,
     /// The text that was last written to the file of speaker's notes.
     pub notes: String,
+    /// The operations that give the demo its own rules and pace back.
+    restore: Vec<Operation>,
 }
 
 impl Presentation {
     /// Starts at the first scene. Returns `None` if there are no scenes.
     pub(crate) fn begin(scenes: Vec<Scene>) -> Option<Self> {
         let show = (!scenes.is_empty()).then(|| Show::new(Arc::new(scenes)))?;
-        Some(Self { show, is_active: true, shows_selection: false, notes: String::new() })
+        Some(Self { show, is_active: true, shows_selection: false, notes: String::new(), restore: Vec::new() })
     }
 }
 
@@ -75,13 +77,25 @@ pub(crate) fn open(state: &mut State) -> Vec<Effect> {
     state.layout.show_diagram(true);
     // Scenes are written for the production rules, and for a faster pace than the demo's.
     let mut effects = step(state);
-    if state.view.rules == Some(ElectionRules::Paper) {
-        effects.extend(send(state, Operation::Rules(ElectionRules::Production)));
-    }
-    if state.view.pace == Pace::DEMO && state.session.capabilities().pace.is_yes() {
-        effects.extend(send(state, Operation::Pace(Pace::INTERACTIVE)));
-    }
+    let has_paper_rules = state.view.rules == Some(ElectionRules::Paper);
+    let rules = [ElectionRules::Paper, ElectionRules::Production].map(Operation::Rules);
+    effects.extend(replace_setting(state, has_paper_rules, rules));
+    let has_demo_pace = state.view.pace == Pace::DEMO && state.session.capabilities().pace.is_yes();
+    effects.extend(replace_setting(state, has_demo_pace, [Pace::DEMO, Pace::INTERACTIVE].map(Operation::Pace)));
     effects
+}
+
+/// Replaces a setting of the demo until the user leaves the scenes.
+fn replace_setting(state: &mut State, is_set: bool, [of_demo, of_scenes]: [Operation; 2]) -> Vec<Effect> {
+    // If the user has only just left the scenes, the view does not show the demo's setting yet.
+    let is_returning = state.requests.pending().iter().any(|pending| pending.operation == of_demo);
+    if !is_set && !is_returning {
+        return Vec::new();
+    }
+    if let Some(presentation) = &mut state.presentation {
+        presentation.restore.push(of_demo);
+    }
+    send(state, of_scenes)
 }
 
 pub(crate) fn handle_action(state: &mut State, action: PresentationAction, key: Key) -> Vec<Effect> {
@@ -101,8 +115,10 @@ pub(crate) fn handle_action(state: &mut State, action: PresentationAction, key: 
         PresentationAction::Hold => return request(state, Operation::Stop),
         PresentationAction::Leave => {
             presentation.is_active = false;
+            let restore = std::mem::take(&mut presentation.restore);
             layout::apply_automatic(state);
             toast(state, Tone::Info, String::from("F5 resumes the scenes"));
+            return restore.into_iter().flat_map(|operation| send(state, operation)).collect();
         }
         PresentationAction::Guess => {
             let KeyCode::Char(digit) = key.code else { return Vec::new() };

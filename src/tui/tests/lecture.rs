@@ -183,10 +183,15 @@ fn escape_and_a_key_that_arrive_together_both_count() {
 }
 
 #[test]
-fn scenes_switch_the_demo_to_their_own_rules_and_pace() {
+fn scenes_have_their_own_rules_and_pace_only_while_they_are_shown() {
     let view = ClusterView { pace: Pace::DEMO, rules: Some(ElectionRules::Paper), ..views::healthy(5) };
-    let sent = requests(Screen::new(80, 24, view).keys("<f5>"));
-    assert!(sent.ends_with(&["rules production".into(), "pace 1/5".into()]), "{sent:?}");
+    let mut screen = Screen::new(80, 24, view.clone());
+    for leave in ["<esc>", "<f5>"] {
+        let sent = requests(screen.keys("<f5>"));
+        assert!(sent.ends_with(&["rules production".into(), "pace 1/5".into()]), "{sent:?}");
+        screen.view(ClusterView { pace: Pace::INTERACTIVE, rules: Some(ElectionRules::Production), ..view.clone() });
+        assert_eq!(requests(screen.keys(leave)), ["rules paper", "pace 1/25"]);
+    }
 }
 
 #[test]
