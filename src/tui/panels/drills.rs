@@ -16,7 +16,7 @@ use crate::drill::{Drill, DrillVerdict, catalog, names};
 use crate::insight;
 use crate::model::grammar::Grammar;
 use crate::model::impact::{self, Impact};
-use crate::model::{Access, Capabilities, ClusterView, Operation, SessionMode, Supported, policy};
+use crate::model::{Access, Capabilities, ClusterView, Hosting, Operation, Pace, SessionMode, Supported, policy};
 use crate::tui::action::DrillsAction;
 use crate::tui::command;
 use crate::tui::effect::Effect;
@@ -37,6 +37,8 @@ const WIDTH: u16 = 130;
 const NAME_WIDTH: u16 = 18;
 /// The width of the label column.
 const LABEL_WIDTH: usize = 10;
+
+const NEEDS_REAL_TIME: &str = "to run drills on processes, restart with --pace real";
 
 /// The state of the open drills panel.
 #[derive(Clone, Debug)]
@@ -213,12 +215,20 @@ fn on_enter(state: &mut State) -> Vec<Effect> {
     }
 }
 
+/// Whether the cluster is fixed at a pace at which a drill would be refused.
+fn lacks_real_time(state: &State) -> bool {
+    state.view.pace != Pace::REAL && state.view.session.hosting == Hosting::Processes
+}
+
 /// Starts the selected drill. Asks for confirmation in production, or if an attached cluster would
 /// lose its leader or majority.
 fn confirm_and_start(state: &mut State) -> Vec<Effect> {
     let InputMode::Drills(drills) = &state.mode else { return Vec::new() };
     let Some((name, drill)) = drills.selected_drill() else { return Vec::new() };
     let request = DrillRequest { name, pauses: drills.pauses, confirmed: false };
+    if lacks_real_time(state) {
+        return warn(state, NEEDS_REAL_TIME);
+    }
     if !matches!(state.view.session.mode, SessionMode::Owner) && !state.view.session.mode.allows(Access::Chaos) {
         return warn(state, "read-only: press A and arm for a drill");
     }
@@ -323,6 +333,9 @@ fn lay_out<'a>(
             (drill.name.as_str(), "not started", plan_lines(state, drills, theme, columns))
         }
         (None, None) => ("Drills", "/ searches", vec![vec![span("no matching drills", theme.style(Slot::Muted))]]),
+        (None, Some(_)) if lacks_real_time(state) => {
+            ("Drills", NEEDS_REAL_TIME, list_lines(&drills.all, theme, columns))
+        }
         (None, Some(_)) => ("Drills", "/ searches  Enter shows what it does", list_lines(&drills.all, theme, columns)),
     };
     let rows = u16::try_from(lines.len() + 2).unwrap_or(u16::MAX);
