@@ -48,8 +48,8 @@ pub(super) struct MachineState {
     pub(super) is_taking_snapshot: bool,
     /// Whether the latest snapshot file is damaged, which makes a new snapshot due.
     is_snapshot_damaged: bool,
-    /// Whether an operator has asked for a snapshot that is not complete yet.
-    is_snapshot_requested: bool,
+    /// The end of the log when a snapshot was requested, until a snapshot covers that index.
+    requested_up_to: Option<Index>,
 }
 
 impl MachineState {
@@ -62,7 +62,7 @@ impl MachineState {
             bytes_being_snapshotted: 0,
             unapplied_bytes: 0,
             is_taking_snapshot: false,
-            is_snapshot_requested: false,
+            requested_up_to: None,
             is_snapshot_damaged: false,
         }
     }
@@ -146,11 +146,17 @@ impl Raft {
         self.machine.is_snapshot_damaged || is_behind
     }
 
-    /// Takes a snapshot before one is due, and then drops all entries that it covers.
+    /// Takes a snapshot before one is due, and then drops all entries that it covers, even those
+    /// that a follower lacks: a demonstration asks for it in order to show a transfer. Entries that
+    /// are in the log but not applied yet get a further snapshot once they are.
     pub(crate) fn request_snapshot(&mut self) {
+        if self.halted.is_some() {
+            return;
+        }
+        self.drop_covered_entries(true);
         let covered = self.snapshot.as_ref().map_or(Index::ZERO, |meta| meta.last.index);
-        if self.halted.is_none() && self.applied > covered {
-            self.machine.is_snapshot_requested = true;
+        if self.log.last().index > covered {
+            self.machine.requested_up_to = Some(self.log.last().index);
             self.take_snapshot_if_due();
         }
     }
@@ -167,7 +173,7 @@ impl Raft {
         // snapshot size (thesis §5.1.2).
         let is_worthwhile =
             last_bytes <= self.limits.large_snapshot_bytes || applied_bytes >= last_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE;
-        let is_requested = self.machine.is_snapshot_requested && entries > 0;
+        let is_requested = self.machine.requested_up_to.is_some() && entries > 0;
         let frees_space = entries > 0 && self.would_snapshot_help();
         let due = is_urgent || is_requested || frees_space || (exceeds_threshold && is_worthwhile);
         // A new snapshot forces any follower that is receiving the current one to start over, so
@@ -284,7 +290,10 @@ impl Raft {
         self.machine.is_taking_snapshot = false;
         self.machine.bytes_being_snapshotted = 0;
         self.record_snapshot_ended(false);
-        let was_requested = std::mem::take(&mut self.machine.is_snapshot_requested);
+        let was_requested = self.machine.requested_up_to.is_some();
+        // A new leader may have truncated the log since the request.
+        let log_end = self.log.last().index;
+        self.machine.requested_up_to.take_if(|wanted| meta.last.index >= log_end.min(*wanted));
         let was_unusable = self.is_snapshot_unusable();
         let damaged = self.installing.is_none() && std::mem::take(&mut self.machine.is_snapshot_damaged);
         if damaged {
@@ -299,13 +308,13 @@ impl Raft {
         self.emit(EventKind::SnapshotTaken { last: meta.last, size_bytes: meta.size_bytes });
         let mut keep_from =
             self.log.index_before_tail(meta.last.index, self.options.keep_entries, self.limits.keep_bytes);
-        if was_requested {
-            keep_from = keep_from.max(meta.last.index.min(self.min_active_match()));
-        }
         // Keep the entries that a follower lacks, as long as sending the log is cheaper than
         // sending the snapshot.
         if mutant!("retain_log_for_any_follower", self.log.bytes() < meta.size_bytes, true) {
             keep_from = keep_from.min(self.min_active_match());
+        }
+        if was_requested {
+            keep_from = meta.last.index;
         }
         // Compaction needs the term and chain hash of the entry at `keep_from`. That entry may have
         // been evicted from memory. If the snapshot ends at that entry, its metadata has both

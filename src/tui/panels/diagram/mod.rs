@@ -17,7 +17,7 @@ use super::presentation::active_show;
 use crate::insight::logs::{self, ConflictingWrite};
 use crate::insight::{self, Presence};
 use crate::model::ClusterView;
-use crate::raft::{NodeId, Role, format_node_ids};
+use crate::raft::{NodeId, ProgressMode, Role, format_node_ids};
 use crate::tui::action::BrowseAction;
 use crate::tui::elements::{Pane, Tone};
 use crate::tui::flights::Flights;
@@ -184,6 +184,8 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
     } else if let Some(conflict) = conflict {
         let fate = if conflict.from < next.0 { "will" } else { "may" };
         format!("The entries marked with ! are not committed. {id} {fate} replace them.")
+    } else if let Some(receiver) = snapshot_receiver(view, leader) {
+        format!("{id} no longer has the entries that {receiver} lacks, so it sends its snapshot.")
     } else if view.load.is_some() {
         format!("{id} sends each write to the others. It is committed when {majority} have it.")
     } else if leader.last?.index >= next {
@@ -194,6 +196,17 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
     } else {
         format!("{id} leads. Its heartbeats reset the followers' election timeouts.")
     })
+}
+
+/// Returns a follower to which `leader` is sending its snapshot.
+fn snapshot_receiver(view: &ClusterView, leader: &NodeView) -> Option<NodeId> {
+    for peer in leader.followers.iter().flatten() {
+        let is_reached = view.are_connected(leader.id, peer.id) && view.node(peer.id).is_some_and(NodeView::is_running);
+        if peer.mode == Some(ProgressMode::Snapshot) && is_reached {
+            return Some(peer.id);
+        }
+    }
+    None
 }
 
 /// Describes a write that is not in the log of `leader`.

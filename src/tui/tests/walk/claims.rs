@@ -199,6 +199,12 @@ fn check_caption(view: &ClusterView, caption: &str, truth: &mut Truth) -> Verdic
         )
     } else if let Some([leader]) = parts(caption, "_ leads. Its heartbeats reset the followers' election timeouts.") {
         holds(leads(named(view, leader)) && reaches_majority(view, named(view, leader)))
+    } else if let Some([leader, follower]) =
+        parts(caption, "_ no longer has the entries that _ lacks, so it sends its snapshot.")
+    {
+        let leader = named(view, leader);
+        let matched = leader.follower(named(view, follower).id).and_then(|peer| peer.match_index);
+        holds(leads(leader) && matched.map(Index::next) < leader.first_index)
     } else {
         Err("the walk does not know this caption".into())
     }

@@ -96,6 +96,26 @@ async fn write_partition_and_crash_can_be_followed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn snapshot_transfer_is_seen_at_any_typing_speed() {
+    for pause in [0, 5, 20, 60] {
+        let mut film = Film::start(3);
+        film.demo.until("a leader", |demo| has_converged(demo.view())).await;
+        let follower = film.demo.view().leader().unwrap().id.0 % 5 + 1;
+        for keys in [&format!("{follower}c"), "sa=1<enter>", "Z"] {
+            film.demo.screen.keys(keys);
+            for _ in 0..=pause {
+                film.demo.frame().await;
+            }
+        }
+        // A node that is back before the write arrives has missed nothing.
+        film.watch(5).await;
+        let mut screens = film.type_until("r", "sends its snapshot").await;
+        screens.extend(film.type_until("", "Its heartbeats").await);
+        assert_half_a_second(&screens, &["sends its snapshot"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn timeout_key_elects_its_node_and_nobody_is_blamed() {
     let mut demo = Demo::start(&Spec { pace: Pace::INTERACTIVE, ..Spec::new(5).demo() }, 120, 40);
     demo.until("a leader", |demo| has_converged(demo.view())).await;
