@@ -169,6 +169,7 @@ pub(super) const SUGGESTIONS: &[(&str, &str)] = &[
     ("reconnect", "heal"),
     ("connect", "heal"),
     ("revive", "restart n2"),
+    ("unfreeze", "thaw n2"),
     ("exit", "quit"),
     ("bye", "quit"),
 ];

@@ -2,7 +2,7 @@
 //!
 //! Permissions are not checked, so that a viewer can try out any operation.
 
-use super::targets::{Members, already_running, not_running};
+use super::targets::{Members, already_running, cannot_restart, not_running};
 use super::{availability, conditions, membership};
 use crate::model::projection::project;
 use crate::model::{
@@ -61,7 +61,7 @@ impl DryRun {
                 if *target == Target::All || is_down(*target)? {
                     Ok(())
                 } else {
-                    Err(already_running(*target))
+                    Err(cannot_restart(view, *target))
                 }
             }
             Operation::FlipByte { node, .. } => {

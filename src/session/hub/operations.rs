@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::conditions::{self, Wait};
 use super::pending::Goal;
 use super::requests::{AddressedRequest, Replies, combine_errors, refusals};
-use super::targets::{Members, already_running, not_running};
+use super::targets::{Members, cannot_restart, not_running};
 use super::{Hub, REQUEST_TIMEOUT, availability};
 use crate::model::exchange::{ControlReply, Precondition};
 use crate::model::grammar::Grammar;
@@ -220,7 +220,7 @@ impl Hub {
         if nodes.is_empty() {
             return match target {
                 Target::All => Ok(Progress::Done("all nodes are already running".into())),
-                Target::Node(_) | Target::Leader => Err(already_running(target)),
+                Target::Node(_) | Target::Leader => Err(cannot_restart(&self.publisher.latest(), target)),
             };
         }
         self.complete_crashes(&nodes);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::{Links, NO_LEADER, RefusalCode, Refused, Target};
+use crate::model::{ClusterView, Links, NO_LEADER, RefusalCode, Refused, RunState, Target};
 use crate::raft::{Configuration, NodeId, format_node_ids};
 
 /// The members of a cluster and its current leader.
@@ -93,6 +93,16 @@ impl Members {
 
 pub(super) fn not_running(target: Target) -> Refused {
     Refused::new(RefusalCode::NotRunning, format!("{target} is not running; restart it first"))
+}
+
+/// Refuses to restart a node that has not crashed.
+pub(super) fn cannot_restart(view: &ClusterView, target: Target) -> Refused {
+    match target {
+        Target::Node(id) if view.node(id).is_some_and(|node| node.run_state == RunState::Paused) => {
+            Refused::new(RefusalCode::AlreadyRunning, format!("{id} is frozen, not down; `thaw {id}` lets it continue"))
+        }
+        _ => already_running(target),
+    }
 }
 
 pub(super) fn already_running(target: Target) -> Refused {

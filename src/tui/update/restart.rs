@@ -35,8 +35,16 @@ pub(super) fn request_restart(state: &mut State) -> Vec<Effect> {
     // The view may not show a crash yet that was requested a moment ago.
     let crash = Operation::Crash(Target::Node(selected));
     let is_crashing = state.requests.pending().iter().any(|pending| pending.operation == crash);
-    let node = if is_crashing { selected } else { target(state).unwrap_or(selected) };
-    request(state, Operation::Restart(Target::Node(node)))
+    let down = if is_crashing { Some(selected) } else { target(state) };
+    let mut nodes = state.selected_node().into_iter().chain(&state.view.nodes);
+    if down.is_none()
+        && let Some(frozen) = nodes.find(|node| node.run_state == RunState::Paused)
+    {
+        let text =
+            format!("{} is frozen, not down: {} thaws it", frozen.id, state.keys_for(frozen.id, BrowseAction::Pause));
+        return warn(state, &text);
+    }
+    request(state, Operation::Restart(Target::Node(down.unwrap_or(selected))))
 }
 
 /// Shows the command that restarts a node of an attached cluster. The console never runs it.

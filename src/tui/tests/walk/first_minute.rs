@@ -116,6 +116,15 @@ async fn snapshot_transfer_is_seen_at_any_typing_speed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn restart_of_a_frozen_node_says_how_to_thaw_it() {
+    let mut film = Film::start(3);
+    film.demo.until("a leader", |demo| has_converged(demo.view())).await;
+    film.type_until("2P", "4 of 5").await;
+    film.type_until("r", "P thaws it").await;
+    film.type_until(":restart n2\n", "`thaw n2`").await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn timeout_key_elects_its_node_and_nobody_is_blamed() {
     let mut demo = Demo::start(&Spec { pace: Pace::INTERACTIVE, ..Spec::new(5).demo() }, 120, 40);
     demo.until("a leader", |demo| has_converged(demo.view())).await;
