@@ -4,10 +4,11 @@
 use std::ffi::OsString;
 use std::fmt::Write as _;
 
-use clap::Command;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Arg, Command};
 
 use crate::model::grammar::Grammar;
-use crate::util::text::shell_word;
+use crate::util::text::{nearest, shell_word};
 
 /// The subcommands listed in `--help`, grouped by task. The most frequently used come first.
 pub const GROUPS: &[(&str, &[&str])] = &[
@@ -127,6 +128,22 @@ const HINTS: &[(&str, &str)] = &[
     ("bench benchmark", "load"),
 ];
 
+/// Flags that people try, with advice. Each entry is `(tried, marker, advice)`, and applies to the
+/// commands that have the flag `marker`. The first match applies.
+const FLAG_HINTS: &[(&str, &str, &str)] = &[
+    ("speed slow fast slow-motion real-time realtime", "pace", "use `--pace real` or `--pace 1/10`"),
+    ("headless no-tui no-ui batch text", "plain", "use `--plain`"),
+    ("tcp mode transport network", "processes", "use `--processes` to run the nodes over TCP"),
+    ("in-process inproc", "processes", "the nodes run in this process by default"),
+    ("size count replicas cluster-size", "nodes", "use `--nodes 5`"),
+    (CONNECTING, "endpoints", "use `--endpoints ADDRESS`"),
+    (CONNECTING, "tour", "to open a running cluster, use `raft-tui attach ADDRESS`"),
+    ("read-only readonly", "access", "a console only reads until you arm it; `--access viewer` forbids that"),
+    ("read-only readonly", "tour", "`raft-tui attach ADDRESS` only reads by default"),
+];
+
+const CONNECTING: &str = "attach connect remote addr address server host port url peers";
+
 const USAGE: &str = "Usage: raft-tui [OPTIONS]    Start a demo cluster and open its dashboard
        raft-tui <COMMAND>    Run one of the commands below";
 
@@ -213,6 +230,39 @@ pub(super) fn with_flags_for_words(mut line: Vec<OsString>) -> Vec<OsString> {
     line
 }
 
+/// Corrects clap's tips for an unknown flag. Clap suggests any flag that shares a few letters with
+/// it, and also to pass it as a value after `--`.
+pub(super) fn with_flag_hint(mut error: clap::Error, root: &Command, line: &[OsString]) -> clap::Error {
+    let typed = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+    let (ErrorKind::UnknownArgument, Some(typed)) = (error.kind(), typed.strip_prefix("--")) else { return error };
+    let mut command = root;
+    for word in line.iter().skip(1) {
+        let Some(inner) = command.find_subcommand(word) else { break };
+        command = inner;
+    }
+    let flags: Vec<_> = command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(Arg::get_long).collect();
+    for misleading in [ContextKind::Suggested, ContextKind::SuggestedArg, ContextKind::Usage] {
+        error.remove(misleading);
+    }
+    if let Some(advice) = flag_advice(typed, &flags) {
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![advice.into()]));
+    }
+    error
+}
+
+fn flag_advice(typed: &str, flags: &[&str]) -> Option<String> {
+    for (tried, marker, advice) in FLAG_HINTS {
+        if flags.contains(marker) && tried.split(' ').any(|flag| flag == typed) {
+            return Some((*advice).to_owned());
+        }
+    }
+    // Otherwise, it may be a misspelled flag, or one with a word too few or too many.
+    let shares_word =
+        |flag: &&str| flag.split('-').any(|word| word == typed) || typed.split('-').any(|word| word == *flag);
+    let similar = nearest(typed, flags).or_else(|| flags.iter().copied().find(shares_word))?;
+    Some(format!("a similar argument exists: '--{similar}'"))
+}
+
 /// Suggests a command for arguments that start with an unknown subcommand.
 pub(super) fn hint(words: &[&str]) -> Option<String> {
     let first = *words.first()?;
@@ -235,4 +285,28 @@ pub(super) fn hint(words: &[&str]) -> Option<String> {
         previous = word;
     }
     Some(line)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn guessed_flag_gets_one_tip_that_points_to_the_right_one() {
+        let root = crate::cli::definition();
+        for (typed, tip) in [
+            ("--speed=2", "--pace"),
+            ("--headless", "--plain"),
+            ("--mode tcp", "--processes"),
+            ("--attach a:1", "raft-tui attach ADDRESS"),
+            ("--dir d", "--data-dir"),
+            ("--ndoes 3", "--nodes"),
+            ("read k --addr a:1", "--endpoints"),
+            ("attach --read-only", "only reads"),
+        ] {
+            let line: Vec<_> = format!("raft-tui {typed}").split(' ').map(OsString::from).collect();
+            let error = with_flag_hint(root.clone().try_get_matches_from(&line).unwrap_err(), &root, &line).to_string();
+            assert!(error.contains(tip) && error.matches("tip:").count() == 1, "{error}");
+        }
+    }
 }

@@ -276,7 +276,7 @@ impl Arguments {
             }
         }
         read.map_err(explain_invalid_number).map_err(|error| {
-            let error = blame_variable(error, &line);
+            let error = help::with_flag_hint(blame_variable(error, &line), &command, &line);
             if let Some(exit) = print_top_level(&error, &command, &line) {
                 return exit;
             }
