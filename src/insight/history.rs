@@ -8,11 +8,12 @@ use std::sync::Arc;
 
 use super::evidence::Evidence;
 use super::outages::OutageTracker;
+use super::paper_rules;
 use super::verdict::{Verdict, as_running, is_electing, verdict};
 use crate::model::journal::JournalPart;
 use crate::model::{
-    ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, EarlierEvent, Interruption, JournalHistory, Latency,
-    PastFault, PastLeader, PeakLag, RunState, TimelineSample, VerdictKind,
+    ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, EarlierEvent, Hosting, Interruption, JournalHistory,
+    Latency, PastFault, PastLeader, PeakLag, RunState, TimelineSample, VerdictKind,
 };
 use crate::raft::{EventKind, NodeId};
 
@@ -79,6 +80,11 @@ impl HistoryTracker {
                     elections.pop_first();
                 }
             }
+            ClusterEventKind::Node { node, event: ended }
+                if matches!(ended.kind, EventKind::SteppedDown { .. } | EventKind::Started { .. }) =>
+            {
+                paper_rules::record_end_of_leadership(*node, ended, event.at_us, Arc::make_mut(&mut self.past));
+            }
             ClusterEventKind::RunState { node, .. } => {
                 self.run_state_changes.insert(*node, event.at_us);
             }
@@ -95,6 +101,7 @@ impl HistoryTracker {
         self.record_sample(view);
         self.record_faults(view);
         let past = Arc::make_mut(&mut self.past);
+        paper_rules::record_view(view, past);
         let ended = self.outages.record_view(&as_running(view), past);
         if !self.keeps_all {
             keep_newest(&mut past.leaders, LEADERS_MAX);
@@ -222,7 +229,8 @@ pub(crate) fn state_during(view: &ClusterView, sample: TimelineSample, from_us: 
     let at_us = from_us.midpoint(to_us);
     let is_dropped = (past.leaders.len() >= LEADERS_MAX && at_us < past.leaders[0].since_us)
         || (past.interruptions.len() >= INTERRUPTIONS_MAX && at_us < past.interruptions[0].began_us);
-    if is_dropped || sample.writes == VerdictKind::Unknown {
+    // A demo's reports are late only for the instant in which its clock resumes.
+    if is_dropped || (sample.writes == VerdictKind::Unknown && !view.is_demo()) {
         return sample;
     }
     let (earlier, later) = past.leaders.split_at(past.leaders.partition_point(|led| led.since_us <= at_us));
@@ -252,7 +260,8 @@ pub(crate) fn state_during(view: &ClusterView, sample: TimelineSample, from_us: 
     };
     let sample = if outage.is_some() { unmeasured } else { sample };
     // The leader of a newer term may be one that this console cannot reach.
-    if later.is_empty() && sample.term > Some(led.term) {
+    let sees_all_nodes = view.session.hosting != Hosting::Attached && !view.is_polled() && !view.engine.is_traced();
+    if later.is_empty() && sample.term > Some(led.term) && !sees_all_nodes {
         return TimelineSample { writes, leader: None, ..sample };
     }
     // The same node may lead again after an outage in which no member knew of a leader.

@@ -18,6 +18,7 @@ mod lost_elections;
 mod maintenance;
 mod member_changes;
 mod outages;
+pub(crate) mod paper_rules;
 mod problem_log;
 pub mod report;
 mod rules;

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use super::diagnose::explain;
 use super::diagnose::reason::{NodeProblem, Reason};
 use super::evidence::{Evidence, Presence, age_us, unreachable_problem};
+use super::paper_rules;
 use super::verdict::{Verdict, is_electing, verdict};
 use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, Hosting, Interruption, LoggedOutage, OutagePhases,
@@ -232,7 +233,8 @@ impl OutageTracker {
         let mut outage = missed.or_else(|| past.interruptions.pop_if(|last| last.ended_us.is_none()))?;
         let campaign_us = outage.noticed_us.or_else(|| self.times(Mark::Campaigned, outage.began_us).min());
         outage.elected_us = self.times(Mark::Elected, outage.began_us).max();
-        outage.noticed_us = outage.elected_us.map(|elected_us| campaign_us.unwrap_or(elected_us).min(elected_us));
+        // The phases are unknown if the winner's campaign began before the outage, as in a transfer.
+        outage.noticed_us = campaign_us.filter(|us| Some(*us) <= outage.elected_us);
         let from_us = outage.elected_us.unwrap_or(outage.began_us).max(self.blocked_us.saturating_sub(REPORT_SKEW_US));
         // Without an election, a commit while writes were still slow does not end the outage.
         let from_us = if outage.elected_us.is_some() { from_us } else { from_us.max(self.blocked_us) };
@@ -246,7 +248,8 @@ impl OutageTracker {
             }
             // A node campaigns after a random election timeout, which bounds the outage both ways.
             let timeout_us = Evidence::of(view).max_election_timeout_us;
-            outage.began_us = outage.began_us.max(outage.noticed_us.unwrap_or(0).saturating_sub(timeout_us));
+            outage.began_us =
+                outage.began_us.max(outage.noticed_us.or(outage.elected_us).unwrap_or(0).saturating_sub(timeout_us));
             shortest_us = shortest_us.max(timeout_us / 2);
         }
         if ended_us.saturating_sub(outage.began_us) < shortest_us {
@@ -330,6 +333,9 @@ pub(crate) fn outage_cause(past: &ClusterHistory, outage: &Interruption) -> Reas
         let evidence = Evidence::of(view);
         if evidence.leader().is_some_and(|current| current.term == Some(leader.term) && current.failure().is_none()) {
             return None;
+        }
+        if let Some(reason) = paper_rules::disruption(past, leader.term) {
+            return Some(reason);
         }
         let leader = leader.leader;
         // A new leader counts every node as up for its first election timeout.

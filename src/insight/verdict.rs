@@ -23,6 +23,7 @@ use std::fmt;
 use super::diagnose::entries::{apply_lag, first_of_own_term};
 use super::diagnose::reason::NodeProblem;
 use super::evidence::{Evidence, count_up, is_lost_by_peers};
+use super::paper_rules::irreplaceable_leader;
 use crate::model::timing::{COMMIT_STALL, LEADERLESS_STALL};
 use crate::model::{
     AlarmKind, Backlog, Cause, ClusterView, ConnectFailure, Hosting, Latency, NodeView, Pace, ReadProbe, RunState,
@@ -227,6 +228,7 @@ pub fn is_electing(view: &ClusterView) -> bool {
     is_in_time
         && match evidence.leader().filter(|_| evidence.could_commit()) {
             Some(leader) => !evidence.lacks_disk_quorum() && first_of_own_term(leader) > leader.commit,
+            None if irreplaceable_leader(view).is_some() => false,
             None => view.unreachable_leader().is_none() && view.nodes.iter().any(|node| evidence.can_win(node.id)),
         }
 }

@@ -329,6 +329,11 @@ impl ClusterView {
         self.self_declared_leaders().first().copied()
     }
 
+    /// Whether the nodes run for a demonstration, in which every fault is the user's own.
+    pub(crate) fn is_demo(&self) -> bool {
+        self.rules.is_some_and(|rules| rules == operation::ElectionRules::Paper || self.pace.is_slow())
+    }
+
     /// The leader and its term, as its followers report them, when the console cannot reach the
     /// leader itself.
     pub(crate) fn unreachable_leader(&self) -> Option<(NodeId, Option<Term>)> {

@@ -113,7 +113,8 @@ pub struct OutagePhases {
     #[serde(rename = "for_us")]
     pub duration_us: u64,
     /// The time until a node noticed the leader's failure. If there was no election, this field,
-    /// `elect_us` and `commit_us` are all `None`.
+    /// `elect_us` and `commit_us` are all `None`. The first two also are if the election began
+    /// before the outage.
     pub detect_us: Option<u64>,
     /// The time from noticing the failure until a new leader was elected.
     pub elect_us: Option<u64>,

@@ -118,6 +118,24 @@ pub struct PastLeader {
     pub since_us: u64,
 }
 
+/// A node that has raised its term while it was cut off from a working leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LoneCandidate {
+    pub node: NodeId,
+    pub leader: NodeId,
+    /// The leader's term.
+    pub term: Term,
+    /// Set once the node's term has made the leader step down.
+    pub returned: Option<Return>,
+}
+
+/// When a [`LoneCandidate`] reached the leader again, and with which term.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Return {
+    pub term: Term,
+    pub at_us: u64,
+}
+
 /// A node's peak replication lag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeakLag {
@@ -150,6 +168,7 @@ pub struct ClusterHistory {
     pub elections: BTreeMap<Term, u64>,
     /// The terms that began with a transfer of leadership.
     pub transfers: Vec<Term>,
+    pub lone_candidates: Vec<LoneCandidate>,
     /// The observed write outages, oldest first.
     pub interruptions: Vec<Interruption>,
     /// The peak lag of each node that is currently behind.
@@ -212,8 +231,11 @@ impl ClusterHistory {
         };
         let fault = |item: &PastFault| PastFault { ended_us: item.ended_us.filter(is_over), ..item.clone() };
         let samples = self.samples.iter().chain(&self.current_sample).take_while(|item| known(item.at_us)).copied();
+        let lone =
+            |item: &LoneCandidate| LoneCandidate { returned: item.returned.filter(|it| known(it.at_us)), ..*item };
         Self {
             transfers: self.transfers.clone(),
+            lone_candidates: self.lone_candidates.iter().map(lone).collect(),
             leaders: self.leaders.iter().filter(|item| known(item.since_us)).copied().collect(),
             elections: self.elections.iter().filter(|(_, us)| known(**us)).map(|(term, us)| (*term, *us)).collect(),
             interruptions: self.interruptions.iter().filter(|item| known(item.began_us)).map(interruption).collect(),

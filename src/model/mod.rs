@@ -67,8 +67,8 @@ pub use forecast::{
     InconclusiveReason, ObservedOutcome, PastForecast,
 };
 pub use history::{
-    ClusterHistory, EarlierEvent, Interruption, JournalHistory, LoggedOutage, PastFault, PastLeader, PeakLag,
-    TimelineSample, VerdictKind,
+    ClusterHistory, EarlierEvent, Interruption, JournalHistory, LoggedOutage, LoneCandidate, PastFault, PastLeader,
+    PeakLag, Return, TimelineSample, VerdictKind,
 };
 pub use limits::{Bounds, Limits};
 pub use log_entry::{EntryContent, LogEntry};

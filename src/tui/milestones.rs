@@ -1,7 +1,7 @@
 //! Selects and phrases milestones, the events that the dashboard shows by default. Each fault
 //! produces one line.
 
-use crate::insight::logs;
+use crate::insight::{logs, paper_rules};
 use crate::model::narrate::{self, Severity};
 use crate::model::{
     Answer, ClusterEvent, ClusterEventKind, ClusterView, LogEntry, Operation, SimulationOperation, impact,
@@ -61,6 +61,9 @@ fn describe_node_event(view: &ClusterView, node: NodeId, event: &Event, dropped:
                 None => format!("its entries from {from} were never committed"),
             };
             format!("{node} discards {what}: {fate}")
+        }
+        EventKind::SteppedDown { .. } if let Some(by) = paper_rules::deposed_by(&view.history, node, event) => {
+            format!("{by} returns with term {} and deposes {node}; pre-vote prevents this", event.term)
         }
         // A candidate that loses also emits this event, so the text must not assume that the node
         // was the leader.

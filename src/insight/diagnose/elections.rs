@@ -8,7 +8,7 @@ use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::Evidence;
 use crate::insight::outages::{is_transfer, outage_cause};
 use crate::insight::verdict::{Verdict, verdict};
-use crate::model::{ClusterEventKind, ClusterView, ElectionRules, Hosting, OutagePhases, SessionMode};
+use crate::model::{ClusterEventKind, ClusterView, Hosting, OutagePhases, SessionMode};
 use crate::raft::event::StepDownReason;
 use crate::raft::{Event, EventKind, NodeId, Term};
 
@@ -105,8 +105,7 @@ impl Evidence<'_> {
                 is_impaired = true;
             }
         }
-        let is_demo = view.rules.is_some_and(|rules| rules == ElectionRules::Paper || view.pace.is_slow());
-        history.transfers.contains(&term) || (is_demo && !is_impaired)
+        history.transfers.contains(&term) || (view.is_demo() && !is_impaired)
     }
 
     /// Each member counts the leader changes since its process started. Returns the highest count,

@@ -6,6 +6,7 @@
 
 use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::Evidence;
+use crate::insight::paper_rules;
 use crate::model::history::RECENT_TERMS;
 use crate::model::timing::LEADERLESS_STALL;
 use crate::model::{ConnectFailure, LedTerm, NodeView, RecentActivity};
@@ -32,13 +33,17 @@ impl Evidence<'_> {
         if self.view.knows_voters() && self.winner(Ignore::Nothing).is_none() {
             return self.explain_no_viable_candidate();
         }
-        let elections = self.recent().map(|(_, recent)| recent.campaigns).max().unwrap_or(0);
+        let elections = self.failed_elections();
         if let Some(reason) = self.explain_leaders_step_down() {
             return reason;
         }
         let problems = self.faulty_links();
         if !problems.is_empty() && (elections >= MANY_ELECTIONS || self.is_overdue()) {
             return Reason::VotesLate { problems };
+        }
+        let past = &self.view.history;
+        if let Some(reason) = past.leaders.last().and_then(|led| paper_rules::disruption(past, led.term)) {
+            return reason;
         }
         if elections >= MANY_ELECTIONS {
             return Reason::SplitVotes { elections };
@@ -75,6 +80,14 @@ impl Evidence<'_> {
             }
         }
         Reason::NoLeader { not_reporting }
+    }
+
+    /// Counts the elections since the cluster last had a leader. A node that has been without one
+    /// for much longer was cut off, so its campaigns say nothing about the others.
+    fn failed_elections(&self) -> u32 {
+        let limit_us = self.since_leader_us().map(|us| us.saturating_add(self.max_election_timeout_us));
+        let involved = self.recent().filter(|(node, _)| node.vitals.since_leader_us <= limit_us);
+        involved.map(|(_, recent)| recent.campaigns).max().unwrap_or(0)
     }
 
     /// Whether the cluster has had no leader for more than two election timeouts.

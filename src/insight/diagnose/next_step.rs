@@ -12,7 +12,7 @@ use crate::insight::maintenance::is_nearly_full;
 use crate::insight::rules::kind_of;
 use crate::model::narrate::safe;
 use crate::model::steps;
-use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, Figure, NodeView, Repair};
+use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, ElectionRules, Figure, NodeView, Repair};
 use crate::raft::{NodeId, format_node_ids};
 
 /// Advice for the operator. `text` and `command` are sanitized for display.
@@ -173,6 +173,9 @@ impl Evidence<'_> {
                 Some(NextStep::new("add the addresses of the other members to --endpoints"))
             }
             Reason::NotMeasured => Some(NextStep::new("enable the API calls that return no data; `status` lists them")),
+            Reason::Disrupted { .. } => Some(NextStep::new("wait for the next election")),
+            // In a demo, elections fail by chance, or because of a fault that the user has healed since.
+            Reason::SplitVotes { .. } if self.view.is_demo() => Some(NextStep::new("wait for the next election")),
             Reason::LeaderFlapping { .. } | Reason::LeadersStepDown { .. } | Reason::SplitVotes { .. } => {
                 Some(of_nodes().unwrap_or_else(|| self.elections_step()))
             }
@@ -317,6 +320,12 @@ impl Evidence<'_> {
 
     /// Returns advice for frequent elections whose cause is unknown.
     pub(crate) fn elections_step(&self) -> NextStep {
+        if self.view.rules == Some(ElectionRules::Paper) {
+            let heal = if self.view.faults.is_empty() { "" } else { "heal the faults, or " };
+            return NextStep::new(format!(
+                "{heal}type `rules production`: without pre-vote, one node that misses heartbeats deposes the leader"
+            ));
+        }
         let without_pre_vote = self.reporting().find(|node| node.vitals.pre_vote == Some(false));
         without_pre_vote.and_then(|node| self.procedure(Repair::EnablePreVote, node.id)).unwrap_or_else(|| {
             let causes = "look for pauses, slow disks and packet loss on the recent leaders";

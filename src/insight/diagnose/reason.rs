@@ -253,7 +253,13 @@ pub enum Reason {
         /// The refusing voters, each with its reason.
         by: Vec<(NodeId, VoteRefusal)>,
     },
-    /// Elections fail repeatedly because the candidates split the vote.
+    /// A node that had campaigned alone has returned, and its term has deposed the leader (thesis 9.6).
+    Disrupted {
+        node: NodeId,
+        leader: NodeId,
+        term: Term,
+    },
+    /// Several elections in a row have had no winner.
     SplitVotes {
         /// How many elections had no winner.
         elections: u32,
@@ -541,6 +547,7 @@ impl Reason {
             Self::LeaderCutOff { .. } => "leader-cut-off",
             Self::Electing { .. } => "electing",
             Self::VotesRefused { .. } => "votes-refused",
+            Self::Disrupted { .. } => "disrupted",
             Self::SplitVotes { .. } => "split-votes",
             Self::VotesLate { .. } => "votes-late",
             Self::NewestLogCannotLead { .. } => "newest-away",
@@ -605,6 +612,7 @@ impl Reason {
             self,
             Self::Electing { .. }
                 | Self::VotesRefused { .. }
+                | Self::Disrupted { .. }
                 | Self::SplitVotes { .. }
                 | Self::NoLeader { .. }
                 | Self::LeaderNotReporting { .. }

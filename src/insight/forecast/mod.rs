@@ -267,6 +267,9 @@ impl Scenario {
             projected.nodes[position].last = last;
         }
         let projected = &projected;
+        if super::paper_rules::irreplaceable_leader(projected).is_some() {
+            can_win.clear();
+        }
         let evidence = Evidence::of(projected);
         let runs = |node: NodeId| projected.node(node).is_some_and(|node| !evidence.presence(node).is_gone());
         let stays = leader.and_then(|leader| projected.node(leader.id)).filter(|leader| {

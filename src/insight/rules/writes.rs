@@ -50,6 +50,9 @@ pub(in crate::insight) fn finding(of: &Evidence<'_>, kind: Kind, text: &str, exp
     let step = next_step.unwrap_or_else(|| {
         NextStep::new(if remedy.is_some() {
             "undo the fault"
+        } else if of.view.is_demo() && kind != Kind::NoSpace {
+            // No fault is left to undo, so the nodes are catching up.
+            "wait a moment"
         } else if reason.is_transient() && kind == Kind::WritesStalled && of.view.is_polled() {
             "read the members' logs for errors about storage, votes or TLS"
         } else if reason.is_transient() {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crate::insight::{HistoryTracker, Reason, diagnose_topic};
 use crate::model::{
     ActiveFault, Alarm, AlarmKind, Backlog, ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, DatabaseSize,
-    Interruption, LedTerm, LinkRule, LinkState, Links, NativeReport, NodeEnvironment, NodeView, PastLeader, PeakLag,
-    Polling, RefusedVote, ReplacedRun, RunState, Topic, Vitals,
+    Interruption, LedTerm, LinkRule, LinkState, Links, LoneCandidate, NativeReport, NodeEnvironment, NodeView,
+    PastLeader, PeakLag, Polling, RefusedVote, ReplacedRun, Return, RunState, Topic, Vitals,
 };
 use crate::raft::event::{ProgressMode, StepDownReason, VoteRefusal};
 use crate::raft::{
@@ -150,6 +150,12 @@ fn write_cases() -> Vec<Case> {
     ]
 }
 
+fn disrupted() -> ClusterView {
+    let returned = Some(Return { term: Term(8), at_us: 2_000_000 });
+    let lone_candidates = vec![LoneCandidate { node: NodeId(1), leader: NodeId(3), term: Term(3), returned }];
+    ClusterView { history: Arc::new(ClusterHistory { lone_candidates, ..led(&[(3, 3, 1)]) }), ..leaderless(250_000) }
+}
+
 fn election_cases() -> Vec<Case> {
     let split = with(leaderless(900_000), |view| {
         for one in &mut view.nodes {
@@ -183,6 +189,7 @@ fn election_cases() -> Vec<Case> {
         ("a node was never heard", fresh(), ""),
         ("voters refuse", refused, ""),
         ("split votes", split, ""),
+        ("a node that campaigned alone has returned", disrupted(), ""),
         ("votes are lost", lossy(leaderless(900_000)), ""),
         ("votes wait for disks", disks, ""),
         ("who has the newest log may not lead", crashed(newest, &[3]), ""),

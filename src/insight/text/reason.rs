@@ -304,7 +304,8 @@ impl Reason {
             Self::NoViableCandidate { .. } => format!("no leader, needs one of {}", nodes()),
             Self::NewestLogCannotLead { newest, .. } => format!("no leader, {newest} has the newest log"),
             Self::LeadersStepDown { times, .. } => format!("{times} leaders in a row stepped down"),
-            Self::SplitVotes { elections } => format!("no leader after {elections} split votes"),
+            Self::SplitVotes { elections } => format!("no leader after {elections} elections"),
+            Self::Disrupted { node, leader, .. } => format!("the return of {node} deposed {leader}"),
             Self::VotesRefused { candidate, by, .. } => {
                 format!(
                     "no leader, {} refused {candidate}",
@@ -385,8 +386,14 @@ impl fmt::Display for Reason {
                     by.iter().map(|(node, cause)| format!("{node} ({})", describe_vote_refusal(*cause))).collect();
                 write!(f, "no leader, {candidate} was refused by {}", by.join(", "))
             }
+            Self::Disrupted { node, leader, term } => {
+                write!(
+                    f,
+                    "{node} campaigned while it was cut off, and returned with term {term}, which deposed {leader}"
+                )
+            }
             Self::SplitVotes { elections } => {
-                write!(f, "no leader, votes were split {elections} times in a row; nodes wait longer each time")
+                write!(f, "no leader, {elections} elections in a row had no winner; nodes wait longer each time")
             }
             Self::VotesLate { problems } => {
                 write!(f, "no leader, votes are late or lost: {}", describe_problems(problems))

@@ -2,8 +2,9 @@
 
 use super::page::labeled;
 use super::{health, log};
-use crate::insight;
-use crate::model::{Operation, Target, Topic, policy};
+use crate::insight::{self, paper_rules};
+use crate::model::{ClusterView, ElectionRules, Operation, Target, Topic, policy};
+use crate::tui::action::BrowseAction;
 use crate::tui::command;
 use crate::tui::elements::{Detail, Pane};
 use crate::tui::state::{InputMode, State};
@@ -43,6 +44,21 @@ pub(crate) fn remedy(state: &State) -> Option<Operation> {
     remedies.into_iter().find(|remedy| policy::required_for(remedy).is_met(session))
 }
 
+/// Says what the production rules would have prevented, now or at the latest election.
+fn lesson_of_paper_rules(view: &ClusterView) -> Option<String> {
+    if view.rules != Some(ElectionRules::Paper) {
+        return None;
+    }
+    if let Some(leader) = paper_rules::irreplaceable_leader(view) {
+        return Some(format!(
+            "no election comes, because the heartbeats of {leader} still arrive. With CheckQuorum, it would step down"
+        ));
+    }
+    let former = view.history.leaders.iter().rfind(|led| Some(led.term) != view.leader().and_then(|it| it.term))?;
+    let reason = paper_rules::disruption(&view.history, former.term)?;
+    Some(format!("{}. With pre-vote, a node that is cut off does not raise its term", reason.brief()))
+}
+
 /// Returns the diagnosis of writes and of the selection, and the fix that Enter applies.
 pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
     let topics = topics(state);
@@ -72,6 +88,10 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         if finding.remedy.is_none() {
             lines.extend(labeled("next", &sanitize(&finding.next_step.to_string()), Slot::Text, theme, columns));
         }
+    }
+    if let Some(lesson) = lesson_of_paper_rules(&view) {
+        let text = format!("{lesson}. `{}` switches to the production rules", state.keymap.key_of(BrowseAction::Rules));
+        lines.extend(labeled("rules", &text, Slot::Text, theme, columns));
     }
     let problems = selected.reason.problems();
     let is_listed = !problems.is_empty() && problems.iter().all(|one| cluster.reason.problems().contains(one));

@@ -15,9 +15,10 @@ use ratatui::widgets::Widget;
 use self::placement::{Placement, RingOrder};
 use super::presentation::active_show;
 use crate::insight::logs::{self, ConflictingWrite};
-use crate::insight::{self, Presence};
-use crate::model::ClusterView;
-use crate::raft::{NodeId, ProgressMode, Role, format_node_ids};
+use crate::insight::{self, Presence, Reason, paper_rules};
+use crate::model::{ClusterView, NodeView};
+use crate::raft::event::ProgressMode;
+use crate::raft::{NodeId, Role, format_node_ids};
 use crate::tui::action::BrowseAction;
 use crate::tui::elements::{Pane, Tone};
 use crate::tui::flights::Flights;
@@ -156,6 +157,11 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
     insight::count_up(view).filter(|_| !view.is_polled() && view.knows_voters())?;
     let majority = format!("{} of {}", view.quorum(), view.members.voters().len());
     let Some(leader) = view.leader() else {
+        if let Some(Reason::Disrupted { node, leader, .. }) = insight::explain(view).map(|it| it.reason) {
+            return Some(format!(
+                "{node} came back with a higher term, so {leader} stepped down. Pre-vote prevents this."
+            ));
+        }
         let mut running = view.nodes.iter().filter(|node| node.is_running());
         let is_asking = running.any(|node| matches!(node.role, Some(Role::Candidate | Role::PreCandidate)));
         return view.unreachable_leader().is_none().then(|| {
@@ -193,6 +199,10 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
         let have = followers.filter(|peer| peer.match_index >= Some(next)).count();
         let have = have + usize::from(leader.status()?.durable >= next);
         format!("{id} sends entry {next}. It is committed when {majority} have it on disk: {have} so far.")
+    } else if let Some(lone) = paper_rules::campaigning_alone(view, leader).first()
+        && !view.members.is_majority(|voter| view.are_connected(*lone, voter))
+    {
+        format!("{lone} is cut off and cannot win. Each of its elections raises its term.")
     } else {
         format!("{id} leads. Its heartbeats reset the followers' election timeouts.")
     })

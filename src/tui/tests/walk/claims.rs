@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use ratatui::layout::Rect;
 
+use super::explanations;
 use super::truth::{Promise, Truth};
 use crate::model::{ClusterView, NodeView, RunState};
 use crate::raft::{Index, NodeId, Role, Term};
@@ -11,14 +12,14 @@ use crate::support::screen::Screen;
 use crate::tui::panels::diagram::{self, placement};
 use crate::tui::panels::{log, nodes};
 
-type Verdict = Result<(), String>;
+pub(super) type Verdict = Result<(), String>;
 
-fn require(holds: bool, claim: impl FnOnce() -> String) -> Verdict {
+pub(super) fn require(holds: bool, claim: impl FnOnce() -> String) -> Verdict {
     if holds { Ok(()) } else { Err(format!("false: {}", claim())) }
 }
 
 /// Returns the parts of `text` that stand where `pattern` has `_`, if the rest is equal.
-fn parts<'a, const N: usize>(text: &'a str, pattern: &str) -> Option<[&'a str; N]> {
+pub(super) fn parts<'a, const N: usize>(text: &'a str, pattern: &str) -> Option<[&'a str; N]> {
     let mut literals = pattern.split('_');
     let mut rest = text.strip_prefix(literals.next()?)?;
     let mut found = Vec::new();
@@ -30,7 +31,7 @@ fn parts<'a, const N: usize>(text: &'a str, pattern: &str) -> Option<[&'a str; N
     found.try_into().ok().filter(|_| rest.is_empty())
 }
 
-fn number(text: &str) -> u64 {
+pub(super) fn number(text: &str) -> u64 {
     text.trim_start_matches('n').parse().unwrap_or_else(|_| panic!("`{text}` should be a number or a node"))
 }
 
@@ -38,7 +39,7 @@ fn named<'a>(view: &'a ClusterView, name: &str) -> &'a NodeView {
     view.node(NodeId(number(name))).unwrap_or_else(|| panic!("{name} should exist"))
 }
 
-fn leads(node: &NodeView) -> bool {
+pub(super) fn leads(node: &NodeView) -> bool {
     node.is_running() && node.status().is_some_and(|status| status.role == Role::Leader)
 }
 
@@ -55,6 +56,8 @@ pub(super) fn check_screen(screen: &Screen, truth: &mut Truth) -> Verdict {
     let state = &screen.state;
     let areas = state.areas();
     check_header(&state.view, lines[0])?;
+    explanations::check_why(screen, truth)?;
+    explanations::check_timeline(&state.view, truth)?;
     if let Some(caption) = diagram::caption(&state.view) {
         check_caption(&state.view, &caption, truth).map_err(|wrong| format!("{wrong}\nin: {caption}"))?;
     }
@@ -108,6 +111,8 @@ fn check_header(view: &ClusterView, header: &str) -> Verdict {
             require(leaders.len() as u64 == number(count), || item.to_owned())?;
         } else if ["no leader", "electing a leader"].contains(&item) {
             require(leaders.is_empty(), || item.to_owned())?;
+        } else if item == "writes wait" {
+            require(!explanations::is_stuck_with_its_leader(view), || item.to_owned())?;
         } else if item.starts_with("writes work") {
             require(leaders.iter().any(|leader| reaches_majority(view, leader)), || item.to_owned())?;
         }
@@ -132,7 +137,7 @@ fn largest_side(view: &ClusterView, nodes: &[NodeId]) -> usize {
 }
 
 /// Returns whether a majority is running and connected to `leader`.
-fn reaches_majority(view: &ClusterView, leader: &NodeView) -> bool {
+pub(super) fn reaches_majority(view: &ClusterView, leader: &NodeView) -> bool {
     view.members.is_majority(|id| view.are_connected(leader.id, id) && view.node(id).is_some_and(NodeView::is_running))
 }
 
@@ -205,6 +210,13 @@ fn check_caption(view: &ClusterView, caption: &str, truth: &mut Truth) -> Verdic
         let leader = named(view, leader);
         let matched = leader.follower(named(view, follower).id).and_then(|peer| peer.match_index);
         holds(leads(leader) && matched.map(Index::next) < leader.first_index)
+    } else if let Some([node, old]) =
+        parts(caption, "_ came back with a higher term, so _ stepped down. Pre-vote prevents this.")
+    {
+        let mut causes = truth.step_downs.iter().filter(|((id, _), _)| id.0 == number(old));
+        holds(!view.nodes.iter().any(leads) && causes.any(|(_, by)| by.0 == number(node)))
+    } else if let Some([node]) = parts(caption, "_ is cut off and cannot win. Each of its elections raises its term.") {
+        holds(!reaches_majority(view, named(view, node)))
     } else {
         Err("the walk does not know this caption".into())
     }
@@ -309,7 +321,7 @@ pub(super) fn check_past(screen: &Screen, truth: &Truth) -> Verdict {
     }
     // A node that never learned of its removal campaigns in terms that the cluster has yet to reach.
     let last_won = truth.leaders.keys().next_back();
-    for (term, candidate) in &truth.candidates {
+    for (term, candidate) in truth.candidates.iter().filter(|(term, _)| !truth.undecidable.contains(term)) {
         if Some(term) > last_won && !screen.state.view.members.is_member(*candidate) {
             continue;
         }

@@ -8,8 +8,8 @@ use super::{Demo, has_converged};
 use crate::drill::scene::catalog;
 use crate::drill::scene::rehearsal::rehearse;
 use crate::engine::native::{self, Spec};
-use crate::insight::{Kind, assess};
-use crate::model::{ElectionRules, Pace};
+use crate::insight::{Kind, assess, diagnose_topic, forecast};
+use crate::model::{ElectionRules, ExpectedWrites, Operation, Pace, Target, Topic};
 use crate::raft::NodeId;
 use crate::support::golden::assert_generated_file;
 use crate::support::screen::buffer_text;
@@ -122,6 +122,44 @@ async fn restart_of_a_frozen_node_says_how_to_thaw_it() {
     film.type_until("2P", "4 of 5").await;
     film.type_until("r", "P thaws it").await;
     film.type_until(":restart n2\n", "`thaw n2`").await;
+}
+
+async fn quick_demo() -> (Demo, NodeId) {
+    let mut demo = Demo::start(&Spec { pace: Pace::INTERACTIVE, ..Spec::new(5).demo() }, 180, 44);
+    demo.until("a leader", |demo| has_converged(demo.view())).await;
+    let leader = demo.view().leader().unwrap().id;
+    (demo, leader)
+}
+
+#[tokio::test(start_paused = true)]
+async fn returning_node_is_named_when_it_deposes_the_leader() {
+    let (mut demo, leader) = quick_demo().await;
+    let lone = NodeId(leader.0 % 5 + 1);
+    demo.press(&format!("{}isSET city Oslo<enter>", lone.0), 1).await;
+    demo.until("three campaigns", |demo| demo.view().node(lone).unwrap().term.unwrap().0 > 3).await;
+    assert!(demo.screen.shows(&[&format!("{lone} is cut off and cannot win")]));
+    demo.press("H", 1).await;
+    demo.until("the step-down", |demo| demo.view().leader().is_none()).await;
+    assert!(demo.screen.shows(&[&format!("{lone} came back")]), "{}", demo.screen.text());
+    assert!(demo.screen.shows(&[&format!("{lone} returns"), &format!("deposes {leader}")]));
+    demo.until("convergence", |demo| has_converged(demo.view())).await;
+    assert!(demo.screen.keys("w").shows(&[&format!("the return of {lone} deposed {leader}"), "`o r`"]));
+    let outage = diagnose_topic(demo.view(), Topic::Outage).reason.to_string();
+    assert!(outage.ends_with(&format!("which deposed {leader}")), "{outage}");
+    assert_eq!(demo.falsehoods, [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_election_is_promised_while_a_deaf_leader_sends_heartbeats() {
+    let (mut demo, leader) = quick_demo().await;
+    demo.press(&demo.deafen(leader), 40).await;
+    assert_eq!(demo.view().leader().unwrap().id, leader);
+    assert!(demo.screen.shows(&["WRITES STALLED"]));
+    assert!(demo.screen.keys("w").shows(&["no election comes"]), "{}", demo.screen.text());
+    let crash = Operation::Crash(Target::Node(NodeId(leader.0 % 5 + 1)));
+    assert_eq!(forecast(demo.view(), &crash).unwrap().writes, ExpectedWrites::Stop);
+    assert_ne!(forecast(demo.view(), &Operation::Crash(Target::Leader)).unwrap().writes, ExpectedWrites::Stop);
+    assert_eq!(demo.falsehoods, [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]

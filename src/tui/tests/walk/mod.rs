@@ -4,6 +4,7 @@
 //! `WALK_SEED=7 cargo test walk` repeats one walk.
 
 mod claims;
+mod explanations;
 mod first_minute;
 mod truth;
 
@@ -164,10 +165,16 @@ impl Demo {
         if id.0 < 10 { id.0.to_string() } else { String::new() }
     }
 
+    /// Returns keys that cut every link towards a node.
+    fn deafen(&self, id: NodeId) -> String {
+        let others = self.view().nodes.iter().filter(|node| node.id != id);
+        others.map(|node| format!(":cut {}>{id}<enter>", node.id)).collect::<Vec<_>>().concat()
+    }
+
     async fn random_move(&mut self, random: &mut Rng, number: usize) {
         let id = self.view().nodes[random.below(self.view().nodes.len() as u64) as usize].id;
         let node = self.select(id);
-        let keys = match random.below(24) {
+        let keys = match random.below(26) {
             0..=4 => format!("{node}sSET city c{number}<enter>"),
             5 => format!("sCAS city c{} s{number}<enter>", random.below(number as u64 + 1)),
             6 | 7 => "<space>".to_owned(),
@@ -186,6 +193,11 @@ impl Demo {
             20 => "Z".to_owned(),
             21 if self.view().nodes.len() < 7 => "Ma<enter>".to_owned(),
             22 if self.view().nodes.len() > 3 => format!("M{node}x<enter>"),
+            23 => self.deafen(self.view().leader().map_or(id, |leader| leader.id)),
+            24 => {
+                self.press(&format!("H{node}i"), 40).await;
+                "H".to_owned()
+            }
             _ => format!("{node}T"),
         };
         let frames = [1, 2, 6, 25][random.below(4) as usize];

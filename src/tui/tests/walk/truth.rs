@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::claims::reaches_majority;
 use crate::model::{ClusterView, EntryContent};
-use crate::raft::{Event, EventKind, Index, NodeId, Term};
+use crate::raft::{Cause, Event, EventKind, Index, NodeId, Term};
 
 /// Something that the screen said, which only the end of the walk can confirm.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,11 +23,23 @@ pub(super) struct Truth {
     pub(super) committed: BTreeMap<Index, Term>,
     pub(super) leaders: BTreeMap<Term, NodeId>,
     pub(super) candidates: BTreeSet<(Term, NodeId)>,
+    /// The terms in which a candidate has crashed. It may have won, without any event that says so.
+    pub(super) undecidable: BTreeSet<Term>,
+    /// Whose message made a node step down, by that node and its new term.
+    pub(super) step_downs: BTreeMap<(NodeId, Term), NodeId>,
+    /// The number of campaigns since a majority last followed a leader.
+    pub(super) campaigns_without_leader: u64,
     pub(super) promises: BTreeSet<Promise>,
 }
 
 impl Truth {
     pub(super) fn record_view(&mut self, view: &ClusterView) {
+        if let Some(leader) = view.leader()
+            && reaches_majority(view, leader)
+            && view.members.is_majority(|id| view.node(id).is_some_and(|node| node.leader == Some(leader.id)))
+        {
+            self.campaigns_without_leader = 0;
+        }
         for node in &view.nodes {
             let Some(status) = node.status() else { continue };
             for entry in node.tail.iter() {
@@ -43,9 +56,17 @@ impl Truth {
     pub(super) fn record_event(&mut self, node: NodeId, event: &Event) {
         match event.kind {
             EventKind::BecameLeader => drop(self.leaders.insert(event.term, node)),
-            EventKind::BecameCandidate => drop(self.candidates.insert((event.term, node))),
-            // A candidate that crashes may have won, without any event that says so.
-            EventKind::Started { .. } => self.candidates.retain(|(term, id)| *id != node || *term < event.term),
+            EventKind::BecameCandidate => {
+                self.candidates.insert((event.term, node));
+                self.campaigns_without_leader += 1;
+            }
+            EventKind::SteppedDown { .. } if let Cause::Message { from, .. } = event.cause => {
+                self.step_downs.entry((node, event.term)).or_insert(from);
+            }
+            EventKind::Started { .. } => {
+                let is_open = |(term, id): &&(Term, NodeId)| *id == node && *term >= event.term;
+                self.undecidable.extend(self.candidates.iter().filter(is_open).map(|(term, _)| *term));
+            }
             _ => {}
         }
     }
