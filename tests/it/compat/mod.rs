@@ -7,17 +7,8 @@ mod files;
 mod frozen;
 mod json_fields;
 #[rustfmt::skip]
-#[path = "../../frozen/api_8ee281b.rs"]
-mod library_api_0_1;
-#[rustfmt::skip]
-#[path = "../../frozen/api_ea9f5ac8.rs"]
-mod library_api_0_2;
-#[rustfmt::skip]
-#[path = "../../frozen/api_89f5bcb1.rs"]
-mod library_api_0_3;
-#[rustfmt::skip]
-#[path = "../../frozen/api_72dbb8d3.rs"]
-mod library_api_0_4;
+#[path = "../../frozen/api.rs"]
+mod library_api;
 mod nightly;
 
 use std::path::{Path, PathBuf};
