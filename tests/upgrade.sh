@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Upgrades a cluster of an earlier release to this checkout, node by node, while clients write.
 #
-#   tests/upgrade.sh [COMMIT]      default: 72dbb8d3 (release 0.4.0)
+#   tests/upgrade.sh [COMMIT]      default: 49663cdf (release 0.5.0)
 #
 # The earlier release is built from the git history, into target/releases/.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=${1:-72dbb8d3}
+commit=${1:-49663cdf}
 checkout=$PWD/target/releases/$commit
 if [ ! -x "$checkout/raft-tui" ]; then
   git rev-parse --quiet --verify "$commit^{commit}" >/dev/null || {

@@ -1469,3 +1469,33 @@ const _: () = { fn f<'s>(a0: &'s raft_tui::storage::memory::MemoryStorage) -> ra
 const _: () = { fn f<'s>(a0: &'s mut raft_tui::storage::memory::MemoryStorage, a1: &[raft_tui::raft::Persist]) -> std::result::Result<(), raft_tui::storage::StorageError> { <raft_tui::storage::memory::MemoryStorage>::write(a0, a1) } };
 const _: () = { fn f<'s>(a0: &'s mut raft_tui::storage::memory::MemoryStorage) -> std::result::Result<(), raft_tui::storage::StorageError> { <raft_tui::storage::memory::MemoryStorage>::sync(a0) } };
 const _: () = { fn f() where raft_tui::storage::memory::MemoryStorage: Send + Sync + Unpin + raft_tui::storage::Storage + std::fmt::Debug {} };
+
+// Since 0.5.0.
+const _: () = { fn f(value: &raft_tui::ErrorKind) { match value {
+    raft_tui::ErrorKind::TimedOut {  } => { }
+    raft_tui::ErrorKind::NoLeader {  } => { }
+    raft_tui::ErrorKind::NotLeader {  } => { }
+    raft_tui::ErrorKind::Unreachable {  } => { }
+    raft_tui::ErrorKind::NotReady {  } => { }
+    raft_tui::ErrorKind::AccessDenied {  } => { }
+    raft_tui::ErrorKind::NotMember {  } => { }
+    raft_tui::ErrorKind::Removed {  } => { }
+    raft_tui::ErrorKind::Halted {  } => { }
+    raft_tui::ErrorKind::Stopped {  } => { }
+    raft_tui::ErrorKind::InvalidInput {  } => { }
+    raft_tui::ErrorKind::Storage {  } => { }
+    raft_tui::ErrorKind::AddressUnavailable {  } => { }
+    raft_tui::ErrorKind::Other {  } => { }
+    raft_tui::ErrorKind::NoSpace {  } => { }
+    _ => { }
+} } };
+const _: () = { fn f<'s>(a0: &'s dyn raft_tui::machine::CommandSet, a1: &[u8]) -> bool { <dyn raft_tui::machine::CommandSet as raft_tui::machine::CommandSet>::adds_data(a0, a1) } };
+const _: () = { fn f<'s>(a0: &'s dyn raft_tui::machine::StateMachine) -> std::option::Option<u64> { <dyn raft_tui::machine::StateMachine as raft_tui::machine::StateMachine>::size_bytes(a0) } };
+const _: () = { use raft_tui::machine::kv::KvPage as _; };
+const _: () = { fn f(value: &raft_tui::machine::kv::KvPage) { match value {
+    raft_tui::machine::kv::KvPage { prefix: a0, limit: a1, after: a2, .. } => { let _: &bytes::Bytes = a0; let _: &u64 = a1; let _: &std::option::Option<bytes::Bytes> = a2; }
+} } };
+const _: () = { fn f<>(a0: impl std::convert::Into<bytes::Bytes>) -> raft_tui::machine::kv::KvPage { <raft_tui::machine::kv::KvPage>::first(a0) } };
+const _: () = { fn f<'s>(a0: &'s raft_tui::machine::kv::KvPage) -> bytes::Bytes { <raft_tui::machine::kv::KvPage>::encode(a0) } };
+const _: () = { fn f() where raft_tui::machine::kv::KvPage: Send + Sync + Unpin + std::clone::Clone + std::cmp::Eq + std::cmp::PartialEq + std::fmt::Debug {} };
+const _: () = { fn f<'s>(a0: &'s dyn raft_tui::storage::Snapshots) -> std::option::Option<u64> { <dyn raft_tui::storage::Snapshots as raft_tui::storage::Snapshots>::free_bytes(a0) } };

@@ -95,8 +95,13 @@ async fn status_of_one_moment_equals_that_of_a_full_replay() {
 #[test]
 #[ignore = "slow"]
 fn status_of_one_moment_equals_that_of_a_full_replay_without_stored_history() {
-    for name in ["8ee281b/recording.rtd", "ea9f5ac8/recording.rtd", "89f5bcb1/recording.rtd", "72dbb8d3/recording.rtd"]
-    {
+    for name in [
+        "8ee281b/recording.rtd",
+        "ea9f5ac8/recording.rtd",
+        "89f5bcb1/recording.rtd",
+        "72dbb8d3/recording.rtd",
+        "49663cdf/recording.rtd",
+    ] {
         assert_agrees_with_full_replay(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name), 3);
     }
 }
