@@ -11,11 +11,20 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use raft_tui::storage::contract::model::{Log, identity, load, put};
 
-/// Creates a temporary directory, in memory if possible. These tests sync thousands of times and
+/// The room that all tests together may need. A container usually has 64 MiB of `/dev/shm`.
+const MEMORY_BYTES_MIN: u64 = 1 << 30;
+
+/// Creates a temporary directory, in memory if there is room. These tests sync thousands of times and
 /// don't depend on real durability.
 pub fn temp_root() -> tempfile::TempDir {
     raft_tui::util::process::raise_open_file_limit();
-    tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a temporary directory should be created")
+    let free_bytes = rustix::fs::statvfs("/dev/shm").map_or(0, |stats| stats.f_bavail.saturating_mul(stats.f_frsize));
+    if free_bytes >= MEMORY_BYTES_MIN
+        && let Ok(directory) = tempfile::tempdir_in("/dev/shm")
+    {
+        return directory;
+    }
+    tempfile::tempdir().expect("a temporary directory should be created")
 }
 
 pub fn options() -> FjallOptions {
