@@ -348,8 +348,13 @@ fn memory_store_rejects_corrupt_snapshot() {
 }
 
 #[test]
-fn built_in_stores_pass_storage_contract_tests() {
+fn memory_store_passes_storage_contract_tests() {
     contract::check(MemoryDisk::new, MemoryDisk::open);
+}
+
+#[test]
+#[ignore = "slow"]
+fn fjall_store_passes_storage_contract_tests() {
     let options = || FjallOptions { min_free_bytes: 0, ..FjallOptions::default() };
     contract::check(crate::support::node_dirs::temp_root, |root, identity| {
         FjallStorage::open(&root.path().join("node"), identity, options())

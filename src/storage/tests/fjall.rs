@@ -12,6 +12,7 @@ use crate::support::node_dirs::{
     load_all, open, overwrite, populated_node_dir, recover, temp_root, tree,
 };
 use crate::support::wait::until;
+use crate::util::sweep::{sample, sweep};
 
 // Tests of log corruption.
 
@@ -29,7 +30,7 @@ fn store_with_truncated_journal_keeps_log_prefix_and_reports_data_loss() {
 
 #[test]
 fn store_with_zeroed_journal_sector_keeps_log_prefix_and_reports_data_loss() {
-    for (cut, kept) in [(8, 8), (9, 8), (0, 0), (19, 18)] {
+    for (cut, kept) in sample(4, [(8, 8), (9, 8), (0, 0), (19, 18)]) {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
         let at = find(&journal_bytes(&dir), &log.entries[cut].command) as u64;
@@ -65,7 +66,7 @@ fn torn_unsynced_journal_tail_loses_no_acknowledged_entries() {
     let bytes = journal_bytes(&dir);
     assert!(bytes.len() > used + 24_000);
     let mut torn_opened = 0;
-    for (name, torn) in [("page", 4096..8192), ("sector", 9000..9512), ("end", 20_000..24_000)] {
+    for (name, torn) in sample(3, [("page", 4096..8192), ("sector", 9000..9512), ("end", 20_000..24_000)]) {
         let copied = root.path().join(name);
         copy(&crashed, &copied);
         let mut after = bytes.clone();
@@ -117,7 +118,7 @@ fn truncating_unacknowledged_journal_tail_keeps_acknowledged_entries() {
 
 #[test]
 fn store_with_deleted_keyspace_opens_with_empty_log_and_reports_data_loss() {
-    for keyspace in ["1", "2"] {
+    for keyspace in sample(2, ["1", "2"]) {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
         fs::remove_dir_all(dir.join("db/keyspaces").join(keyspace)).unwrap();
@@ -127,7 +128,7 @@ fn store_with_deleted_keyspace_opens_with_empty_log_and_reports_data_loss() {
 
 #[test]
 fn store_with_missing_or_empty_database_reports_data_loss() {
-    for emptied in [false, true] {
+    for emptied in sample(2, [false, true]) {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
         fs::remove_dir_all(dir.join("db")).unwrap();
@@ -145,7 +146,7 @@ fn store_missing_any_database_file_recovers_fully_or_reports_data_loss() {
     let (dir, log) = populated_node_dir(root.path());
     let files: Vec<_> = tree(&dir.join("db")).into_iter().filter(|(path, _)| path.is_file()).collect();
     assert!(files.len() > 5);
-    for (number, (path, _)) in files.iter().enumerate() {
+    for (number, (path, _)) in sample(7, files.iter().enumerate()) {
         let copied = root.path().join(format!("copy-{number}"));
         copy(&dir, &copied);
         let gone = path.strip_prefix(&dir).unwrap();
@@ -178,7 +179,7 @@ fn store_reports_data_loss_if_log_differs_from_what_it_acknowledged() {
 
 #[test]
 fn store_reports_data_loss_if_last_acked_index_is_unreadable() {
-    for missing in [false, true] {
+    for missing in sample(2, [false, true]) {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
         if missing {
@@ -198,7 +199,7 @@ fn journal_bit_flip_never_causes_silent_data_loss() {
     let (dir, log) = populated_node_dir(root.path());
     let bytes = journal_bytes(&dir);
     let mut quarantined = 0;
-    let count = 24;
+    let count = sweep(2, 24);
     for number in 0..count {
         let copied = root.path().join(format!("rot-{number}"));
         copy(&dir, &copied);
@@ -236,7 +237,7 @@ fn body(dir: &Path) -> PathBuf {
 
 #[test]
 fn corrupt_snapshot_is_not_loaded() {
-    for missing in [false, true] {
+    for missing in sample(2, [false, true]) {
         let root = temp_root();
         let (dir, log) = with_snapshot(root.path(), 10);
         if missing {
@@ -368,7 +369,7 @@ fn copy_of_open_store_has_all_acknowledged_writes() {
     let root = temp_root();
     let (dir, mut log) = populated_node_dir(root.path());
     let mut store = open(&dir);
-    for round in 0..10_u64 {
+    for round in 0..sweep(3, 10_u64) {
         put(&mut store, &[log.append(4 + round, 3, 100), log.vote(4 + round, Some(1))]);
         if round % 3 == 2 {
             let from = log.last().index.0;

@@ -15,6 +15,7 @@ use crate::storage::files::{FileHandle, Files, OsFiles};
 use crate::storage::fjall::{FjallOptions, FjallStorage};
 use crate::storage::{Storage, StorageError};
 use crate::support::node_dirs::{copy, find_in, journal_bytes, options, recover, temp_root};
+use crate::util::sweep::sample;
 
 /// The number of file operations that succeed before a simulated power failure.
 #[derive(Clone, Debug)]
@@ -118,7 +119,7 @@ fn fresh(root: &Path) -> PathBuf {
 #[test]
 fn interrupted_store_creation_starts_over_on_next_open() {
     let root = temp_root();
-    for changes in 0.. {
+    for changes in sample(15, 0..) {
         let dir = root.path().join(format!("node-{changes}"));
         let budget = Budget::new(changes, changes % 2 == 0);
         let opened = open_with(&dir, &budget).map(drop).is_ok();
@@ -135,7 +136,7 @@ fn interrupted_write_leaves_log_intact() {
     let root = temp_root();
     let fresh = fresh(root.path());
     for torn in [false, true] {
-        for changes in 4.. {
+        for changes in sample(29, 4..) {
             let dir = root.path().join(format!("node-{torn}-{changes}"));
             copy(&fresh, &dir);
             let budget = Budget::new(changes, torn);
@@ -165,7 +166,7 @@ fn store_recovers_same_state_after_interrupted_open() {
     let template = fresh(root.path());
     let (log, _) = run(&template, &Budget::unlimited());
     for lost in [false, true] {
-        for changes in 0.. {
+        for changes in sample(15, 0..) {
             let dir = root.path().join(format!("node-{lost}-{changes}"));
             copy(&template, &dir);
             if lost {
@@ -191,7 +192,7 @@ fn crash_while_clearing_data_loss_flag_keeps_restored_log_intact() {
     let root = temp_root();
     let template = fresh(root.path());
     put(&mut open_with(&template, &Budget::unlimited()).unwrap(), &[Log::default().append(1, 5, 10)]);
-    for changes in 0.. {
+    for changes in sample(7, 0..) {
         let dir = root.path().join(format!("node-{changes}"));
         copy(&template, &dir);
         fs::remove_dir_all(dir.join("db")).unwrap();

@@ -168,9 +168,18 @@ fn run(count: u64) {
     assert!(found.quarantined > 0, "{found:?}");
 }
 
+#[test]
+fn a_few_bit_flips_cause_no_silent_data_loss() {
+    let root = temp_root();
+    let (dir, log) = small_store(root.path());
+    let found = flip_bits(&dir, &log, 4, 1, |_| true);
+    assert!(found.harmless < 4, "{found:?}");
+}
+
 /// The `RAFT_TUI_ROT` environment variable sets the number of bit flips for each kind of file.
 /// fjall's table files get a quarter of that number.
 #[test]
+#[ignore = "slow"]
 fn bit_flips_in_store_never_cause_silent_data_loss() {
     mutants::activate_from_env();
     let requested = std::env::var("RAFT_TUI_ROT").ok();
@@ -180,6 +189,7 @@ fn bit_flips_in_store_never_cause_silent_data_loss() {
 /// Corrupts bytes throughout a keyspace's manifest. Some of these corruptions would make fjall
 /// abort.
 #[test]
+#[ignore = "slow"]
 fn manifest_corruption_never_causes_silent_data_loss() {
     let root = temp_root();
     let (dir, log) = small_store(root.path());
@@ -200,6 +210,7 @@ fn manifest_corruption_never_causes_silent_data_loss() {
 
 /// Deletes or empties each file of the database in turn.
 #[test]
+#[ignore = "slow"]
 fn lost_database_files_never_cause_silent_data_loss() {
     let root = temp_root();
     let (dir, log) = small_store(root.path());

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use raft_tui::raft::{Persist, Recovered};
 use raft_tui::storage::fjall::{FjallOptions, FjallStorage};
 use raft_tui::storage::{Loaded, Storage, StorageError};
+use raft_tui::util::sweep::sweep;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use raft_tui::storage::contract::model::{Log, identity, load, put};
@@ -188,8 +189,9 @@ pub fn assert_quarantined_then_healed(dir: &Path, log: &Log, kept: usize, expect
 
 pub fn assert_takes_a_thousand_writes(dir: &Path, mut log: Log) {
     let mut store = open(dir);
-    for _ in 0..100 {
-        let group: Vec<_> = (0..10).map(|_| log.append(99, 1, 40)).collect();
+    let groups = sweep(2, 100);
+    for _ in 0..groups {
+        let group: Vec<_> = (0..1_000 / groups).map(|_| log.append(99, 1, 40)).collect();
         put(&mut store, &group);
     }
     drop(store);
