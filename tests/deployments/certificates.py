@@ -69,7 +69,7 @@ def issue(name: str, key: str = "P-256", ca: str = "ca", options: str = LEAF) ->
 def row(label: str, variables: str, theirs: str, ours: str, reason: str = "", shows: str = "") -> None:
     """Without a `reason`, both clients must connect."""
     own = run(f"{variables} {theirs}")[0] if theirs else None
-    ok, output = run(f"{variables} {PROGRAM} {ours}")
+    ok, output = run(f"{variables} '{PROGRAM}' {ours}")
     passed = not ok and reason in output if reason else ok and own is not False
     passed = passed and shows in output and not re.search(r"Other\(|Context \{|fatal alert|unexpected error", output)
     print(f"{'ok  ' if passed else 'FAIL'} theirs={own} ours={ok} {label} {variables} {reason}", flush=True)
@@ -302,7 +302,7 @@ def nats_cluster(name: str, **settings: object) -> Iterator[None]:
             own = {"server_name": f"s{n}", "listen": f"127.0.0.1:422{n}", "http": f"127.0.0.1:822{n}", "cluster": cluster}
             Path(f"{n}.conf").write_text(json.dumps({**own, "jetstream": {"store_dir": name + n, "sync_interval": "always"}, **settings}, indent=1))
             stack.enter_context(server(f"nats-server -c {n}.conf", "true"))
-        wait(lambda: run(f"{PROGRAM} check --expect 3 {NATS}")[0])
+        wait(lambda: run(f"'{PROGRAM}' check --expect 3 {NATS}")[0])
         yield
 
 

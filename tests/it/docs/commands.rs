@@ -28,7 +28,7 @@ fn run(shell: &Shell, script: &str) {
     }
     let home = shell.path("").display().to_string();
     let mut script = script.to_owned();
-    let mut setup = format!("cd {home}; export HOME={home} TMPDIR={home} PATH=$(dirname {PROGRAM}):$PATH\n");
+    let mut setup = format!("cd '{home}'; export HOME='{home}' TMPDIR='{home}'; PATH=$(dirname '{PROGRAM}'):$PATH\n");
     // Derive the nodes' IP address from the process id, so that concurrent test runs do not
     // collide.
     let _ =
@@ -36,12 +36,12 @@ fn run(shell: &Shell, script: &str) {
     let nodes = script.contains("10.0.0.1:7101").then(|| Nodes::start(3, &[]));
     if let Some(nodes) = &nodes {
         script = script.replace("10.0.0.1:7101", &nodes.control(1));
-        let _ = writeln!(setup, "export RAFT_TUI_TOKEN_FILE={} RAFT_TUI_TIMEOUT=30s", nodes.path("tokens").display());
+        let _ = writeln!(setup, "export RAFT_TUI_TOKEN_FILE='{}' RAFT_TUI_TIMEOUT=30s", nodes.path("tokens").display());
         let _ = writeln!(setup, "raft-tui ctl wait converged --endpoints {}", nodes.endpoints());
     }
     if script.contains("etcd") {
         let Some(program) = etcd::program() else { return };
-        let _ = writeln!(setup, "PATH=$(dirname {}):$PATH", program.display());
+        let _ = writeln!(setup, "PATH=$(dirname '{}'):$PATH", program.display());
     }
     let etcd = script.contains("10.0.0.1:2379").then(|| Etcd::start(&[])).flatten();
     if let Some(etcd) = &etcd {

@@ -216,7 +216,8 @@ async fn drill_on_custom_state_machine_requires_probe() {
         controls.push(server.control_address().to_string());
         tokio::spawn(server.run_until(std::future::pending()));
     }
-    let probe = format!("after = ['probe app == ok']\n[probe.app]\nrun = '{PROGRAM} ctl wait leader'\ntimeout = '30s'");
+    let probe =
+        format!("after = ['probe app == ok']\n[probe.app]\nrun = '\"{PROGRAM}\" ctl wait leader'\ntimeout = '30s'");
     for (probe_section, code, text) in [("", 77, "use a [probe]"), (&probe, 0, "ok probe app == ok")] {
         fs::write(&file, format!("[drill]\nname = 'd'\nhypothesis = 'h'\n{STEP}{probe_section}"))
             .expect("the file should be writable");

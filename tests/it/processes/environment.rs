@@ -304,7 +304,7 @@ fn node_survives_sighup_and_reopens_log() {
 #[test]
 fn program_started_with_sighup_ignored_keeps_running_after_sighup() {
     let mut command = clean_command("sh");
-    let line = format!("trap '' HUP; exec {PROGRAM} --plain --nodes 1 --memory --pace real");
+    let line = format!("trap '' HUP; exec '{PROGRAM}' --plain --nodes 1 --memory --pace real");
     let command = command.args(["-c", &line]).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = capture::spawn(command);
     let mut input = child.stdin.take().expect("the stream should be piped");

@@ -19,7 +19,7 @@ fn lock_service_grows_to_three_nodes_and_survives_leader_crash() {
     });
     let line = |id| {
         let join = if id == 1 { String::new() } else { peer(1) };
-        format!("exec {} {id} n{id} {} {} {} {join} > out{id}", program.display(), http(id), peer(id), control(id))
+        format!("exec '{}' {id} n{id} {} {} {} {join} > out{id}", program.display(), http(id), peer(id), control(id))
     };
     let request = |id, method: &str, path: &str| match http::request(&http(id), method, path) {
         Ok((status, body)) => format!("{} {status}", body.trim()),

@@ -91,7 +91,7 @@ fn dashboard_exits_when_terminal_closes() {
 fn ctrl_z_restores_terminal_until_resumed() {
     let mut terminal = Terminal::shell(80, 24);
     terminal.until_shown("shell>");
-    terminal.press(&format!("{PROGRAM} --nodes 3 --pace real --memory\r"));
+    terminal.press(&format!("'{PROGRAM}' --nodes 3 --pace real --memory\r"));
     terminal.until_shown("LEADER");
     terminal.press("\u{1a}");
     terminal.until("the normal screen", |_| !terminal.is_alternate_screen());

@@ -39,7 +39,7 @@ impl HookCluster {
     /// Starts raft-tui nodes that have their built-in fault injection disabled.
     pub fn native() -> Option<Self> {
         let lan = network()?;
-        let commands = [1, 2, 3].map(|host| format!("{PROGRAM} node {}", lan.flags(host)));
+        let commands = [1, 2, 3].map(|host| format!("'{PROGRAM}' node {}", lan.flags(host)));
         let endpoints = join_hosts(|host| format!("'{}:9001'", address(host)));
         Some(Self::start(
             lan,
@@ -55,7 +55,7 @@ impl HookCluster {
         let peers = join_hosts(|host| format!("cp-{host}=http://{}:2380", address(host)));
         let commands = [1, 2, 3].map(|host| {
             format!(
-                "{} --name cp-{host} --listen-client-urls {at}:2379 --advertise-client-urls {at}:2379 --listen-peer-urls {at}:2380 \
+                "'{}' --name cp-{host} --listen-client-urls {at}:2379 --advertise-client-urls {at}:2379 --listen-peer-urls {at}:2380 \
                  --initial-advertise-peer-urls {at}:2380 --initial-cluster {peers} --pre-vote",
                 program.display(),
                 at = format_args!("http://{}", address(host)),
