@@ -146,6 +146,8 @@ impl AllowList {
         let known = match last {
             // These sequences set colors, move the cursor or erase text.
             b'm' | b'H' | b'J' | b'K' => plain,
+            // bash 3.2, as on macOS, turns on the meta key before its first prompt.
+            b'h' if text == "?1034h" => self.source == Source::Shell,
             b'h' | b'l' => MODES.contains(&text.as_ref()),
             b'A' | b'B' | b'C' | b'D' | b'P' | b'@' => plain && self.source == Source::Shell,
             _ => false,
