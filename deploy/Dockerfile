@@ -3,9 +3,12 @@ FROM rust:1-alpine AS build
 RUN apk add --no-cache musl-dev
 WORKDIR /source
 COPY . .
-RUN cargo build --profile dist --locked && mkdir /data
+RUN cargo build --profile dist --locked
+# A demo keeps its data in /tmp. COPY preserves the mode only of what is inside its source.
+RUN mkdir /data /layout && mkdir -m 1777 /layout/tmp
 
 FROM scratch
+COPY --from=build /layout /
 COPY --from=build /source/target/dist/raft-tui /usr/bin/raft-tui
 COPY --from=build --chown=65532:65532 /data /var/lib/raft-tui
 USER 65532:65532

@@ -6,6 +6,9 @@ x-node: &node
   # The owner of ./secret and ./data.
   user: ${RAFT_USER:?write RAFT_USER=UID:GID to deploy/.env}
   read_only: true
+  tmpfs: [/tmp]
+  # Enough for a state of 100 MiB in a million keys; see "Sizing" in the guide.
+  mem_limit: 1g
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   restart: unless-stopped

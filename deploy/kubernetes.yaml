@@ -94,8 +94,11 @@ spec:
           readinessProbe:
             httpGet: { scheme: HTTPS, port: 9464, path: /readyz }
             timeoutSeconds: 3
+          # Enough for a state of 100 MiB in a million keys; see "Sizing" in docs/operating/deploying.md.
+          # The node's memory alarm compares with the limit.
           resources:
-            requests: { cpu: 100m, memory: 256Mi }
+            requests: { cpu: 100m, memory: 1Gi }
+            limits: { memory: 1Gi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -350,3 +350,17 @@ fn kubernetes_manifest_uses_on_delete_update_strategy() {
     let documents = YamlLoader::load_from_str(include_str!("../../../deploy/kubernetes.yaml")).unwrap();
     assert_eq!(text(&documents[2]["spec"]["updateStrategy"]["type"]), "OnDelete");
 }
+
+#[test]
+fn manifests_follow_the_sizing_rule() {
+    assert!(PAGE.contains("3 times the state, plus 200 bytes per key and 512 MiB"));
+    let needed_bytes = 3 * (100 << 20) + 200 * 1_000_000 + (512 << 20);
+    let kubernetes = YamlLoader::load_from_str(include_str!("../../../deploy/kubernetes.yaml")).unwrap();
+    let compose = YamlLoader::load_from_str(include_str!("../../../deploy/compose.yaml")).unwrap();
+    let resources = &kubernetes[2]["spec"]["template"]["spec"]["containers"][0]["resources"];
+    for amount in [&resources["requests"]["memory"], &resources["limits"]["memory"], &compose[0]["x-node"]["mem_limit"]]
+    {
+        let gibibytes: u64 = text(amount).trim_end_matches(['G', 'i', 'g']).parse().unwrap();
+        assert!(gibibytes << 30 >= needed_bytes, "{amount:?}");
+    }
+}
