@@ -12,7 +12,8 @@ use crate::tui::elements::Pane;
 use crate::tui::event_log::{EventCursor, EventLine, Routine};
 use crate::tui::filters::{self, matches_filter};
 use crate::tui::glyphs::Glyphs;
-use crate::tui::state::State;
+use crate::tui::layout::Areas;
+use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::frame::{PaneFrame, draw_frame};
 use crate::tui::widgets::text::{Span, fit, sanitize, spacer, span, tone_style, truncate_at_word, width, wrap};
@@ -72,6 +73,18 @@ fn shows_event(state: &State, line: &EventLine) -> bool {
 
 fn event_text<'a>(state: &State, line: &'a EventLine) -> &'a str {
     line.milestone.as_ref().filter(|_| !state.panels.events.shows_all).unwrap_or(&line.text)
+}
+
+/// Whether the compact layout already shows all of `text`, in the event just above the notice line.
+pub(crate) fn repeats(state: &State, areas: &Areas, text: &str) -> bool {
+    let shows_newest = areas.is_compact
+        && !areas.events.is_empty()
+        && matches!(state.mode, InputMode::Browse)
+        && state.requests.pending().is_empty()
+        && state.events.cursor.is_none();
+    let Some(newest) = state.events.lines.iter().rfind(|line| shows_event(state, line)) else { return false };
+    let rows = wrap_event(state, newest, areas.events.width.saturating_sub(2 + TIME_WIDTH + 1), state.glyphs());
+    shows_newest && rows.first().is_some_and(|row| row.contains(text))
 }
 
 /// Returns the serial number of the newest event that is shown.

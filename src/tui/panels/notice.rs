@@ -2,8 +2,8 @@
 
 use ratatui::buffer::Buffer;
 
-use super::health;
 use super::presentation::active_show;
+use super::{events, health};
 use crate::insight;
 use crate::model::{ClusterView, RunState};
 use crate::tui::action::BrowseAction;
@@ -17,7 +17,9 @@ use crate::tui::widgets::writer::LineWriter;
 pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
     let mut writer = LineWriter::new(buf, areas.notice, 0, state);
     writer.skip(1);
-    if let Some(toast) = &state.toast {
+    if let Some(toast) = &state.toast
+        && !events::repeats(state, areas, &toast.text)
+    {
         writer.write(&toast.text, tone_style(theme, toast.tone));
     } else if active_show(state).is_some() {
         // A presentation shows its own text instead of notices.

@@ -71,6 +71,7 @@ async fn write_partition_and_crash_can_be_followed() {
 
     let write = film.type_until("scity=Oslo\n", "city = Oslo").await;
     assert_half_a_second(&write, &["t1 Oslo"]);
+    assert_eq!(film.demo.screen.text().matches("stored (entry").count(), 1);
     film.watch(20).await;
 
     film.type_until("p", "Enter applies this split").await;
