@@ -47,7 +47,14 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     let muted = theme.style(Slot::Muted);
     let engine = sanitize(&state.view.engine.name);
     let title = if areas.boxed { engine } else { format!("{engine} on {}", selected.id) };
-    let frame = PaneFrame { title: &title, note: &[], focused: false, boxed: areas.boxed };
+    let width = column_width(state);
+    let columns = inset(areas.inner(areas.figures)).width;
+    let members = nodes::visible_nodes(state, usize::from(columns.saturating_sub(LABEL_WIDTH) / width).max(1));
+    let mut note = Vec::new();
+    if areas.boxed && members.len() < state.view.nodes.len() {
+        note.push(span(format!("showing {} of {}", members.len(), state.view.nodes.len()), muted));
+    }
+    let frame = PaneFrame { title: &title, note: &note, focused: false, boxed: areas.boxed };
     let inner = inset(draw_frame(state, theme, areas.figures, buf, &frame));
     if !areas.boxed {
         let mut lines: Vec<Vec<Span>> = Vec::new();
@@ -61,8 +68,6 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         }
         return TextView::new(state, &lines).render(inner, buf);
     }
-    let width = column_width(state);
-    let members = nodes::visible_nodes(state, usize::from(inner.width.saturating_sub(LABEL_WIDTH) / width).max(1));
     let row = |label: &'static str, value: &dyn Fn(&NodeView) -> Vec<Span>| TableRow {
         cells: std::iter::once(vec![span(label, muted)]).chain(members.iter().map(|node| value(node))).collect(),
         rest: Vec::new(),
