@@ -89,7 +89,7 @@ fn session(state: &State, theme: &Theme) -> Vec<StatusItem> {
     }
     if let Some(rules) = view.rules {
         let name = span(format!("{} rules", rules.name()), muted);
-        let key = span(format!(" ({})", state.keymap.key_of(BrowseAction::Rules)), muted);
+        let key = span(format!(" (press {})", state.keymap.key_of(BrowseAction::Rules)), muted);
         all.push(StatusItem { priority: 5, long: vec![name.clone(), key], short: vec![name] });
     }
     if let Some(context) = &attachment.kube_context {
