@@ -27,7 +27,7 @@ impl Film {
         let mut demo = Demo::start(&Spec { seed, ..Spec::new(5).demo() }, 80, 24);
         demo.screen.state.display.set_ascii(false);
         demo.screen.state.panels.nodes.set_selects_leader(true);
-        demo.screen.theme = Theme::built_in("default", Depth::True);
+        demo.screen.theme = Theme::built_in("dark", Depth::True);
         Self { demo, frames: Vec::new() }
     }
 
