@@ -469,7 +469,7 @@ impl App {
                 self.update_displays(DisplayState::invalidate);
                 self.show_theme_warning();
             }
-            Some(Err(error)) => update::toast(self.shown_mut(), Tone::Bad, sanitize(&error.to_string())),
+            Some(Err(error)) => update::toast(self.shown_mut(), Tone::Bad, sanitize(&error.brief())),
         }
     }
 

@@ -228,6 +228,15 @@ pub(crate) enum ThemeError {
     Cycle(String),
 }
 
+impl ThemeError {
+    /// Formats the error without the file's directory, which could push the message off the screen.
+    pub(crate) fn brief(&self) -> String {
+        let Self::ThemeFileError(error) = self else { return self.to_string() };
+        let name = error.file.rsplit('/').next().unwrap_or_default();
+        ThemeFileError { file: name.to_owned(), ..error.clone() }.to_string()
+    }
+}
+
 /// Returns the default theme directories: `themes` in the config directory, then in the working
 /// directory. `env_var` reads an environment variable.
 pub(crate) fn default_dirs(env_var: impl Fn(&str) -> Option<String>) -> Vec<PathBuf> {
