@@ -11,8 +11,10 @@ use clap::Command;
 use super::connect::contexts::{ContextsFile, TargetError};
 use super::connect::{ConnectArgs, Environment};
 use super::hyphen_values::flag;
+use super::stdio;
 use crate::machine::default_commands;
 use crate::model::grammar::Grammar;
+use crate::util::text::safe;
 
 /// The commands of other tools that only read, with their equivalents. The first match applies.
 const SYNONYMS: &[(&[&str], &str)] = &[
@@ -86,10 +88,16 @@ pub(super) fn rewrite(root: &Command, line: Vec<OsString>, selected: &dyn Fn() -
     if words.first().is_some_and(|word| is_address(word)) {
         words.insert(0, "attach".into());
     }
+    let typed = words.clone();
     if words.first().is_some_and(|word| word == "read") {
         rewrite_read(root, &mut words, &|| names_prefix || selected() != Selected::Nothing);
     } else if !asks_about_member(root, &words, selected) {
         name_addresses(root, &mut words);
+    }
+    if let Some(address) = address_beside_key(&typed, &words)
+        && selected() != Selected::Nothing
+    {
+        stdio::warn(&format!("connecting to {} instead of the selected cluster", safe(address)));
     }
     line.into_iter().take(1).chain(words.into_iter().chain(literal).map(Into::into)).collect()
 }
@@ -98,6 +106,14 @@ pub(super) fn is_address(word: &str) -> bool {
     let first = word.split(',').next().unwrap_or_default();
     let has_port = first.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     !word.starts_with('-') && !first.contains(' ') && (first.contains("://") || has_port)
+}
+
+/// Returns the word of a read or a write that was taken for an address.
+fn address_beside_key<'a>(typed: &[String], rewritten: &'a [String]) -> Option<&'a str> {
+    if !matches!(typed.first()?.as_str(), "read" | "submit") || names_cluster(typed) {
+        return None;
+    }
+    rewritten.iter().find_map(|word| word.strip_prefix("--endpoints="))
 }
 
 fn names_cluster(words: &[String]) -> bool {
