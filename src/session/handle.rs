@@ -253,6 +253,14 @@ pub(crate) fn is_settled(view: &ClusterView) -> bool {
     !view.nodes.is_empty() && view.nodes.iter().all(known)
 }
 
+/// Returns whether the console has only just attached, and is still making its first connections.
+pub(super) fn is_connecting(view: &ClusterView) -> bool {
+    view.session.hosting == Hosting::Attached
+        && !view.is_polled()
+        && view.real_us < CONNECT_GRACE_US
+        && !is_settled(view)
+}
+
 /// Returns whether the nodes have had their time to start, so that a verdict on them means something.
 ///
 /// Nodes that the console has started need their first election and its first entry too. That may
