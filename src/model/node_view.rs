@@ -471,6 +471,11 @@ impl NodeView {
         self.run_state == RunState::Running
     }
 
+    /// Whether the node is known to have crashed, halted or been frozen.
+    pub(crate) const fn is_stopped_by_fault(&self) -> bool {
+        matches!(self.run_state, RunState::Crashed { .. } | RunState::Halted { .. } | RunState::Paused)
+    }
+
     /// Whether the node is running and claims to be the leader.
     pub(crate) fn is_leader(&self) -> bool {
         self.is_running() && self.role == Some(Role::Leader)

@@ -269,14 +269,11 @@ pub(crate) fn has_started(view: &ClusterView) -> bool {
     if view.session.hosting == Hosting::Attached {
         return is_settled(view);
     }
-    let is_stopped = |node: &NodeView| {
-        matches!(node.run_state, RunState::Crashed { .. } | RunState::Halted { .. } | RunState::Paused)
-    };
     if view.stopped || !view.history.interruptions.is_empty() {
         return true;
     }
-    if !view.faults.is_empty() || view.nodes.iter().any(is_stopped) {
-        return view.nodes.iter().all(|node| node.is_running() || is_stopped(node));
+    if !view.faults.is_empty() || view.nodes.iter().any(NodeView::is_stopped_by_fault) {
+        return view.nodes.iter().all(|node| node.is_running() || node.is_stopped_by_fault());
     }
     let has_applied = |node: &NodeView| node.is_learner || (node.is_running() && node.applied != Some(Index::ZERO));
     is_settled(view) && insight::verdict(view).is_healthy() && view.nodes.iter().all(has_applied)

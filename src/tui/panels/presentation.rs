@@ -11,7 +11,7 @@ use ratatui::widgets::Widget;
 
 use super::{diagram, log};
 use crate::drill::scene::{Scene, Show, catalog};
-use crate::model::{ElectionRules, Operation, OperationId, Pace};
+use crate::model::{ElectionRules, NodeView, Operation, OperationId, Pace};
 use crate::tui::action::{BrowseAction, PresentationAction};
 use crate::tui::availability;
 use crate::tui::effect::Effect;
@@ -65,6 +65,12 @@ pub(crate) fn active_show(state: &State) -> Option<&Show> {
 
 /// Resumes the presentation where it was left, or starts the built-in scenes.
 pub(crate) fn open(state: &mut State) -> Vec<Effect> {
+    const WARNING: &str = "the scenes heal all faults and restart the nodes: press F5 to start them";
+    let is_broken = !state.view.faults.is_empty() || state.view.nodes.iter().any(NodeView::is_stopped_by_fault);
+    let was_warned = state.toast.as_ref().is_some_and(|toast| toast.text == WARNING);
+    if state.presentation.is_none() && availability::is_demo(state) && is_broken && !was_warned {
+        return warn(state, WARNING);
+    }
     if state.presentation.is_none() && availability::is_demo(state) {
         state.presentation = Presentation::begin(catalog::built_in());
         state.tour = None;

@@ -183,6 +183,16 @@ fn escape_and_a_key_that_arrive_together_both_count() {
 }
 
 #[test]
+fn look_at_the_scenes_repairs_nothing_without_a_warning() {
+    let mut view = views::healthy(5);
+    view.nodes[4].run_state = crate::model::RunState::Paused;
+    let mut screen = Screen::new(80, 24, view);
+    assert_eq!(screen.keys("<f5>").take_requests(), []);
+    assert!(screen.shows(&["the scenes heal all faults"]), "{}", screen.text());
+    assert_ne!(screen.keys("<f5>").take_requests(), []);
+}
+
+#[test]
 fn scenes_have_their_own_rules_and_pace_only_while_they_are_shown() {
     let view = ClusterView { pace: Pace::DEMO, rules: Some(ElectionRules::Paper), ..views::healthy(5) };
     let mut screen = Screen::new(80, 24, view.clone());
