@@ -1,7 +1,7 @@
 //! Attaches to a cluster that is already running, and discovers its members from any one node.
 //!
 //! The session is read-only until the user enables changes with the `arm` command. Even then, the
-//! session cannot start, pause or kill processes, although it can ask a node to crash.
+//! session cannot start, pause or kill processes, although it can ask a node to crash and to come back.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ use crate::transport::tls::Tls;
 /// The capabilities of a session with a remote cluster.
 pub const CAPABILITIES: Capabilities = Capabilities {
     crash: Supported::Yes,
-    restart: Supported::No("start a remote process on its own machine"),
+    restart: Supported::Yes,
     pause: Supported::No("freeze a remote process on its own machine, with kill -STOP"),
     links: Supported::Yes,
     clock: Supported::No("the clock of a remote cluster cannot be stopped"),

@@ -15,6 +15,10 @@ use super::operation::{ClockRate, LinkRule, Links};
 use super::refusal::RefusalCode;
 use crate::raft::{Digest, Epoch, NodeId, Role, SnapshotMeta, Term};
 
+/// The epoch in the handshake of a node that a fault keeps down. No run of a node has it, so a request
+/// that the crash has left unanswered is never sent again, and then reported as not applied.
+pub(crate) const WAITING_EPOCH: Epoch = Epoch(0);
+
 /// The state of the console's connection to a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConnectionState {

@@ -49,6 +49,7 @@ impl Impact {
 /// the user confirmed, even if the leader changes.
 pub(crate) fn resolve(view: &ClusterView, mut operation: Operation) -> Operation {
     if let Operation::Crash(target)
+    | Operation::CrashFor { target, .. }
     | Operation::Pause(target)
     | Operation::Isolate(target)
     | Operation::SlowDisk { node: target, .. }
@@ -141,6 +142,7 @@ fn after<'a>(view: &'a ClusterView, operation: &Operation) -> Option<Topology<'a
     let mut after = Topology::now(view);
     match operation {
         Operation::Crash(target)
+        | Operation::CrashFor { target, .. }
         | Operation::Pause(target)
         | Operation::FillDisk(target)
         | Operation::FailDisk(target) => {
@@ -206,11 +208,24 @@ pub(super) fn new_rules(view: &ClusterView, operation: &Operation) -> Vec<(Links
     cut.into_iter().map(|(from, to)| (Links::One { from, to }, CUT)).collect()
 }
 
+/// Returns the form of a fault that an attached console can undo.
+pub(crate) fn undoable(fault: Operation, duration_us: u64) -> Operation {
+    match fault {
+        Operation::Crash(target) => Operation::CrashFor { target, duration_us },
+        other => other,
+    }
+}
+
+/// Returns how long a fault on an attached cluster lasts, unless the user says otherwise.
+pub(crate) const fn default_ttl(loses_quorum: bool) -> std::time::Duration {
+    std::time::Duration::from_secs(if loses_quorum { 30 } else { 60 })
+}
+
 /// Whether the operation's effect on an attached cluster ends when the session closes. This is true
-/// of link, disk and clock faults, and of a load generator with no time limit.
+/// of link, disk and clock faults, of a timed crash, and of a load generator with no time limit.
 pub(crate) const fn ends_with_session(operation: &Operation) -> bool {
     match operation {
-        Operation::Isolate(_) | Operation::Partition(_) | Operation::FillDisk(_) => true,
+        Operation::Isolate(_) | Operation::Partition(_) | Operation::FillDisk(_) | Operation::CrashFor { .. } => true,
         Operation::Link { rule, .. } => !rule.is_noop(),
         Operation::SlowDisk { delay_us, .. } => *delay_us > 0,
         Operation::SkewClock { rate, .. } => !rate.is_normal(),
@@ -248,6 +263,7 @@ pub(crate) const fn is_fault(operation: &Operation) -> bool {
     matches!(
         operation,
         Operation::Crash(_)
+            | Operation::CrashFor { .. }
             | Operation::Pause(_)
             | Operation::FailDisk(_)
             | Operation::Isolate(_)
@@ -263,7 +279,9 @@ pub(crate) const fn is_fault(operation: &Operation) -> bool {
 /// Returns the operation that undoes a fault.
 pub(crate) const fn undo(operation: &Operation) -> Operation {
     match operation {
-        Operation::Crash(target) | Operation::FailDisk(target) => Operation::Restart(*target),
+        Operation::Crash(target) | Operation::CrashFor { target, .. } | Operation::FailDisk(target) => {
+            Operation::Restart(*target)
+        }
         Operation::FlipByte { node, .. } => Operation::Restart(Target::Node(*node)),
         Operation::Pause(target) => Operation::Unpause(*target),
         _ => Operation::Heal,
@@ -327,8 +345,10 @@ pub(crate) fn estimate(view: &ClusterView, operation: &Operation) -> Option<Impa
         "until it is resumed (P)"
     } else if projected.stopped.is_empty() {
         "until it is healed (H), expires, or this console exits"
-    } else if view.session.hosting == Hosting::Attached {
+    } else if view.session.hosting == Hosting::Attached && matches!(operation, Operation::Crash(_)) {
         "until a supervisor or a person restarts it; this console cannot"
+    } else if view.session.hosting == Hosting::Attached {
+        "until it is restarted (r), expires, or this console exits"
     } else {
         "until it is restarted (r)"
     };

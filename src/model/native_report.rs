@@ -11,6 +11,9 @@ use crate::raft::{NodeId, Ticks};
 /// Part of the reason of a node that has halted on a full disk. Released nodes send this text.
 pub(crate) const HALT_DISK_FULL: &str = "the disk is full";
 
+/// Part of the reason of a node that an injected disk fault has halted. Released nodes send this text.
+pub(crate) const HALT_INJECTED: &str = "injected fault: ";
+
 /// The lifecycle state of a node's process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunState {

@@ -260,6 +260,9 @@ impl ConnectFailure {
 /// Information about the console's connection to a node in another process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectionInfo {
+    /// Whether the process waits for a restart. Recordings do not have it, because nothing can be restarted there.
+    #[serde(skip)]
+    pub is_waiting: bool,
     /// The node's Raft address, or empty if unknown. Recordings omit it.
     #[serde(skip)]
     pub peer_address: String,
@@ -469,6 +472,17 @@ impl NodeView {
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.run_state == RunState::Running
+    }
+
+    /// Whether an injected fault keeps the node down, while its process waits for a restart.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.is_stopped_by_fault() && self.connection.as_ref().is_some_and(|connection| connection.is_waiting)
+    }
+
+    pub(crate) const fn set_waiting(&mut self, is_waiting: bool) {
+        if let Some(connection) = &mut self.connection {
+            connection.is_waiting = is_waiting;
+        }
     }
 
     /// Whether the node is known to have crashed, halted or been frozen.

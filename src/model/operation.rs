@@ -26,13 +26,15 @@ pub struct Request {
     pub operation: Operation,
     /// The real-time timeout for a command or read. `None` selects the session's default.
     pub timeout: Option<Duration>,
+    /// How long a fault lasts on an attached cluster. `None` selects the session's default.
+    pub fault_ttl: Option<Duration>,
 }
 
 impl Request {
     /// Creates a request with the default timeout.
     #[must_use]
     pub const fn new(id: OperationId, operation: Operation) -> Self {
-        Self { id, operation, timeout: None }
+        Self { id, operation, timeout: None, fault_ttl: None }
     }
 }
 
@@ -236,6 +238,11 @@ pub enum Operation {
     },
     /// Stop a node as if its process were killed.
     Crash(Target),
+    /// Crash a node, which comes back at `Restart` or after this much real time.
+    CrashFor {
+        target: Target,
+        duration_us: u64,
+    },
     /// Suspend a node's process. Its timers fire late after it resumes.
     Pause(Target),
     /// Resume a paused node.

@@ -17,6 +17,9 @@ use crate::util::text::sanitize_str;
 /// The longest time for which `arm` can unlock changes, in milliseconds.
 pub(crate) const ARM_MS_MAX: u64 = 60 * 60 * 1_000;
 
+/// The maximum duration of a fault's lease, in milliseconds.
+pub const TTL_MS_MAX: u64 = 10 * 60 * 1_000;
+
 /// The maximum length of the reason that the operator gives with `arm`.
 pub(crate) const REASON_BYTES_MAX: usize = 256;
 
@@ -63,6 +66,7 @@ pub(crate) const fn required_for(operation: &Operation) -> Policy {
             Policy::WRITE
         }
         Operation::Crash(_)
+        | Operation::CrashFor { .. }
         | Operation::Pause(_)
         | Operation::Isolate(_)
         | Operation::Partition(_)
@@ -89,7 +93,7 @@ pub(crate) const fn required_for(operation: &Operation) -> Policy {
 #[must_use]
 pub const fn support_for(operation: &Operation, capabilities: &Capabilities) -> Supported {
     match operation {
-        Operation::Crash(_) => capabilities.crash,
+        Operation::Crash(_) | Operation::CrashFor { .. } => capabilities.crash,
         Operation::Restart(_) => capabilities.restart,
         Operation::Pause(_) | Operation::Unpause(_) => capabilities.pause,
         Operation::Isolate(_)

@@ -34,14 +34,16 @@ fn apply(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
         projected.nodes.iter_mut().filter(|node| targets.contains(&node.id)).for_each(change);
     };
     match operation {
-        Operation::Crash(target) => change(&mut projected, *target, &|node| {
+        Operation::Crash(target) | Operation::CrashFor { target, .. } => change(&mut projected, *target, &|node| {
             if !matches!(node.run_state, RunState::Halted { .. }) {
                 node.run_state = RunState::Crashed { at_us: view.real_us };
+                node.set_waiting(matches!(operation, Operation::CrashFor { .. }));
             }
         }),
         Operation::FillDisk(target) | Operation::FailDisk(target) => change(&mut projected, *target, &|node| {
             if node.is_running() {
                 node.run_state = RunState::Halted { reason: String::new() };
+                node.set_waiting(true);
             }
         }),
         Operation::Pause(target) => change(&mut projected, *target, &|node| {

@@ -80,6 +80,19 @@ pub enum ControlRequest {
     SetClock {
         is_stopped: bool,
     },
+    /// Crashes the node, which stays down for as long as this fault's lease lasts.
+    CrashFor {
+        fault: u64,
+        ttl_ms: u64,
+    },
+    /// Like `FailDisk`, but the node is back `ttl_ms` from now.
+    FailDiskFor {
+        ttl_ms: u64,
+    },
+    /// Asks whether the node would come back after `CrashFor`, and changes nothing.
+    CheckReturn,
+    /// Starts a node that a fault keeps down. It has no effect on a running node.
+    Restart,
 }
 
 /// Something that a demonstration needs a node to do now.

@@ -79,6 +79,7 @@ struct OldReach {
 impl From<OldNode> for NodeView {
     fn from(old: OldNode) -> Self {
         let connection = old.reach.map(|OldReach { address, age_us, round_trip_us, version, chaos }| ConnectionInfo {
+            is_waiting: false,
             indirect: crate::model::IndirectEvidence::default(),
             peer_address: String::new(),
             address,

@@ -12,11 +12,13 @@ use super::hub::clients::Clients;
 use super::router::{Channels, Router};
 use crate::insight;
 use crate::machine::{CommandSet, default_commands};
+use crate::model::exchange::ControlReply;
+use crate::model::request::ControlRequest;
 use crate::model::{
     Access, Answer, Capabilities, ClusterEvent, ClusterView, Hosting, NodeView, Operation, RefusalCode, Refused,
     RunState, SessionMode,
 };
-use crate::raft::Index;
+use crate::raft::{Index, NodeId};
 
 /// How long [`Session::arm`] unlocks changes to a cluster, in microseconds of real time.
 const ARM_DURATION_US: u64 = 15 * 60 * 1_000_000;
@@ -130,10 +132,27 @@ impl Session {
         Box::pin(self.request_through_hub(operation, timeout)).await
     }
 
+    /// Injects a fault that the nodes of an attached cluster end by themselves after `ttl`.
+    pub(crate) async fn request_fault(&self, operation: Operation, ttl: Duration, timeout: Duration) -> Reply {
+        self.router.start();
+        let operation = crate::model::impact::undoable(operation, ttl.as_micros() as u64);
+        let reply = self.router.request(operation, Some(timeout), Some(ttl));
+        time::timeout(timeout, reply).await.unwrap_or(Err(NoReply::OutcomeUnknown))
+    }
+
+    /// Asks a node whether it would come back after a timed crash, and returns the reason if it says no.
+    pub(crate) async fn obstacle_to_return(&self, node: NodeId, timeout: Duration) -> Option<String> {
+        let handle = self.clients.as_ref()?.node(node)?;
+        match handle.send_with_timeout(ControlRequest::CheckReturn, None, timeout).await {
+            Ok(ControlReply::Refused { code: RefusalCode::Unsupported, message }) => Some(message),
+            _ => None,
+        }
+    }
+
     async fn request_through_hub(&self, operation: Operation, timeout: Option<Duration>) -> Reply {
         let is_client = matches!(operation, Operation::Submit { .. } | Operation::Read { .. });
         let grace = if is_client { REPLY_GRACE } else { Duration::ZERO };
-        let reply = self.router.request(operation, timeout);
+        let reply = self.router.request(operation, timeout, None);
         match timeout {
             Some(timeout) => time::timeout(timeout + grace, reply).await.unwrap_or(Err(NoReply::OutcomeUnknown)),
             None => reply.await,

@@ -284,6 +284,7 @@ impl dyn NodeHandle {
         }
         if !supported.faults {
             capabilities.crash = NO;
+            capabilities.restart = Supported::No("start a remote process on its own machine");
             capabilities.links = NO;
             capabilities.disks = NO;
         }

@@ -113,11 +113,16 @@ impl Router {
         }
     }
 
-    pub(super) async fn request(&self, operation: Operation, timeout: Option<Duration>) -> Reply {
+    pub(super) async fn request(
+        &self,
+        operation: Operation,
+        timeout: Option<Duration>,
+        fault_ttl: Option<Duration>,
+    ) -> Reply {
         let (reply_tx, reply_rx) = oneshot::channel();
         let id = self.register(Caller::Task(reply_tx)).ok_or(NoReply::NotSent)?;
         let _guard = RouteGuard(self, id);
-        self.requests.send(Request { id, operation, timeout }).await.map_err(|_| NoReply::NotSent)?;
+        self.requests.send(Request { id, operation, timeout, fault_ttl }).await.map_err(|_| NoReply::NotSent)?;
         reply_rx.await.map_err(|_| NoReply::OutcomeUnknown)
     }
 
@@ -214,7 +219,7 @@ mod tests {
             assert!(observations.recv().await.is_none());
         }
         assert_eq!(events.recv().await.map(|event| event.number), Some(7));
-        assert_eq!(router.request(Operation::Status, None).await.err(), Some(NoReply::NotSent));
+        assert_eq!(router.request(Operation::Status, None, None).await.err(), Some(NoReply::NotSent));
     }
 
     #[tokio::test]

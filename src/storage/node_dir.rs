@@ -32,8 +32,13 @@ pub(super) struct NodeDir {
 
 /// An exclusive lock on a node's directory, held while the store is open.
 #[derive(Debug)]
-pub(super) struct Lock {
+pub(crate) struct Lock {
     _file: File,
+}
+
+/// Locks a node's directory without opening its store.
+pub(crate) fn lock_directory(path: &Path) -> Result<Lock, StorageError> {
+    NodeDir::new(path).lock()
 }
 
 impl NodeDir {

@@ -22,6 +22,8 @@ pub struct Attachment {
     pub kube_context: Option<String>,
     /// The shell command that restarts each member, from the context's crash hook.
     pub restart_commands: BTreeMap<String, String>,
+    /// The value of `--fault-ttl`.
+    pub fault_ttl: Option<std::time::Duration>,
     /// The contexts that `:ctx` can switch to.
     pub contexts: Vec<String>,
     /// A message to show when the dashboard opens, such as why `:ctx` failed to switch clusters.
@@ -71,7 +73,8 @@ impl Attachment {
             if let SessionMode::Armed { reason, .. } = &view.session.mode {
                 words.extend(["--arm", reason]);
             }
-            let is_fault = operation.is_some_and(impact::ends_with_session);
+            let is_fault = operation.is_some_and(impact::ends_with_session)
+                && !matches!(operation, Some(Operation::CrashFor { .. }));
             words.extend(is_fault.then_some(["--hold", "30s"]).into_iter().flatten());
         } else if let Some(Operation::Restart(target)) = operation {
             // The copied command will run on a new cluster, in which every node is up. Make it

@@ -103,6 +103,7 @@ pub(crate) fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
         is_production,
         is_unverified: spec.is_unverified,
         kube_context: spec.route.kube_context().map(str::to_owned),
+        fault_ttl: arguments.fault_ttl,
         contexts,
         notice: None,
     };

@@ -22,7 +22,9 @@ use crate::insight::report::forecast::ForecastDocument;
 use crate::machine::{self, CommandSet, PlainText};
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::impact::{self, Impact};
-use crate::model::{Access, Answer, Capabilities, ClusterView, Hosting, MemberPlan, Operation, RefusalCode, policy};
+use crate::model::{
+    Access, Answer, Capabilities, ClusterView, Hosting, MemberPlan, NodeView, Operation, RefusalCode, RunState, policy,
+};
 use crate::server::control::leases::TTL_MS_MAX;
 use crate::session::handle::is_reached;
 use crate::session::hub::dry_run::DryRun;
@@ -34,7 +36,7 @@ use crate::util::text::sanitize_str;
 pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui ctl status
   raft-tui ctl crash leader --dry-run
-  raft-tui ctl crash leader --yes --arm 'failover test'
+  raft-tui ctl crash leader for 30s --yes --arm 'failover test'
   raft-tui ctl 'cut n3>n2' --yes --arm 'drill' --hold 30s
   raft-tui ctl --script drill.txt --yes --arm 'drill'
   raft-tui ctl defrag --endpoints etcd://10.0.0.1:2379 --dry-run
@@ -209,7 +211,8 @@ fn access(plan: &Plan) -> Access {
 /// If the plan ends with a fault that lasts only as long as the session, returns that fault's text.
 fn trailing_fault(plan: &Plan) -> Option<String> {
     let (input_line, operation) = plan.last()?;
-    impact::ends_with_session(operation).then(|| sanitize_str(input_line.text.trim()))
+    let needs_hold = impact::ends_with_session(operation) && !matches!(operation, Operation::CrashFor { .. });
+    needs_hold.then(|| sanitize_str(input_line.text.trim()))
 }
 
 /// Sends an operation and waits up to `--timeout`. Without that flag, submits and reads use the
@@ -287,6 +290,7 @@ fn forecast_document(view: &ClusterView, operation: &Operation) -> Option<Foreca
 fn needs_whole_view(operation: &Operation) -> bool {
     policy::required_for(operation).armed_for() == Access::Chaos
         || matches!(operation, Operation::Members(_) | Operation::Transfer(_) | Operation::Status | Operation::Why(_))
+        || matches!(operation, Operation::Restart(_))
 }
 
 /// Prints a forecast for each operation, up to the first that would be refused. All forecasts start
@@ -354,6 +358,7 @@ pub async fn run(
         session.arm(access(&plan), reason, timeout).await.map_err(arming_error)?;
     }
     let form = if arguments.output.output == Output::Table { LineFormat::text_for_locale() } else { LineFormat::Json };
+    let ends_with_crash = matches!(plan.last(), Some((_, Operation::CrashFor { .. })));
     let mut faults = false;
     for (input_line, operation) in plan {
         faults |= impact::ends_with_session(&operation);
@@ -405,19 +410,31 @@ pub async fn run(
             return Ok(Exit::Failed);
         }
     }
-    match arguments.hold {
-        Some(hold) => {
-            // Stay connected for the `--hold` duration, so that the faults remain active. Stop
-            // waiting on a signal, or if the session ends.
-            let over = async {
-                tokio::select! { () = end.requested() => {}, () = session.wait_until_closed() => {} }
-            };
-            let _ = tokio::time::timeout(hold, over).await;
+    // The faults remain active for as long as the command stays connected.
+    let hold = async {
+        let is_attached = session.latest().session.hosting == Hosting::Attached;
+        match arguments.hold {
+            Some(hold) => drop(tokio::time::timeout(hold, session.wait_until_closed()).await),
+            None if is_attached && ends_with_crash => wait_for_end_of_crashes(&session).await,
+            None if is_attached && faults => {
+                writeln!(err, "faults expire when this command exits; use --hold TIME to keep them longer")?;
+            }
+            None => {}
         }
-        None if faults && session.latest().session.hosting == Hosting::Attached => {
-            writeln!(err, "faults expire when this command exits; use --hold TIME to keep them longer")?;
-        }
-        None => {}
+        anyhow::Ok(Exit::Success)
+    };
+    tokio::select! {
+        biased;
+        held = hold => held,
+        () = end.requested() => Ok(Exit::Success),
     }
-    Ok(Exit::Success)
+}
+
+/// Waits until the nodes that this session keeps down have started again, or are out of reach.
+async fn wait_for_end_of_crashes(session: &Session) {
+    let view = session.latest();
+    let ours: Vec<_> = view.faults.iter().filter(|fault| fault.is_ours).flat_map(|fault| fault.nodes.clone()).collect();
+    let is_away =
+        |node: &NodeView| ours.contains(&node.id) && (node.is_waiting() || node.run_state == RunState::Starting);
+    let _ = session.view.clone().wait_for(|view| !view.nodes.iter().any(is_away)).await;
 }

@@ -31,6 +31,7 @@ pub(super) fn troubled() -> ClusterView {
     view.session.mode = SessionMode::Observe;
     for node in &mut view.nodes {
         node.connection = Some(ConnectionInfo {
+            is_waiting: false,
             indirect: crate::model::IndirectEvidence::default(),
             peer_address: String::new(),
             address: format!("10.0.0.{}:7101", node.id.0),

@@ -399,6 +399,9 @@ impl Evidence<'_> {
         let is_full = |fault: &ActiveFault| fault.disk_full && fault.nodes.contains(&node);
         match problem {
             NodeProblem::Halted if self.view.faults.iter().any(is_full) => Some(Operation::Heal),
+            NodeProblem::Down | NodeProblem::Halted if self.view.node(node).is_some_and(NodeView::is_waiting) => {
+                Some(Operation::Restart(Target::Node(node)))
+            }
             NodeProblem::Down | NodeProblem::Halted => is_own.then_some(Operation::Restart(Target::Node(node))),
             NodeProblem::Paused => is_own.then_some(Operation::Unpause(Target::Node(node))),
             NodeProblem::Cut { .. } | NodeProblem::Link { .. } => Some(Operation::Heal),

@@ -71,8 +71,11 @@ pub(crate) fn describe_forecast(view: &ClusterView, forecast: &Forecast) -> Stri
         silent.map(|silent| format!("possibly down: {silent}")),
         forecast.at_risk.as_ref().map(risk),
         forecast.remedy.as_ref().map(|remedy| match remedy {
-            Operation::Restart(node) if view.session.hosting == Hosting::Attached => {
+            Operation::Restart(node) if view.session.hosting == Hosting::Attached && view.is_polled() => {
                 format!("this console cannot restart {node}: a service manager may do so within seconds, or else start it on its host")
+            }
+            Operation::Restart(node) if view.session.hosting == Hosting::Attached && matches!(forecast.operation, Operation::Crash(_)) => {
+                format!("only its host can start {node} again, whereas `restart` undoes `crash {node} for 1m`")
             }
             _ => format!("to recover, run `{}`", grammar::print(remedy)),
         }),

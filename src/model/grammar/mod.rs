@@ -133,7 +133,7 @@ impl Grammar {
         let operation = match *name {
             SUBMIT => parser.submit()?,
             READ => parser.read()?,
-            "crash" => Operation::Crash(parser.target("a node, leader or all")?),
+            "crash" => parser.crash()?,
             "restart" => Operation::Restart(parser.restart_target()?),
             "pause" if parser.is_empty() => Operation::Stop,
             "freeze" | "pause" => Operation::Pause(parser.target("a node, leader or all")?),
@@ -213,6 +213,9 @@ impl Grammar {
                 format!("read {level}{}{}", via_prefix(*via), self.commands.describe_query(query))
             }
             Operation::Crash(target) => format!("crash {target}"),
+            Operation::CrashFor { target, duration_us } => {
+                format!("crash {target} for {}", exact_duration(*duration_us))
+            }
             Operation::Restart(target) => format!("restart {target}"),
             Operation::Pause(target) => format!("pause {target}"),
             Operation::Unpause(target) => format!("unpause {target}"),
@@ -613,6 +616,22 @@ impl<'a> Parser<'a> {
         match address::check(word, Purpose::Advertise) {
             Ok(()) => Ok(word.to_owned()),
             Err(error) => Err(GrammarError { message: error.to_string(), ..self.unexpected(word, expected) }),
+        }
+    }
+
+    fn crash(&mut self) -> Result<Operation, GrammarError> {
+        let target = self.target("a node, leader or all")?;
+        if !self.take("for") {
+            return Ok(Operation::Crash(target));
+        }
+        self.example = "crash leader for 30s";
+        let expected = "a time from 1ms to 10m";
+        let word = self.require(expected)?;
+        match values::duration(word) {
+            Ok(duration_us) if (1_000..=super::policy::TTL_MS_MAX * 1_000).contains(&duration_us) => {
+                Ok(Operation::CrashFor { target, duration_us })
+            }
+            _ => Err(self.unexpected(word, expected)),
         }
     }
 

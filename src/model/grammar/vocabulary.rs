@@ -12,7 +12,7 @@ pub(super) const HELP: &[(&str, &str)] = &[
         "read [lease|local] [via NODE] QUERY",
         "run a linearizable read: {}; local reads one node and may be stale; via uses only that node",
     ),
-    ("crash NODE|leader|all", "stop a node as if its process were killed"),
+    ("crash NODE|leader|all [for TIME]", "stop a node as if its process were killed; with a time, it comes back"),
     ("restart NODE|all", "start a stopped node from its disk"),
     ("freeze NODE|leader|all", "freeze a node, as SIGSTOP does; also written `pause NODE`"),
     ("thaw NODE|all", "let a frozen node run again; also written `unpause`"),

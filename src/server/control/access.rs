@@ -28,6 +28,10 @@ pub(crate) const fn required_access(request: &ControlRequest) -> Access {
         | ControlRequest::FailDisk
         | ControlRequest::Nudge(_)
         | ControlRequest::SetClock { .. }
+        | ControlRequest::CrashFor { .. }
+        | ControlRequest::FailDiskFor { .. }
+        | ControlRequest::CheckReturn
+        | ControlRequest::Restart
         | ControlRequest::Crash => Access::Chaos,
     }
 }
@@ -38,7 +42,9 @@ const fn required_arming(request: &ControlRequest) -> Option<Access> {
     match request {
         ControlRequest::Fault(_)
         | ControlRequest::FailDisk
+        | ControlRequest::FailDiskFor { .. }
         | ControlRequest::Crash
+        | ControlRequest::CrashFor { .. }
         | ControlRequest::Nudge(_)
         | ControlRequest::SetClock { is_stopped: true } => Some(Access::Chaos),
         ControlRequest::Transfer { .. } | ControlRequest::ChangeMembers { .. } => Some(Access::Operator),
@@ -54,6 +60,8 @@ const fn required_arming(request: &ControlRequest) -> Option<Access> {
         | ControlRequest::SetClock { is_stopped: false }
         | ControlRequest::BeginBackup
         | ControlRequest::ReadBackup { .. }
+        | ControlRequest::CheckReturn
+        | ControlRequest::Restart
         | ControlRequest::Journal => None,
     }
 }
@@ -69,6 +77,7 @@ pub(crate) const fn is_audited(request: &ControlRequest) -> bool {
             | ControlRequest::InSession(_)
             | ControlRequest::ReadBackup { .. }
             | ControlRequest::Journal
+            | ControlRequest::CheckReturn
     )
 }
 

@@ -4,7 +4,7 @@
 //! hash of the previous line, so [`verify`] detects modified, deleted and inserted lines. It cannot
 //! detect a rewrite of the whole file; copy the log to another machine to guard against that.
 //!
-//! Callers never wait for the disk: entries pass through a bounded queue to a writer thread. If the
+//! Only a timed crash waits for the disk: entries pass through a bounded queue to a writer thread. If the
 //! queue is full, the entry is dropped and the next line records the number of dropped entries.
 //! Lines contain neither terminal control sequences nor secrets.
 
@@ -19,6 +19,7 @@ use std::thread::JoinHandle;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::util::durable;
@@ -86,10 +87,18 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
+#[derive(Debug)]
+struct Queued {
+    at: SystemTime,
+    entry: AuditEntry,
+    /// Notified once the entry is on disk.
+    synced: Option<oneshot::Sender<()>>,
+}
+
 /// A handle to the audit log. Clones write to the same log.
 #[derive(Clone, Debug)]
 pub struct Audit {
-    entries: Option<SyncSender<(SystemTime, AuditEntry)>>,
+    entries: Option<SyncSender<Queued>>,
     missing: Arc<AtomicU64>,
 }
 
@@ -111,7 +120,7 @@ impl AuditWriter {
 /// owns the data directory.
 #[derive(Debug)]
 pub(crate) struct AuditQueue {
-    receiver: Receiver<(SystemTime, AuditEntry)>,
+    receiver: Receiver<Queued>,
     missing: Arc<AtomicU64>,
 }
 
@@ -148,20 +157,35 @@ impl Audit {
 
     /// Queues an entry for writing, or counts it as dropped if the queue is full.
     pub(crate) fn record(&self, entry: AuditEntry) {
+        self.enqueue(entry, None);
+    }
+
+    /// Records an entry, and returns whether it has reached the disk.
+    pub(crate) async fn record_durably(&self, entry: AuditEntry) -> bool {
+        let (synced, is_synced) = oneshot::channel();
+        self.enqueue(entry, Some(synced));
+        is_synced.await.is_ok()
+    }
+
+    fn enqueue(&self, entry: AuditEntry, synced: Option<oneshot::Sender<()>>) {
         let Some(entries) = &self.entries else { return };
         tracing::info!(who = %entry.actor, address = %entry.address, result = %entry.result, "audit: {}", entry.action);
-        if entries.try_send((SystemTime::now(), entry)).is_err() {
+        if entries.try_send(Queued { at: SystemTime::now(), entry, synced }).is_err() {
             self.missing.fetch_add(1, Ordering::Relaxed);
         }
     }
 }
 
-fn write(mut log: Log, receiver: &Receiver<(SystemTime, AuditEntry)>, missing: &AtomicU64) {
+fn write(mut log: Log, receiver: &Receiver<Queued>, missing: &AtomicU64) {
     while let Ok(first) = receiver.recv() {
         let mut next = Some(first);
         let written = (|| {
-            while let Some((at, entry)) = next {
+            while let Some(Queued { at, entry, synced }) = next {
                 log.append(at, entry, missing.swap(0, Ordering::Relaxed))?;
+                if let Some(synced) = synced {
+                    log.file.sync_data()?;
+                    let _ = synced.send(());
+                }
                 next = receiver.try_recv().ok();
             }
             log.file.sync_data()

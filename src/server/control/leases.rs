@@ -2,21 +2,21 @@
 //!
 //! Each fault belongs to a console session. It ends when its TTL (at most [`TTL_MS_MAX`]) expires,
 //! or when the session has been silent for `SILENCE_MS_MAX`. The effective faults are the
-//! combination of all live leases, with later leases overriding earlier ones. Leases are not
-//! persisted, so a restarted node has no faults.
+//! combination of all live leases, with later leases overriding earlier ones. Leases are never
+//! written to disk, so they outlast a timed crash, but no other restart.
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use super::protocol::{Fault, FaultView};
 use crate::model::operation::{ClockRate, LinkRule, Links, STALLED_US};
+pub use crate::model::policy::TTL_MS_MAX;
 use crate::model::refusal::RefusalCode;
 use crate::raft::NodeId;
 use crate::transport::faults::Rules;
 use crate::util::mutants::mutant;
 use crate::util::text::sanitize_str;
-
-/// The maximum duration of a fault lease, in milliseconds.
-pub const TTL_MS_MAX: u64 = 10 * 60 * 1_000;
 
 /// A session's faults are healed once it has been silent for this many milliseconds.
 pub(crate) const SILENCE_MS_MAX: u64 = 10_000;
@@ -61,7 +61,41 @@ pub struct Lease {
     disk_delay_us: Option<u64>,
     disk_full: bool,
     clock_rate: Option<ClockRate>,
+    /// Whether the node stays down while this lease lasts.
+    holds_down: bool,
     until_ms: u64,
+}
+
+impl Lease {
+    fn has_effect(&self) -> bool {
+        let affects_disk = self.disk_delay_us.is_some() || self.disk_full;
+        !self.rules.is_clean() || affects_disk || self.clock_rate.is_some() || self.holds_down
+    }
+}
+
+/// The leases of a node, on their way to the next run of its process.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SavedLeases {
+    /// When they were saved, by a clock that both runs share.
+    machine_ms: u64,
+    leases: Vec<SavedLease>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct SavedLease {
+    session: u128,
+    owner: String,
+    /// The fault, with the time that was left of it.
+    fault: Fault,
+    holds_down: bool,
+    /// How much longer its session could stay silent.
+    silence_left_ms: u64,
+}
+
+impl SavedLeases {
+    pub(crate) fn keep_only_crashes(&mut self) {
+        self.leases.retain(|lease| lease.holds_down);
+    }
 }
 
 /// The reason why a fault was rejected.
@@ -119,8 +153,8 @@ pub(crate) enum LeaseEnd {
 pub(crate) struct Leases {
     members: Vec<NodeId>,
     live: BTreeMap<LeaseId, Lease>,
-    /// The time of the last message from each session that holds a lease.
-    last_seen_ms: BTreeMap<u128, u64>,
+    /// When each session that holds a lease counts as silent, unless it sends a message first.
+    silent_at_ms: BTreeMap<u128, u64>,
     sequence: u64,
 }
 
@@ -134,18 +168,100 @@ impl Leases {
     /// Creates an empty set of leases for a cluster with the given members.
     pub(crate) fn new(members: impl IntoIterator<Item = NodeId>) -> Self {
         let members = members.into_iter().collect();
-        Self { members, live: BTreeMap::new(), last_seen_ms: BTreeMap::new(), sequence: 0 }
+        Self { members, live: BTreeMap::new(), silent_at_ms: BTreeMap::new(), sequence: 0 }
     }
 
     /// Activates a fault, replacing the session's fault with the same number. Returns true if a
     /// fault was replaced.
     pub(crate) fn activate(&mut self, session: u128, by: &str, fault: &Fault, now_ms: u64) -> Result<bool, LeaseError> {
+        let holds_down = self.live.get(&(session, fault.number)).is_some_and(|lease| lease.holds_down);
+        self.insert(session, by, fault, holds_down, now_ms)
+    }
+
+    /// Adds a lease whose only effect is to keep the node down.
+    pub(crate) fn hold_down(
+        &mut self,
+        (session, number): LeaseId,
+        by: &str,
+        text: &str,
+        ttl_ms: u64,
+        now_ms: u64,
+    ) -> Result<(), LeaseError> {
+        let text = text.to_owned();
+        let fault =
+            Fault { number, text, links: Vec::new(), disk_delay_us: None, disk_full: false, clock_rate: None, ttl_ms };
+        self.insert(session, by, &fault, true, now_ms).map(drop)
+    }
+
+    /// Lets the leases that fill the disk keep the node down.
+    pub(crate) fn hold_down_while_full(&mut self) {
+        for lease in self.live.values_mut() {
+            lease.holds_down |= lease.disk_full;
+        }
+    }
+
+    pub(crate) fn holds_down(&self) -> bool {
+        self.live.values().any(|lease| lease.holds_down)
+    }
+
+    /// Lets the node start, and leaves all other effects in place. Returns whether it was kept down.
+    pub(crate) fn release(&mut self) -> bool {
+        let was_down = self.holds_down();
+        self.live.retain(|_, lease| {
+            lease.holds_down = false;
+            lease.has_effect()
+        });
+        self.forget_sessions();
+        was_down
+    }
+
+    pub(crate) fn save(&self, now_ms: u64, machine_ms: u64) -> SavedLeases {
+        let mut live: Vec<_> = self.live.iter().collect();
+        live.sort_by_key(|(_, lease)| lease.sequence);
+        let mut leases = Vec::new();
+        for (&(session, number), lease) in live {
+            let fault = Fault {
+                number,
+                text: lease.text.clone(),
+                links: lease.rules.list().collect(),
+                disk_delay_us: lease.disk_delay_us,
+                disk_full: lease.disk_full,
+                clock_rate: lease.clock_rate,
+                ttl_ms: lease.until_ms.saturating_sub(now_ms),
+            };
+            let silence_left_ms = self.silent_at_ms.get(&session).map_or(0, |at_ms| at_ms.saturating_sub(now_ms));
+            let owner = lease.owner.clone();
+            leases.push(SavedLease { session, owner, fault, holds_down: lease.holds_down, silence_left_ms });
+        }
+        SavedLeases { machine_ms, leases }
+    }
+
+    /// Continues saved leases, which end when they would have ended without the interruption.
+    pub(crate) fn restore(&mut self, saved: SavedLeases, now_ms: u64, machine_ms: u64) {
+        let passed_ms = machine_ms.saturating_sub(saved.machine_ms);
+        for SavedLease { session, owner, mut fault, holds_down, silence_left_ms } in saved.leases {
+            fault.ttl_ms = fault.ttl_ms.saturating_sub(passed_ms);
+            // This fails if the fault has no time left.
+            if self.insert(session, &owner, &fault, holds_down, now_ms).is_ok() {
+                self.silent_at_ms.insert(session, now_ms + silence_left_ms.saturating_sub(passed_ms));
+            }
+        }
+    }
+
+    fn insert(
+        &mut self,
+        session: u128,
+        by: &str,
+        fault: &Fault,
+        holds_down: bool,
+        now_ms: u64,
+    ) -> Result<bool, LeaseError> {
         let Fault { number, text, links, disk_delay_us, disk_full, clock_rate, ttl_ms } = fault;
         if *ttl_ms == 0 || *ttl_ms > TTL_MS_MAX {
             return Err(LeaseError::InvalidTtl);
         }
         let has_no_effect = links.is_empty() && disk_delay_us.is_none() && !disk_full && clock_rate.is_none();
-        if has_no_effect || links.len() > RULES_MAX || text.len() > TEXT_BYTES_MAX {
+        if (has_no_effect && !holds_down) || links.len() > RULES_MAX || text.len() > TEXT_BYTES_MAX {
             return Err(LeaseError::InvalidSize);
         }
         if disk_delay_us.is_some_and(|us| us > DELAY_US_MAX && us != STALLED_US) {
@@ -186,17 +302,18 @@ impl Leases {
             disk_delay_us: *disk_delay_us,
             disk_full: *disk_full,
             clock_rate: *clock_rate,
+            holds_down,
             until_ms: now_ms.saturating_add(*ttl_ms),
         };
         self.live.insert((session, *number), lease);
-        self.last_seen_ms.insert(session, now_ms);
+        self.silent_at_ms.insert(session, now_ms.saturating_add(SILENCE_MS_MAX));
         Ok(is_renewal)
     }
 
     /// Records a message from the session, which keeps its leases alive.
     pub(crate) fn keep_alive(&mut self, session: u128, now_ms: u64) {
-        if let Some(last_seen_ms) = self.last_seen_ms.get_mut(&session) {
-            *last_seen_ms = now_ms.max(*last_seen_ms);
+        if let Some(silent_at_ms) = self.silent_at_ms.get_mut(&session) {
+            *silent_at_ms = now_ms.saturating_add(SILENCE_MS_MAX).max(*silent_at_ms);
         }
     }
 
@@ -208,7 +325,7 @@ impl Leases {
 
     /// Removes and returns the leases of all sessions.
     pub(crate) fn heal_all(&mut self) -> Vec<(LeaseId, Lease)> {
-        self.last_seen_ms.clear();
+        self.silent_at_ms.clear();
         std::mem::take(&mut self.live).into_iter().collect()
     }
 
@@ -217,7 +334,7 @@ impl Leases {
     pub(crate) fn heal_links(&mut self, links: Links) -> Vec<(LeaseId, Lease)> {
         let ended = self.live.extract_if(.., |_, lease| {
             lease.rules.heal(links);
-            lease.rules.is_clean() && lease.disk_delay_us.is_none() && !lease.disk_full && lease.clock_rate.is_none()
+            !lease.has_effect()
         });
         let ended = ended.collect();
         self.forget_sessions();
@@ -226,11 +343,10 @@ impl Leases {
 
     /// Removes and returns the leases that have ended by `now_ms`, each with the reason.
     pub(crate) fn expire(&mut self, now_ms: u64) -> Vec<(LeaseId, Lease, LeaseEnd)> {
-        let last_seen_ms = &self.last_seen_ms;
+        let silent_at_ms = &self.silent_at_ms;
         let end_reason = |session: &u128, lease: &Lease| {
-            let last_seen_ms = last_seen_ms.get(session).copied().unwrap_or(0);
-            let silent =
-                mutant!("fault_outlives_console", now_ms >= last_seen_ms.saturating_add(SILENCE_MS_MAX), false);
+            let silent_at_ms = silent_at_ms.get(session).copied().unwrap_or(0);
+            let silent = mutant!("fault_outlives_console", now_ms >= silent_at_ms, false);
             let expired = now_ms >= lease.until_ms;
             if expired { Some(LeaseEnd::Expired) } else { silent.then_some(LeaseEnd::SessionSilent) }
         };
@@ -249,8 +365,7 @@ impl Leases {
     /// from now on.
     pub(crate) fn next_end_ms(&self) -> Option<u64> {
         let end = |((session, _), lease): (&LeaseId, &Lease)| {
-            let last_seen_ms = self.last_seen_ms.get(session).copied().unwrap_or(0);
-            lease.until_ms.min(last_seen_ms.saturating_add(SILENCE_MS_MAX))
+            lease.until_ms.min(self.silent_at_ms.get(session).copied().unwrap_or(0))
         };
         self.live.iter().map(end).min()
     }
@@ -311,7 +426,7 @@ impl Leases {
 
     fn forget_sessions(&mut self) {
         let live = &self.live;
-        self.last_seen_ms.retain(|session, _| live.range((*session, 0)..=(*session, u64::MAX)).next().is_some());
+        self.silent_at_ms.retain(|session, _| live.range((*session, 0)..=(*session, u64::MAX)).next().is_some());
     }
 }
 

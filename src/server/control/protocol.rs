@@ -43,7 +43,7 @@ use crate::transport::alarm::{AlarmKind, Problem};
 pub const MAGIC: [u8; 8] = *b"RAFTCTL1";
 
 /// The oldest and newest supported protocol versions.
-pub const VERSIONS: (u16, u16) = (3, 7);
+pub const VERSIONS: (u16, u16) = (3, 8);
 
 /// The protocol version that added [`Purpose`] and [`SubscriptionLevel::Leadership`].
 pub const CLIENTS_SINCE: u16 = 7;
@@ -204,6 +204,7 @@ impl ControlRequest {
     pub(crate) const fn min_version(&self) -> u16 {
         match self {
             Self::Journal => 4,
+            Self::CrashFor { .. } | Self::FailDiskFor { .. } | Self::CheckReturn | Self::Restart => 8,
             Self::Nudge(crate::model::request::Nudge::Rules(_)) => 7,
             Self::Nudge(_) | Self::SetClock { .. } => 6,
             _ => VERSIONS.0,

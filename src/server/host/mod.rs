@@ -10,6 +10,8 @@
 mod address_book;
 mod bootstrap;
 mod command_budget;
+mod control_port;
+mod crashed;
 mod delays;
 mod disk_space;
 mod error;
@@ -30,38 +32,35 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::control::audit::{Audit, AuditWriter};
+use super::NodeConfig;
+use super::control::audit::AuditWriter;
+use super::control::leases::SavedLeases;
 use super::control::live_tokens::{LiveTokens, TokenFileWatcher};
-use super::control::port::{ControlConfig, ControlServer, EventBus, TlsAcceptor};
-use super::control::tokens::{TokenError, Tokens};
-use super::{NodeConfig, Timing};
-use crate::machine::CommandSet;
-use crate::model::policy::ChaosFlags;
+use super::control::port::{ControlServer, EventBus};
 use crate::model::{ClusterEventKind, RunState};
 use crate::node::driver::{self, Observed, Stop};
 pub use crate::node::driver::{Ended, HaltReason};
 use crate::raft::{Options, Remembered};
-use crate::storage::faulty::{FaultHandle, Faulty};
+use crate::storage::faulty::Faulty;
 use crate::storage::fjall::FjallStorage;
 use crate::storage::peer_stores::PeerStores;
 use crate::storage::preloaded::Preloaded;
 use crate::storage::{Identity, Storage};
-use crate::transport::clock::{ClusterClock, IDLE_SECOND_TIMEOUT_US};
-use crate::transport::cluster_id;
-use crate::transport::faults::Rules;
+use crate::transport::clock::IDLE_SECOND_TIMEOUT_US;
 use crate::transport::net::{Net, Tcp};
-use crate::transport::renewal::Renewal;
 use crate::transport::tcp::{self, Peers, TcpSpec};
 use crate::transport::timer::Timer;
 use crate::transport::tls::Tls;
 use address_book::AddressBook;
 use command_budget::CommandBudget;
+use control_port::{ControlPort, Credentials, base_rules};
+pub(crate) use crashed::{CrashedHost, Handover, NodeProcess};
 pub(crate) use error::HostError;
 use lease_promise::LeasePromise;
 #[cfg(feature = "metrics")]
 pub(crate) use monitoring::Monitoring;
 pub(crate) use preflight::{check, has_node_data};
-use service::{Caller, HostedNode, HostedNodeSpec};
+use service::{Caller, HostedNode};
 
 /// The time that a leader gets to transfer leadership on shutdown.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -124,44 +123,15 @@ pub(crate) async fn start(config: NodeConfig) -> Result<Host, HostError> {
 pub(crate) async fn start_on(net: Arc<dyn Net>, config: NodeConfig) -> Result<Host, HostError> {
     let config = config.resolve_bootstrap_once();
     preflight::check_members(&config)?;
-    let insecure = preflight::check_exposure(&config)?;
-    let tokens = config.token_file.as_deref().map(Tokens::read).transpose()?.map(LiveTokens::from);
-    let tls = config.tls.as_ref().map(|files| files.load(config.id)).transpose()?;
+    let credentials = Credentials::load(&config)?;
+    let tls = credentials.tls.clone();
     let (cluster, configuration) = bootstrap::resolve_cluster(&*net, tls.as_deref(), &config).await?;
-    let keys = ChaosFlags { cluster: cluster_id::allows_faults(cluster), node: config.enable_chaos };
-    let base_rules = Rules::new(config.peers.keys().copied(), config.link_delay_us);
-    let clock = ClusterClock::new(config.pace.cluster, config.pace.real);
-    let renewal = tls.as_ref().map(|tls| Arc::new(Renewal::new(Arc::clone(tls), config.id)));
     let (observer, observed) = mpsc::channel(EVENT_QUEUE_CAPACITY);
     let options = config.raft_options(configuration.clone());
+    let ControlPort { node, server, crashes, audit_queue, token_file, monitoring } =
+        ControlPort::open(Arc::clone(&net), &config, cluster, &options, credentials).await?;
+    let clock = node.spec.clock.clone();
     let lease = LeasePromise::read(&config.data_dir, &options, &clock)?;
-    let commands = (config.machine)().commands();
-    let (node, crashes) = hosted_node(&config, commands, &clock, Timing::from_options(&options), insecure, renewal);
-    let (audit, audit_queue) = Audit::deferred();
-    let token_file = watch_token_file(&config, tokens.as_ref(), &node, &audit)?;
-    let monitoring = MonitoringConfig {
-        address: config.metrics.clone(),
-        cluster: config.cluster.clone(),
-        tls: tls.clone(),
-        tokens: tokens.clone(),
-    };
-    let server = ControlConfig {
-        node: Arc::clone(&node) as _,
-        id: config.id,
-        cluster,
-        name: config.cluster.clone(),
-        commands,
-        base_rules: base_rules.clone(),
-        keys,
-        tokens,
-        tls_acceptor: tls.clone().map(tls_acceptor),
-        insecure,
-        audit,
-        events: node.events.clone(),
-    };
-    let server = ControlServer::start(Arc::clone(&net), config.control.clone(), server).await;
-    let server =
-        server.map_err(|source| HostError::Listen { address: config.control.clone(), flag: "--control", source })?;
     let control = config.advertise_control.clone().unwrap_or_else(|| server.address().to_string());
     node.set_control(control.clone());
     let known = Arc::new(PeerStores::open(&config.data_dir)?);
@@ -177,10 +147,10 @@ pub(crate) async fn start_on(net: Arc<dyn Net>, config: NodeConfig) -> Result<Ho
         seeds: config.join.clone(),
         control,
         seed: config.seed,
-        rules: base_rules,
+        rules: base_rules(&config),
         tls,
         peer_records: Arc::clone(&known) as _,
-        settings: preflight::common_settings(&config, &options, commands.name()),
+        settings: preflight::common_settings(&config, &options, node.spec.commands.name()),
         release: env!("CARGO_PKG_VERSION").to_owned(),
         version: config.wire_version,
     })
@@ -194,46 +164,6 @@ pub(crate) async fn start_on(net: Arc<dyn Net>, config: NodeConfig) -> Result<Ho
     let audit_writer = audit_writer.map_err(|source| HostError::Audit { path: config.data_dir.clone(), source })?;
     let files = SideFiles { data_dir: config.data_dir, addresses, lease, token_file };
     Ok(Host { node, peers, handle, server, audit_writer, crashes, observed, files, monitoring })
-}
-
-fn watch_token_file(
-    config: &NodeConfig,
-    tokens: Option<&LiveTokens>,
-    node: &HostedNode,
-    audit: &Audit,
-) -> Result<Option<TokenFileWatcher>, TokenError> {
-    let Some((tokens, path)) = tokens.zip(config.token_file.as_ref()) else { return Ok(None) };
-    node.set_tokens(tokens.clone());
-    tokens
-        .watch_file(path.clone(), audit.clone())
-        .map(Some)
-        .map_err(|source| TokenError::Io { path: path.clone(), source })
-}
-
-/// Creates the adapter between the node and its control port. The returned channel gets a message
-/// when a console asks the node to crash.
-fn hosted_node(
-    config: &NodeConfig,
-    commands: &'static dyn CommandSet,
-    clock: &ClusterClock,
-    timing: Timing,
-    insecure: bool,
-    renewal: Option<Arc<Renewal>>,
-) -> (Arc<HostedNode>, mpsc::Receiver<()>) {
-    let (crash_tx, crashes) = mpsc::channel(1);
-    let node = HostedNode::new(HostedNodeSpec {
-        id: config.id,
-        commands,
-        members: config.peers.iter().map(|(id, address)| (*id, address.clone())).collect(),
-        clock: clock.clone(),
-        timing,
-        disk: FaultHandle::new(config.seed ^ config.id.0),
-        crashes: crash_tx,
-        insecure,
-        renewal,
-        data_dir: Some(config.data_dir.clone()),
-    });
-    (Arc::new(node), crashes)
 }
 
 /// The node's records in its data directory. They are checked or written when the store is opened.
@@ -316,13 +246,6 @@ fn driver_spec(
     }
 }
 
-fn tls_acceptor(tls: Arc<Tls>) -> TlsAcceptor {
-    Arc::new(move |wire| {
-        let tls = Arc::clone(&tls);
-        Box::pin(async move { tls.accept_console(wire).await })
-    })
-}
-
 /// Waits until the node has opened its store, then attaches the node to its control port and peers.
 async fn wait_until_open(
     handle: &mut driver::Handle<Caller>,
@@ -374,6 +297,11 @@ impl Host {
         self.server.address()
     }
 
+    /// Continues the faults that were active before a timed crash.
+    pub(crate) fn restore_leases(&self, leases: SavedLeases) {
+        self.server.state().restore_leases(leases);
+    }
+
     /// Returns the node's alarms about its own configuration, as messages for the operator.
     pub(crate) fn warnings(&self) -> Vec<String> {
         self.node.local_alarms().map(|problem| problem.text).collect()
@@ -408,13 +336,7 @@ impl Host {
         let mut last_index = None;
         let mut delay_meter = std::pin::pin!(node.delays.run());
         let mut lease_shortening = std::pin::pin!(lease.shorten());
-        let renewal = node.spec.renewal.clone();
-        let mut certificate_watch = std::pin::pin!(async move {
-            match renewal {
-                Some(renewal) => renewal.watch().await,
-                None => std::future::pending().await,
-            }
-        });
+        let mut certificate_watch = std::pin::pin!(node.watch_certificates());
         let mut stop = std::pin::pin!(async {
             stop.await;
             tokio::select! {
@@ -428,6 +350,7 @@ impl Host {
             tokio::select! {
                 () = &mut stop => break None,
                 Some(()) = crashes.recv() => preflight::kill_process(),
+                () = server.state().crash_is_due() => crashed::crash(&node, &server).await,
                 ended = &mut handle.ended => break Some(into_ended(ended)),
                 count = observed.recv_many(&mut batch, 256) => if count > 0 {
                     for observation in batch.drain(..) {
@@ -451,6 +374,9 @@ impl Host {
             node.forward_event(observation);
         }
         let ended = if let Some(ended) = halted {
+            if let Ended::Halted { message, reason: HaltReason::Injected } = &ended {
+                crashed::wait_after_halt(&node, &server, message).await;
+            }
             report_halt(&node, &peers, &data_dir, &ended).await;
             ended
         } else {
@@ -492,7 +418,7 @@ async fn run_maintenance(node: &HostedNode, peers: &Peers, mut addresses: Addres
 /// Stops the control server, and closes the audit log and the journal.
 async fn close_services(server: ControlServer, audit_writer: AuditWriter, events: EventBus) {
     // The audit writer exits once the last control port task has dropped its handle.
-    drop(server);
+    server.close().await;
     let close = tokio::task::spawn_blocking(move || {
         audit_writer.finish();
         events.close_journal();

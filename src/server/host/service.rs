@@ -4,6 +4,7 @@
 //! and its network.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -13,11 +14,13 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
+use super::crashed::{self, NodeProcess};
 use super::delays::DelayMeter;
 use super::disk_space::SpaceMeter;
 use super::memory::MemoryMeter;
 use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
+use crate::model::exchange::WAITING_EPOCH;
 use crate::model::request::Nudge;
 use crate::model::{
     ClockRate, ClusterEventKind, LinkMeasurements, LinkState, LogEntry, NativeReport, NodeEnvironment, PeerTraffic,
@@ -27,7 +30,7 @@ use crate::node::driver::{
     ClientRequest, FAILED_ASSERTION, Handle, Observed, PendingRequest, PendingTransfer, Report, Responder,
 };
 use crate::node::{ClientOutcome, FailureReason, FrozenState};
-use crate::raft::{Entry, Index, LogVersion, MemberChange, NodeId, Role, SESSIONS_SINCE};
+use crate::raft::{Entry, Index, LogVersion, MemberChange, NodeId, Role, SESSIONS_SINCE, Term};
 use crate::server::Timing;
 use crate::server::control::live_tokens::LiveTokens;
 use crate::server::control::port::{EventBus, LeasedDisk, NodeService, ReplyTo};
@@ -208,6 +211,9 @@ pub(crate) struct HostedNode {
     control: OnceLock<String>,
     network: OnceLock<Arc<dyn Network>>,
     tokens: OnceLock<LiveTokens>,
+    process: OnceLock<Arc<dyn NodeProcess>>,
+    /// Set while a fault keeps the node down.
+    members_before_crash: OnceLock<Vec<Member>>,
     /// The time at which a client first tried to open a session while sessions were unavailable.
     without_sessions_since: Mutex<Option<Instant>>,
     space: Option<SpaceMeter>,
@@ -232,6 +238,8 @@ impl HostedNode {
             control: OnceLock::new(),
             network: OnceLock::new(),
             tokens: OnceLock::new(),
+            process: OnceLock::new(),
+            members_before_crash: OnceLock::new(),
             without_sessions_since: Mutex::default(),
         }
     }
@@ -256,6 +264,32 @@ impl HostedNode {
     /// first call has an effect.
     pub(crate) fn set_tokens(&self, tokens: LiveTokens) {
         let _ = self.tokens.set(tokens);
+    }
+
+    /// Tells the node that it has a process to itself, which it may crash. Only the first call has an effect.
+    pub(crate) fn set_process(&self, process: Arc<dyn NodeProcess>) {
+        let _ = self.process.set(process);
+    }
+
+    pub(super) fn process(&self) -> Option<&Arc<dyn NodeProcess>> {
+        self.process.get()
+    }
+
+    /// Admits consoles although the node has no store, because a fault keeps it down.
+    pub(super) fn mark_waiting(&self, members: Vec<Member>) {
+        let _ = self.members_before_crash.set(members);
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        self.members_before_crash.get().is_some()
+    }
+
+    /// Reloads the node's certificates when their files change.
+    pub(super) async fn watch_certificates(&self) -> Infallible {
+        match self.spec.renewal.clone() {
+            Some(renewal) => renewal.watch().await,
+            None => std::future::pending().await,
+        }
     }
 
     /// Marks the node as running, and starts forwarding requests to its driver.
@@ -510,6 +544,9 @@ impl Responder for Caller {
 
 impl NodeService for HostedNode {
     fn leadership(&self) -> Option<(Precondition, Option<NodeId>)> {
+        if self.is_waiting() {
+            return Some((Precondition { epoch: WAITING_EPOCH, term: Term::default(), role: Role::Follower }, None));
+        }
         let report = self.report()?;
         let status = &report.status;
         let precondition =
@@ -581,6 +618,9 @@ impl NodeService for HostedNode {
     }
 
     fn members(&self) -> Vec<Member> {
+        if let Some(members) = self.members_before_crash.get() {
+            return members.clone();
+        }
         let member = |id: NodeId, address: String| {
             let announced = || self.network.get().and_then(|network| network.control_address(id));
             let own = if id == self.spec.id { self.control.get().cloned() } else { None };
@@ -710,6 +750,23 @@ impl NodeService for HostedNode {
 
     fn set_clock_stopped(&self, is_stopped: bool) {
         if is_stopped { self.spec.clock.stop() } else { self.spec.clock.resume() }
+    }
+
+    fn check_return(&self) -> BoxFuture<'static, Result<(), Refused>> {
+        let process = self.process().cloned();
+        let report = self.report();
+        Box::pin(async move {
+            let report = report.ok_or_else(|| Refused::new(RefusalCode::NotRunning, "it is not running"))?;
+            let Some(process) = process else {
+                let reason = "it is embedded in another program, which only its own machine can start again";
+                return Err(Refused::new(RefusalCode::Unsupported, reason));
+            };
+            let members = report.status.configuration.clone();
+            let checked = tokio::task::spawn_blocking(move || crashed::check_return(&*process, members)).await;
+            checked
+                .unwrap_or_else(|panic| Err(panic.to_string()))
+                .map_err(|reason| Refused::new(RefusalCode::Unsupported, format!("it might not come back: {reason}")))
+        })
     }
 
     fn crash(&self) {

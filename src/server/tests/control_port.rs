@@ -154,7 +154,15 @@ async fn operator_can_submit_commands_but_not_inject_faults() {
     assert!(matches!(console.request(set("SET a 1")).await, ControlReply::Client(ClientOutcome::Applied { .. })));
     let arm = ControlRequest::Arm { access: Access::Operator, duration_ms: 60_000, reason: "a test".into() };
     assert!(matches!(console.request(arm).await, ControlReply::Done(_)));
-    for request in [cut(1, 1_000), ControlRequest::FailDisk, ControlRequest::Crash, ControlRequest::HealAll] {
+    for request in [
+        cut(1, 1_000),
+        ControlRequest::FailDisk,
+        ControlRequest::Crash,
+        ControlRequest::CrashFor { fault: 1, ttl_ms: 1 },
+        ControlRequest::CheckReturn,
+        ControlRequest::Restart,
+        ControlRequest::HealAll,
+    ] {
         assert!(matches!(console.request(request).await, ControlReply::Refused { .. }));
     }
     sleep(Duration::from_secs(1)).await;

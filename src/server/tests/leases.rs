@@ -208,3 +208,25 @@ fn invalid_fault_is_refused_without_effect() {
     }
     assert_eq!(leases.activate(8, "carl", &cut(1, 1_000), 0), Err(LeaseError::TooManyOnNode));
 }
+
+#[test]
+fn leases_keep_their_deadlines_through_a_crash() {
+    let mut before = leases();
+    before.activate(1, "a", &cut(1, 5_000), 0).unwrap();
+    before.activate(1, "a", &disk(2, 10, 2_100), 0).unwrap();
+    before.hold_down((2, 1), "b", "crash n1 for 1m", 60_000, 1_000).unwrap();
+
+    // The new run begins 2.5 s after the old one, and counts its own time from zero.
+    let mut after = leases();
+    after.restore(before.save(2_000, 70_000), 0, 70_500);
+    assert_eq!(after.views(0).iter().map(|fault| fault.remaining_ms).collect::<Vec<_>>(), [2_500, 58_500]);
+    assert!(after.rules(&clean()).is_cut(N1, N3));
+
+    let mut restarted = after.clone();
+    assert!(restarted.release());
+    assert_eq!((restarted.holds_down(), restarted.views(0).len()), (false, 1));
+
+    after.heal_links(Links::All);
+    assert!(after.holds_down());
+    assert_eq!(after.next_end_ms(), Some(SILENCE_MS_MAX - 1_500));
+}

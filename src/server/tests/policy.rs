@@ -45,7 +45,12 @@ fn faults_require_opt_in_by_both_cluster_and_node() {
 
 #[test]
 fn destructive_requests_are_allowed_only_while_session_is_unlocked() {
-    for request in [ControlRequest::Crash, ControlRequest::FailDisk] {
+    for request in [
+        ControlRequest::Crash,
+        ControlRequest::CrashFor { fault: 1, ttl_ms: 1 },
+        ControlRequest::FailDisk,
+        ControlRequest::FailDiskFor { ttl_ms: 1 },
+    ] {
         let check = |armed: Option<&Armed>, now_ms| access::check(&request, Access::Chaos, BOTH_KEYS, armed, now_ms);
         assert!(matches!(check(None, 0), Err(Forbidden::NotArmed { .. })), "{request:?}");
         assert_eq!(check(Some(&armed(Access::Chaos)), 999), Ok(()), "{request:?}");

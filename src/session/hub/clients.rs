@@ -177,7 +177,7 @@ impl Clients {
     }
 
     /// Returns the handle of a connected node.
-    pub(super) fn node(&self, node: NodeId) -> Option<Arc<dyn NodeHandle>> {
+    pub(in crate::session) fn node(&self, node: NodeId) -> Option<Arc<dyn NodeHandle>> {
         lock(&self.shared.nodes).handles.get(&node).cloned()
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Permissions are not checked, so that a viewer can try out any operation.
 
-use super::targets::{Members, already_running, cannot_restart, not_running};
+use super::targets::{Members, already_running, not_running, restartable};
 use super::{availability, conditions, membership};
 use crate::model::projection::project;
 use crate::model::{
@@ -50,20 +50,17 @@ impl DryRun {
         };
         match operation {
             Operation::Submit { via, .. } | Operation::Read { via, .. } => members.check_member(*via),
-            Operation::Crash(target) | Operation::Pause(target) | Operation::Unpause(target) => {
+            Operation::Crash(target)
+            | Operation::CrashFor { target, .. }
+            | Operation::Pause(target)
+            | Operation::Unpause(target) => {
                 if is_down(*target)? {
                     Err(not_running(*target))
                 } else {
                     Ok(())
                 }
             }
-            Operation::Restart(target) => {
-                if *target == Target::All || is_down(*target)? {
-                    Ok(())
-                } else {
-                    Err(cannot_restart(view, *target))
-                }
-            }
+            Operation::Restart(target) => restartable(view, *target, members.targets(*target)?).map(drop),
             Operation::FlipByte { node, .. } => {
                 let target = Target::Node(*node);
                 if is_down(target)? { Ok(()) } else { Err(already_running(target)) }

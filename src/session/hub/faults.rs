@@ -54,6 +54,7 @@ pub(super) struct InjectedFault {
     disk_full: bool,
     clock_rate: Option<ClockRate>,
     is_split: bool,
+    is_crash: bool,
     /// The nodes that the fault affects.
     pub(super) nodes: BTreeSet<NodeId>,
     /// The time at which the fault expires, or `None` if it lasts until healed.
@@ -74,6 +75,8 @@ pub(super) struct FaultSpec {
     pub(super) clock_rate: Option<ClockRate>,
     /// Whether the fault divides the cluster, so that a new member has to be on one side.
     pub(super) is_split: bool,
+    /// Whether this is a timed crash, which is healed like any fault, but never sent again.
+    pub(super) is_crash: bool,
     /// The nodes that the fault affects.
     pub(super) nodes: BTreeSet<NodeId>,
 }
@@ -121,7 +124,7 @@ impl InjectedFault {
     }
 
     fn is_noop(&self) -> bool {
-        let affects_node = self.disk_delay_us.is_some() || self.disk_full || self.clock_rate.is_some();
+        let affects_node = self.is_crash || self.disk_delay_us.is_some() || self.disk_full || self.clock_rate.is_some();
         (self.links.is_empty() && !affects_node) || self.nodes.is_empty()
     }
 }
@@ -168,7 +171,7 @@ impl InjectedFaults {
     /// Registers a fault that is about to be installed, and returns its number.
     pub(super) fn add(&mut self, spec: FaultSpec, ttl: Option<Duration>, now: Instant) -> u64 {
         self.last_number += 1;
-        let FaultSpec { text, links, disk_delay_us, disk_full, clock_rate, is_split, nodes } = spec;
+        let FaultSpec { text, links, disk_delay_us, disk_full, clock_rate, is_split, is_crash, nodes } = spec;
         self.all.push(InjectedFault {
             number: self.last_number,
             text,
@@ -177,6 +180,7 @@ impl InjectedFaults {
             disk_full,
             clock_rate,
             is_split,
+            is_crash,
             nodes,
             until: ttl.map(|ttl| now + ttl),
             placed: BTreeMap::new(),
@@ -214,7 +218,7 @@ impl InjectedFaults {
     /// Returns the faults that must now be installed or renewed on the connected nodes.
     pub(super) fn take_due(&mut self, live: &BTreeMap<NodeId, Epoch>, now: Instant) -> Vec<(NodeId, Fault)> {
         let mut due = Vec::new();
-        for fault in self.all.iter_mut().filter(|fault| !fault.is_installing) {
+        for fault in self.all.iter_mut().filter(|fault| !fault.is_installing && !fault.is_crash) {
             let nodes: Vec<_> = live.iter().filter(|(node, _)| fault.nodes.contains(node)).collect();
             for (node, epoch) in nodes {
                 if fault.is_due(*node, *epoch, now) {

@@ -24,11 +24,6 @@ use crate::transport::faults::Rules;
 use crate::util::mutants::mutant;
 use crate::util::units::exact_duration;
 
-/// The default duration of a fault.
-const FAULT_TTL: Duration = Duration::from_mins(1);
-/// The default duration of a fault that leaves the cluster without a quorum.
-const QUORUM_FAULT_TTL: Duration = Duration::from_secs(30);
-
 /// The link rule that drops all messages.
 const CUT: LinkRule = LinkRule::Cut { kind: None };
 
@@ -207,14 +202,16 @@ impl Hub {
         self.inject(id, NewFault { spec, target, replaces_cuts: false, done })
     }
 
-    pub(super) fn fail_disk(&mut self, id: OperationId, target: Target) -> StartResult {
+    pub(super) fn fail_disk(&mut self, id: OperationId, target: Target, ttl: Option<Duration>) -> StartResult {
         let nodes = self.members().targets(target)?;
         if let Some(disks) = self.launcher.disk_control() {
             disks.expect_halt(&nodes);
         }
         let done = format!("the next disk write on {} will fail", format_node_ids(&nodes));
         let preconditions = self.preconditions(target, &nodes);
-        let requests = nodes.iter().map(|node| (*node, ControlRequest::FailDisk, preconditions.get(node).copied()));
+        let request =
+            ttl.map_or(ControlRequest::FailDisk, |ttl| ControlRequest::FailDiskFor { ttl_ms: ttl.as_millis() as u64 });
+        let requests = nodes.iter().map(|node| (*node, request.clone(), preconditions.get(node).copied()));
         self.send_and_answer(id, requests.collect(), done);
         Ok(Progress::Pending)
     }
@@ -279,9 +276,9 @@ impl Hub {
             let view = self.publisher.latest();
             impact::leaves_no_majority(&view.members, &view.links, &links)
         };
-        let default_ttl = if breaks_quorum { QUORUM_FAULT_TTL } else { FAULT_TTL };
+        let default_ttl = impact::default_ttl(breaks_quorum);
         // In a cluster that the console started, a fault lasts until it is healed.
-        let (ttl, duration_suffix) = match self.config.fault_duration {
+        let (ttl, duration_suffix) = match self.fault_duration {
             _ if self.capabilities.owns_cluster => (None, String::new()),
             FaultDuration::Fixed(ttl) => (Some(ttl), format!(", for {} s", ttl.as_secs())),
             FaultDuration::Default => (Some(default_ttl), format!(", for {} s", default_ttl.as_secs())),

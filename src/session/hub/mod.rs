@@ -16,6 +16,7 @@ mod client_mode;
 pub(crate) mod clients;
 mod conditions;
 mod connect;
+mod crashes;
 mod divergence;
 pub(crate) mod dry_run;
 mod endpoints;
@@ -146,6 +147,8 @@ pub(crate) struct Hub {
     clients: Clients,
     arming: Arming,
     faults: InjectedFaults,
+    /// How long a fault of the operation that is being started lasts.
+    fault_duration: FaultDuration,
     reported_faults: ReportedFaults,
     load: Option<Load>,
     node_clocks: NodeClocks,
@@ -193,6 +196,7 @@ impl Hub {
                 if config.is_client { None } else { Some(Arc::clone(safety.checker())) },
             ),
             signals: Signals::new(&config, clock.unix_us()),
+            fault_duration: config.fault_duration,
             config,
             launcher,
             clock,
@@ -330,6 +334,7 @@ impl Hub {
         self.sync_rules();
         self.hurry_first_election();
         self.renew_faults();
+        self.restart_due_nodes();
         self.request_journals();
         if self.nodes.take_changed() || any || has_readings || self.publisher.is_stale(self.clock.now()) {
             self.publish();

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::endpoints;
 use super::other_clusters::{self, Witnesses};
-use crate::model::exchange::{ConnectionState, Member, NodeEvent, Precondition, SubscriptionLevel};
+use crate::model::exchange::{ConnectionState, Member, NodeEvent, Precondition, SubscriptionLevel, WAITING_EPOCH};
 use crate::model::signal::Reading;
 use crate::model::{
     Alarm, AlarmKind, ClusterEvent, ClusterEventKind, ConnectionInfo, EngineInfo, MemberLabel, NodeView, RunState,
@@ -24,6 +24,10 @@ use crate::session::member::{Dial, MemberSnapshot, MemberState, NodeHandle, Poll
 /// The delay before reconnecting to an address that belongs to another cluster.
 const RECHECK_FOREIGN: Duration = Duration::from_secs(15);
 
+/// A node closes its connections when a timed crash begins and when it ends. For this long afterwards,
+/// it counts as being in the state that it has announced.
+const RECONNECT_GRACE: Duration = Duration::from_secs(5);
+
 /// The connection to one node.
 pub(super) struct Node {
     pub(super) address: String,
@@ -33,9 +37,34 @@ pub(super) struct Node {
     /// The node's epoch (start count), and how far the session's clock is ahead of the node's, in
     /// microseconds. The offset is valid only for that epoch.
     ahead_us: Option<(Option<Epoch>, i64)>,
+    /// The last state that had a report. A node that a fault keeps down sends none.
+    last_reported: Option<Arc<MemberState>>,
 }
 
 impl Node {
+    /// Returns the epoch of the node's latest run.
+    pub(super) fn last_epoch(&self) -> Option<Epoch> {
+        match self.snapshot.identity.as_ref()?.epoch {
+            WAITING_EPOCH => Some(self.last_reported.as_ref()?.report.as_ref()?.epoch),
+            epoch => Some(epoch),
+        }
+    }
+
+    /// Returns the state of a node that is entering a timed crash, is in one, or is leaving it.
+    fn waiting_state(&self, now: Instant) -> Option<&MemberState> {
+        let state = self.snapshot.state.as_deref().filter(|state| self.snapshot.is_remote && state.polled.is_none())?;
+        let epoch = self.snapshot.identity.as_ref()?.epoch;
+        let is_entering = matches!(state.run_state, RunState::Crashed { .. })
+            && state.faults.iter().any(|fault| fault.text.starts_with("crash "))
+            && state.report.as_ref().is_some_and(|report| report.epoch == epoch);
+        let is_current = match &self.snapshot.connection {
+            ConnectionState::Lost { failure: Some(_), since, .. } => now < *since + RECONNECT_GRACE,
+            _ => true,
+        };
+        let is_waiting = epoch == WAITING_EPOCH && state.run_state != RunState::Running;
+        (is_current && (is_entering || is_waiting)).then_some(state)
+    }
+
     pub(super) fn is_live(&self) -> bool {
         self.snapshot.connection == ConnectionState::Live
     }
@@ -102,6 +131,8 @@ pub(super) struct Nodes {
     /// The nodes that acknowledged a crash request, each with its epoch and the session time of the
     /// crash in microseconds.
     crashed: BTreeMap<NodeId, (Epoch, u64)>,
+    /// When each node was first seen in its timed crash, in microseconds of session time.
+    waiting_since_us: BTreeMap<NodeId, u64>,
     /// The node that reports applied client commands.
     reporter: Option<NodeId>,
     has_changed: bool,
@@ -127,6 +158,7 @@ impl Nodes {
             witnesses: Arc::default(),
             unreached_since: BTreeMap::new(),
             crashed: BTreeMap::new(),
+            waiting_since_us: BTreeMap::new(),
             reporter: None,
             has_changed: false,
             traffic: Rate::default(),
@@ -145,7 +177,7 @@ impl Nodes {
         let handle = (self.dial)(address);
         handle.follow(self.detail);
         let snapshot = handle.snapshot();
-        self.open.push(Node { address: address.to_owned(), handle, snapshot, ahead_us: None });
+        self.open.push(Node { address: address.to_owned(), handle, snapshot, ahead_us: None, last_reported: None });
     }
 
     pub(super) fn listed(&self) -> &[String] {
@@ -236,6 +268,9 @@ impl Nodes {
             if self.detail == SubscriptionLevel::Leadership {
                 self.has_changed |=
                     snapshot.state.as_ref().map(Arc::as_ptr) != node.snapshot.state.as_ref().map(Arc::as_ptr);
+            }
+            if snapshot.report().is_some() {
+                node.last_reported.clone_from(&snapshot.state);
             }
             node.snapshot = snapshot;
         }
@@ -472,10 +507,11 @@ impl Nodes {
     }
 
     /// Returns the latest states of the connected nodes.
-    pub(super) fn states(&self) -> Vec<Arc<MemberState>> {
+    pub(super) fn states(&self, now: Instant) -> Vec<Arc<MemberState>> {
         let is_preferred =
             |node: &Node| node.id().and_then(|id| self.live(id)).is_some_and(|best| best.address == node.address);
-        let live = self.open.iter().filter(|node| node.is_direct() || is_preferred(node));
+        let live =
+            self.open.iter().filter(|node| node.is_direct() || is_preferred(node) || node.waiting_state(now).is_some());
         live.filter_map(|node| node.snapshot.state.clone()).collect()
     }
 
@@ -508,6 +544,11 @@ impl Nodes {
         self.epoch(node) != Some(*epoch)
     }
 
+    /// Returns whether a node has reported from another run than the one in `epoch`.
+    pub(super) fn has_new_run(&self, node: NodeId, epoch: Option<Epoch>) -> bool {
+        self.live(node).is_some_and(|node| node.snapshot.report().map(|report| report.epoch) != epoch)
+    }
+
     /// Returns a view of each member.
     pub(super) fn views(&mut self, now: Instant) -> Vec<NodeView> {
         let ids = self.ids();
@@ -530,6 +571,10 @@ impl Nodes {
             // The node is silent because nothing that a client needs has changed.
             snapshot.last_seen_at = Some(now);
         }
+        let waiting = node.waiting_state(now).map(|state| state.run_state.clone());
+        if snapshot.report().is_none() && node.polled().is_none() && node.last_reported.is_some() {
+            snapshot.state.clone_from(&node.last_reported);
+        }
         let address = node.address.clone();
         self.unreached_since.remove(&id);
         let identity = snapshot.identity.as_deref();
@@ -551,6 +596,14 @@ impl Nodes {
                 _ => RunState::Unreachable { since_us: self.since_us(since), reason },
             },
         };
+        let is_waiting = waiting.is_some();
+        if let Some(RunState::Crashed { .. }) = waiting {
+            let now_us = self.since_us(now);
+            view.run_state = RunState::Crashed { at_us: *self.waiting_since_us.entry(id).or_insert(now_us) };
+        } else {
+            self.waiting_since_us.remove(&id);
+            view.run_state = waiting.unwrap_or(view.run_state);
+        }
         let age = |at: Instant| now.saturating_duration_since(at).as_micros() as u64;
         if let Some(state) = state {
             view.environment = state.environment.clone();
@@ -566,6 +619,7 @@ impl Nodes {
             round_trip_us: snapshot.round_trip_us,
             version: identity.map(|identity| identity.version.clone()).unwrap_or_default(),
             chaos: identity.map(|identity| identity.chaos),
+            is_waiting,
             failure,
             ..ConnectionInfo::default()
         });

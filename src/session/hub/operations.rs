@@ -9,9 +9,9 @@ use std::time::Duration;
 use super::conditions::{self, Wait};
 use super::pending::Goal;
 use super::requests::{AddressedRequest, Replies, combine_errors, refusals};
-use super::targets::{Members, cannot_restart, not_running};
-use super::{Hub, REQUEST_TIMEOUT, availability};
-use crate::model::exchange::{ControlReply, Precondition};
+use super::targets::{Members, not_running};
+use super::{FaultDuration, Hub, REQUEST_TIMEOUT};
+use crate::model::exchange::Precondition;
 use crate::model::grammar::Grammar;
 use crate::model::request::ControlRequest;
 use crate::model::{
@@ -19,15 +19,11 @@ use crate::model::{
     Target, policy,
 };
 use crate::raft::{NodeId, format_node_ids};
-use crate::session::member::ReplyResult;
 use crate::util::mutants::mutant;
 
 /// The timeout for a leadership transfer. It is long because the leader measures its own deadline
 /// in cluster time, which may be slowed down.
 const TRANSFER_TIMEOUT: Duration = Duration::from_mins(1);
-
-/// The timeout for a node to start or to exit.
-const PROCESS_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The state of an operation immediately after it was started.
 pub(super) enum Progress {
@@ -41,7 +37,8 @@ pub(super) type StartResult = Result<Progress, Refused>;
 
 impl Hub {
     pub(super) fn execute(&mut self, request: Request) {
-        let Request { id, operation, timeout } = request;
+        let Request { id, operation, timeout, fault_ttl } = request;
+        self.fault_duration = fault_ttl.map_or(self.config.fault_duration, FaultDuration::Fixed);
         let is_client = matches!(operation, Operation::Submit { .. } | Operation::Read { .. });
         if !is_client || tracing::enabled!(tracing::Level::DEBUG) {
             tracing::info!(operation = %Grammar::new(self.commands()).print(&operation), "asked");
@@ -55,7 +52,7 @@ impl Hub {
                 self.emit_forecast(&past);
             }
         }
-        let begun = allowed.and_then(|()| self.begin(id, operation, timeout));
+        let begun = allowed.and_then(|()| self.begin(id, operation, timeout, fault_ttl));
         match begun {
             Ok(Progress::Pending) => {}
             Ok(Progress::Done(done)) => {
@@ -79,7 +76,13 @@ impl Hub {
         Err(Refused::new(RefusalCode::NotArmed, reason))
     }
 
-    fn begin(&mut self, id: OperationId, operation: Operation, timeout: Option<Duration>) -> StartResult {
+    fn begin(
+        &mut self,
+        id: OperationId,
+        operation: Operation,
+        timeout: Option<Duration>,
+        fault_ttl: Option<Duration>,
+    ) -> StartResult {
         match operation {
             Operation::Submit { command, via } => {
                 self.members().check_member(via)?;
@@ -94,6 +97,9 @@ impl Hub {
             Operation::Crash(target) => {
                 return mutant!("skip_crash", self.crash(id, target), Ok(Progress::Done("nothing was done".into())));
             }
+            Operation::CrashFor { target, duration_us } => {
+                return self.crash_for(id, target, Duration::from_micros(duration_us));
+            }
             Operation::Restart(target) => return self.restart(id, target),
             Operation::Pause(target) => return self.pause(target, true),
             Operation::Unpause(target) => return self.pause(target, false),
@@ -104,7 +110,7 @@ impl Hub {
             Operation::HealLinks(links) => return self.heal_links(id, links),
             Operation::SlowDisk { node, delay_us } => return self.slow_disk(id, node, delay_us),
             Operation::FillDisk(target) => return self.fill_disk(id, target),
-            Operation::FailDisk(target) => return self.fail_disk(id, target),
+            Operation::FailDisk(target) => return self.fail_disk(id, target, fault_ttl),
             Operation::SkewClock { node, rate } => return self.skew_clock(id, node, rate),
             Operation::FlipByte { node, file } => return self.flip_byte(node, file),
             Operation::Snapshot(target) => return self.snapshot(id, target),
@@ -158,82 +164,12 @@ impl Hub {
         nodes.iter().filter_map(|node| Some((*node, self.nodes.precondition(*node)?))).collect()
     }
 
-    fn is_down(&self, node: NodeId) -> bool {
-        self.publisher.latest().node(node).is_some_and(|view| availability::is_down(&view.run_state))
-    }
-
     /// Returns whether the console has frozen a node's process, which then answers no request.
     pub(super) fn is_frozen(&self, node: NodeId) -> bool {
         let view = self.publisher.latest();
         view.session.hosting == crate::model::Hosting::Processes
             && !view.is_polled()
             && view.node(node).is_some_and(|node| node.run_state == RunState::Paused)
-    }
-
-    fn crash(&mut self, id: OperationId, target: Target) -> StartResult {
-        self.publish();
-        let mut nodes = self.members().targets(target)?;
-        nodes.retain(|node| !self.is_down(*node));
-        if nodes.is_empty() {
-            return Err(not_running(target));
-        }
-        let preconditions = self.preconditions(target, &nodes);
-        if let Some(processes) = self.launcher.process_control() {
-            for node in &nodes {
-                processes.kill(*node);
-            }
-            self.pending.add_transition(id, nodes, Goal::Down(self.clock.now() + PROCESS_TIMEOUT));
-            self.publish();
-            return Ok(Progress::Pending);
-        }
-        let requests = nodes.iter().map(|node| (*node, ControlRequest::Crash, preconditions.get(node).copied()));
-        let sent = self.send_all(requests.collect(), REQUEST_TIMEOUT);
-        self.spawn_then(sent, move |hub, replies| {
-            // A node may crash before it can send its reply.
-            let crashed = |answer: &ReplyResult| match answer {
-                Ok(reply) => matches!(reply, ControlReply::Done(_)),
-                Err(error) => error.was_sent,
-            };
-            let now = hub.clock.now();
-            let (gone, failed): (Replies, Replies) = replies.into_iter().partition(|(_, answer)| crashed(answer));
-            for (node, _) in &gone {
-                hub.nodes.confirm_crash(*node, now);
-            }
-            let refused = combine_errors(&refusals(&failed));
-            let nodes: Vec<_> = gone.iter().map(|(node, _)| *node).collect();
-            match (nodes.is_empty(), failed.is_empty()) {
-                (true, _) => hub.answer(id, refused.into()),
-                (false, true) => {
-                    hub.pending.add_transition(id, nodes, Goal::Disconnected(now + REQUEST_TIMEOUT));
-                }
-                (false, false) => {
-                    hub.answer(id, Answer::Done(format!("{} crashed; failed on {refused}", format_node_ids(&nodes))));
-                }
-            }
-        });
-        Ok(Progress::Pending)
-    }
-
-    fn restart(&mut self, id: OperationId, target: Target) -> StartResult {
-        let mut nodes = self.members().targets(target)?;
-        nodes.retain(|node| self.is_down(*node));
-        if nodes.is_empty() {
-            return match target {
-                Target::All => Ok(Progress::Done("all nodes are already running".into())),
-                Target::Node(_) | Target::Leader => Err(cannot_restart(&self.publisher.latest(), target)),
-            };
-        }
-        self.complete_crashes(&nodes);
-        for node in &nodes {
-            let identity = self.nodes.get(*node).and_then(|node| node.snapshot.identity.as_ref());
-            let epoch = identity.map(|identity| identity.epoch);
-            if let Some(processes) = self.launcher.process_control() {
-                processes.restart(*node, epoch);
-            }
-        }
-        self.pending.add_transition(id, nodes, Goal::Up(self.clock.now() + PROCESS_TIMEOUT));
-        self.publish();
-        Ok(Progress::Pending)
     }
 
     fn pause(&mut self, target: Target, pause: bool) -> StartResult {

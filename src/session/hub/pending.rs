@@ -1,5 +1,6 @@
 //! Tracks the operations that wait for the cluster to reach some state, and answers them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,9 +11,9 @@ use super::conditions::{self, Wait};
 use super::{Hub, VIEW_INTERVAL};
 use crate::insight;
 use crate::model::{Answer, ClusterEvent, OperationId, RefusalCode, Refused, RunState, Topic, narrate};
-use crate::raft::{NodeId, format_node_ids};
+use crate::raft::{Epoch, NodeId, format_node_ids};
 use crate::session::member::MemberState;
-use crate::util::units::duration;
+use crate::util::units::{duration, exact_duration};
 
 /// How long a status request waits for a report from a running node.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -28,6 +29,8 @@ pub(super) struct PendingOperations {
     steps: Vec<Step>,
     statuses: Vec<StatusRequest>,
     transitions: Vec<Transition>,
+    /// When the launcher restarts each node after a timed crash.
+    pub(super) restarts: BTreeMap<NodeId, Instant>,
 }
 
 /// A `status` or `why` operation that is waiting for fresh reports.
@@ -52,13 +55,15 @@ struct Transition {
 }
 
 /// The condition that a pending crash, restart or leadership transfer waits for.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 pub(super) enum Goal {
     /// The launcher is killing the nodes, which must exit by this deadline.
     Down(Instant),
     /// The nodes have acknowledged a crash request, and must disconnect by this deadline.
     Disconnected(Instant),
-    /// The launcher is starting the nodes, which must be running by this deadline.
+    /// The nodes have acknowledged a timed crash in these epochs, and must answer from a new run.
+    Waiting { until: Instant, epochs: Vec<Option<Epoch>>, duration: Duration },
+    /// The nodes are starting, and must be running by this deadline.
     Up(Instant),
     /// The old leader has confirmed the transfer. The hub waits until this deadline for the new
     /// leader to report.
@@ -87,8 +92,8 @@ impl PendingOperations {
     }
 
     /// Returns whether a pending operation keeps the session from becoming idle.
-    pub(super) const fn prevents_idle(&self) -> bool {
-        !self.waits.is_empty() || !self.statuses.is_empty() || !self.transitions.is_empty()
+    pub(super) fn prevents_idle(&self) -> bool {
+        !self.restarts.is_empty() || !self.waits.is_empty() || !self.statuses.is_empty() || !self.transitions.is_empty()
     }
 }
 
@@ -176,6 +181,17 @@ impl Hub {
                     Answer::TimedOut { message: format!("{names} has not exited yet") }
                 }
                 Goal::Down(_) | Goal::Disconnected(_) => return true,
+                Goal::Waiting { until, ref epochs, duration } => {
+                    if pending.nodes.iter().zip(epochs).all(|(node, epoch)| nodes.has_new_run(*node, *epoch)) {
+                        Answer::Done(format!("{names} crashed, for {}", exact_duration(duration.as_micros() as u64)))
+                    } else if now >= until {
+                        Answer::TimedOut {
+                            message: format!("{names} accepted the crash, but has not confirmed it: see its log"),
+                        }
+                    } else {
+                        return true;
+                    }
+                }
                 Goal::Transferred(until) | Goal::MaybeTransferred(until) => match nodes.leader() {
                     Some(leader) if !pending.nodes.contains(&leader) => Answer::Done(format!("{leader} leads now")),
                     _ if now < until => return true,
@@ -187,7 +203,8 @@ impl Hub {
                     _ => Answer::Done(format!("{names} has transferred leadership")),
                 },
                 Goal::Up(until) => {
-                    let failed = states().filter(|(node, _)| !launcher.is_alive(*node));
+                    let failed =
+                        states().filter(|(node, _)| launcher.nodes().contains(node) && !launcher.is_alive(*node));
                     let failed = failed.filter_map(|(node, state)| match state {
                         Some(RunState::Halted { reason }) => Some((node, reason.clone())),
                         Some(RunState::Crashed { .. }) => Some((node, "its process exited immediately".to_owned())),
@@ -221,7 +238,8 @@ impl Hub {
     /// those operations would see the nodes running again, and time out.
     pub(super) fn complete_crashes(&mut self, nodes: &[NodeId]) {
         let is_overtaken = |pending: &mut Transition| {
-            matches!(pending.goal, Goal::Down(_)) && pending.nodes.iter().any(|node| nodes.contains(node))
+            matches!(pending.goal, Goal::Down(_) | Goal::Waiting { .. })
+                && pending.nodes.iter().any(|node| nodes.contains(node))
         };
         for crash in self.pending.transitions.extract_if(.., is_overtaken).collect::<Vec<_>>() {
             self.answer(crash.id, Answer::Done(format!("{} crashed", format_node_ids(&crash.nodes))));
@@ -248,7 +266,7 @@ impl Hub {
         let (now_us, is_stopped) = self.clock.cluster_now();
         let passed_us = now_us.saturating_sub(first.began_us);
         let has_sent = |state: &Arc<MemberState>| state.sent.iter().any(|message| message.sent_us > first.began_us);
-        let has_progress = has_progress || self.nodes.states().iter().any(has_sent);
+        let has_progress = has_progress || self.nodes.states(self.clock.now()).iter().any(has_sent);
         if !has_progress && !is_stopped && passed_us < STEP_US_MAX {
             return;
         }

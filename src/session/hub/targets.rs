@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::{ClusterView, Links, NO_LEADER, RefusalCode, Refused, RunState, Target};
+use crate::model::{ClusterView, Hosting, Links, NO_LEADER, RefusalCode, Refused, RunState, Target};
 use crate::raft::{Configuration, NodeId, format_node_ids};
 
 /// The members of a cluster and its current leader.
@@ -95,9 +95,42 @@ pub(super) fn not_running(target: Target) -> Refused {
     Refused::new(RefusalCode::NotRunning, format!("{target} is not running; restart it first"))
 }
 
+/// Returns those of the target's `nodes` that a restart has to wait for.
+pub(super) fn restartable(view: &ClusterView, target: Target, nodes: Vec<NodeId>) -> Result<Vec<NodeId>, Refused> {
+    let mut stopped = Vec::new();
+    let mut out_of_reach = Vec::new();
+    for node in nodes.into_iter().filter_map(|id| view.node(id)) {
+        if view.session.hosting != Hosting::Attached {
+            if super::availability::is_down(&node.run_state) {
+                stopped.push(node.id);
+            }
+        } else if node.is_waiting() || node.run_state == RunState::Starting {
+            stopped.push(node.id);
+        } else if !node.is_running() {
+            out_of_reach.push(node.id);
+        }
+    }
+    if stopped.is_empty()
+        && let Some(node) = out_of_reach.first()
+    {
+        let reason = format!(
+            "start {node} on its own machine: a console can restart a node only after a timed crash, such as `crash {node} for 1m`"
+        );
+        return Err(Refused::new(RefusalCode::Unsupported, reason));
+    }
+    if stopped.is_empty() && target != Target::All {
+        return Err(cannot_restart(view, target));
+    }
+    Ok(stopped)
+}
+
 /// Refuses to restart a node that has not crashed.
-pub(super) fn cannot_restart(view: &ClusterView, target: Target) -> Refused {
+fn cannot_restart(view: &ClusterView, target: Target) -> Refused {
     match target {
+        _ if view.session.hosting == Hosting::Attached => {
+            let reason = format!("{target} is running; `restart` ends a timed crash, such as `crash {target} for 1m`");
+            Refused::new(RefusalCode::AlreadyRunning, reason)
+        }
         Target::Node(id) if view.node(id).is_some_and(|node| node.run_state == RunState::Paused) => {
             Refused::new(RefusalCode::AlreadyRunning, format!("{id} is frozen, not down; `thaw {id}` lets it continue"))
         }

@@ -123,7 +123,7 @@ impl Hub {
         for node in &mut nodes {
             node.is_learner = !members.voters().is_empty() && !members.is_voter(node.id);
         }
-        let states = self.nodes.states();
+        let states = self.nodes.states(self.clock.now());
         let (now_us, stopped) = self.clock.cluster_now();
         let (mut faults, messages) = self.reported_faults.merge(self.config.session, &states, now_us);
         if self.capabilities.owns_cluster {

@@ -328,7 +328,7 @@ fn crashing_leader_requires_typing_its_name() {
     let mut screen = armed("3c");
     assert_eq!(screen.take_requests(), []);
     let rendered = screen.text();
-    for text in ["crash n3", "loses the leader", "1 of 5 nodes", "prod-eu", "until a supervisor", "type n3"] {
+    for text in ["crash n3", "loses the leader", "1 of 5 nodes", "prod-eu", "restarted (r)", "type n3"] {
         assert!(rendered.contains(text), "{text} is missing:\n{rendered}");
     }
     assert!(rendered.contains("one of n1 n2 n4 n5 takes over"), "{rendered}");
@@ -336,7 +336,7 @@ fn crashing_leader_requires_typing_its_name() {
     assert_eq!(screen.take_requests(), [], "the key that opened it does not confirm");
     assert!(screen.shows(&["type n3 to confirm, or press Esc"]), "{}", screen.text());
     screen.keys("<ctrl-u>n3<enter>");
-    assert_eq!(screen.take_requests(), [Operation::Crash(n(3))]);
+    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(3), duration_us: 60_000_000 }]);
 }
 
 #[test]
@@ -364,7 +364,7 @@ fn confirmation_dialog_ignores_keys_for_200_ms_after_opening() {
     assert_eq!(confirm.typed.value(), "");
     screen.tick(5_200);
     screen.keys("n3<enter>");
-    assert_eq!(screen.take_requests(), [Operation::Crash(n(3))]);
+    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(3), duration_us: 60_000_000 }]);
 }
 
 #[test]
@@ -499,7 +499,7 @@ fn confirmation_is_cancelled_if_impact_changes() {
     view.nodes.reverse();
     screen.view(view);
     screen.keys("n3<enter>");
-    assert_eq!(screen.take_requests(), [Operation::Crash(n(3))]);
+    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(3), duration_us: 60_000_000 }]);
 
     let mut screen = armed("3c");
     let mut view = views::drill();
@@ -657,12 +657,12 @@ fn arm_dialog_redirects_text_typed_in_access_field_to_reason_field() {
 #[test]
 fn unsupported_actions_have_no_hint_and_short_message() {
     let mut screen = Screen::with(80, 24, views::drill(), CAPABILITIES);
-    assert!(!screen.shows(&["r restart"]) && screen.shows(&["c crash"]), "{}", screen.text());
+    assert!(!screen.shows(&["P freeze"]) && screen.shows(&["c crash", "r restart"]), "{}", screen.text());
     for key in ["r", "P", " "] {
         screen.keys(if key == " " { "<space>" } else { key });
         assert!(!screen.text().lines().last().is_some_and(|line| line.contains('…')), "{}", screen.text());
     }
-    let mut confirm = armed("3c");
+    let mut confirm = armed(":crash n3<enter>");
     assert!(confirm.shows(&["until a supervisor or a person restarts it"]), "{}", confirm.text());
     confirm.keys("<esc>");
 }

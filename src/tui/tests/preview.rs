@@ -24,7 +24,11 @@ fn armed(script: &str) -> Screen {
 #[test]
 fn fault_key_shows_preview_until_enter() {
     for (keys, operation, words) in [
-        ("1c", Operation::Crash(n(1)), ["crash n1", "1 of 5 nodes", "until a supervisor"]),
+        (
+            "1c",
+            Operation::CrashFor { target: n(1), duration_us: 60_000_000 },
+            ["crash n1", "1 of 5 nodes", "restarted (r)"],
+        ),
         ("2i", Operation::Isolate(n(2)), ["isolate n2", "n2: 8 links", "until it is healed (H)"]),
     ] {
         let mut screen = armed(keys);
@@ -57,7 +61,7 @@ fn fault_key_shows_preview_until_enter() {
     assert!(screen.effects.is_empty() && matches!(screen.state.mode, InputMode::Dialog(_)), "too soon");
     screen.tick(5_200);
     screen.keys("<enter>");
-    assert_eq!(screen.take_requests(), [Operation::Crash(n(1))]);
+    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(1), duration_us: 60_000_000 }]);
 }
 
 #[test]
@@ -90,8 +94,10 @@ fn previewed_fault_is_cancelled_if_cluster_changes() {
     let mut view = views::drill();
     let cut = |to| LinkState { links: Links::Between(NodeId(2), NodeId(to)), rule: LinkRule::Cut { kind: None } };
     view.links = [1, 3, 4, 5].map(cut).to_vec();
+    view.nodes[3].run_state = RunState::Crashed { at_us: 0 };
+    view.nodes[3].set_waiting(true);
     let mut screen = Screen::new(80, 24, view);
     screen.keys("2irH");
-    let mended = [Operation::HealLinks(Links::Of(NodeId(2))), Operation::Restart(n(2)), Operation::Heal];
+    let mended = [Operation::HealLinks(Links::Of(NodeId(2))), Operation::Restart(n(4)), Operation::Heal];
     assert_eq!(screen.take_requests(), mended);
 }

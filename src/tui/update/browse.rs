@@ -63,7 +63,7 @@ pub(crate) fn handle_action(state: &mut State, action: BrowseAction, key: Key) -
             state.menu = Some(Menu::for_node(state, None));
             state.toast = None;
         }
-        BrowseAction::Crash => return request(state, Operation::Crash(Target::Node(state.panels.nodes.selected()))),
+        BrowseAction::Crash => return restart::request_crash(state),
         BrowseAction::Restart => return restart::request_restart(state),
         BrowseAction::Rules => return switch_rules(state),
         BrowseAction::Pause => return pause(state),

@@ -211,7 +211,7 @@ pub(crate) fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect
     if is_live && state.replay.is_some() {
         return replay::refuse(state);
     }
-    if action == Action::Browse(BrowseAction::Restart) && !state.session.capabilities().restart.is_yes() {
+    if action == Action::Browse(BrowseAction::Restart) && !restart::is_possible(state) {
         return restart::offer_command(state);
     }
     if let Supported::No(reason) = need.check(state.session.capabilities(), &state.view.session.mode) {

@@ -1,7 +1,8 @@
-//! The restart key: which node it means, and what it offers if the console cannot start that node.
+//! The crash and restart keys: what they request, and what is offered if the console cannot start a node.
 
 use super::{request, warn};
-use crate::model::{NodeView, Operation, RunState, Target};
+use crate::model::address::is_loopback;
+use crate::model::{Hosting, NodeView, Operation, RunState, Target, impact};
 use crate::raft::NodeId;
 use crate::tui::action::BrowseAction;
 use crate::tui::effect::Effect;
@@ -21,13 +22,34 @@ const fn is_down(node: &NodeView) -> bool {
 
 /// Returns the selected node if it is down, and otherwise the first node that is.
 pub(crate) fn target(state: &State) -> Option<NodeId> {
-    for node in state.selected_node().into_iter().chain(&state.view.nodes) {
+    let waiting = state.view.nodes.iter().filter(|node| node.is_waiting());
+    for node in state.selected_node().into_iter().chain(waiting).chain(&state.view.nodes) {
         let restart = Operation::Restart(Target::Node(node.id));
         if is_down(node) && state.requests.pending().iter().all(|pending| pending.operation != restart) {
             return Some(node.id);
         }
     }
     None
+}
+
+/// Crashes the selected node. On an attached cluster, only a timed crash can be undone.
+pub(super) fn request_crash(state: &mut State) -> Vec<Effect> {
+    let target = Target::Node(state.panels.nodes.selected());
+    let crash = Operation::Crash(target);
+    if state.view.session.hosting != Hosting::Attached {
+        return request(state, crash);
+    }
+    let loses_quorum = impact::estimate(&state.view, &crash).is_some_and(|impact| impact.loses_quorum);
+    let ttl = state.session.attachment().fault_ttl.unwrap_or_else(|| impact::default_ttl(loses_quorum));
+    request(state, Operation::CrashFor { target, duration_us: ttl.as_micros() as u64 })
+}
+
+/// Whether the console itself can restart the node that the key means.
+pub(super) fn is_possible(state: &State) -> bool {
+    if state.view.session.hosting != Hosting::Attached {
+        return state.session.capabilities().restart.is_yes();
+    }
+    target(state).and_then(|id| state.view.node(id)).is_some_and(NodeView::is_waiting)
 }
 
 pub(super) fn request_restart(state: &mut State) -> Vec<Effect> {
@@ -50,7 +72,9 @@ pub(super) fn request_restart(state: &mut State) -> Vec<Effect> {
 /// Shows the command that restarts a node of an attached cluster. The console never runs it.
 pub(super) fn offer_command(state: &mut State) -> Vec<Effect> {
     let Some(node) = target(state) else { return warn(state, "no node is down") };
-    let Some(offer) = offer_for(state, node) else { return warn(state, &format!("start {node} on its own machine")) };
+    let Some(offer) = offer_for(state, node) else {
+        return warn(state, &format!("start {node} on its own machine, with the command that started it"));
+    };
     state.toast = Some(Toast { text: offer.text, tone: Tone::Info, until_ms: state.clock.now_ms() + OFFER_MS });
     Vec::new()
 }
@@ -69,7 +93,10 @@ struct Offer {
 fn offer_for(state: &State, node: NodeId) -> Option<Offer> {
     let (how, command) = match state.session.attachment().restart_commands.get(&node.to_string()) {
         Some(command) => ("", command.clone()),
-        None if state.view.is_polled() => return None,
+        // Nodes on the loopback address were usually started by hand, or with --keep.
+        None if state.view.is_polled() || is_loopback(&state.view.node(node)?.connection.as_ref()?.address) => {
+            return None;
+        }
         None => (" under systemd, on its host", "systemctl start raft-tui".to_owned()),
     };
     let key = state.keymap.key_of(BrowseAction::Copy);

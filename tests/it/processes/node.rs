@@ -401,7 +401,10 @@ async fn chaos_token_allows_faults_and_is_never_written_to_data_dir() {
     assert!(matches!(console.request(ControlRequest::FailDisk).await, ControlReply::Done(_)));
     let submit = ControlRequest::Submit { command: "SET a 1".into() };
     console.send(&FromConsole::Request { id: 99, if_unchanged: None, request: submit }).await;
-    assert_eq!(wait_for_exit(process).code(), Some(74));
+    let log = cluster.data_dir(1).join("raft-tui.log");
+    let has_halted = || fs::read_to_string(&log).is_ok_and(|log| log.contains("is down by an injected fault"));
+    crate::support::wait::until_async("the halt", has_halted).await;
+    drop(process);
 
     let process = cluster.start(1, &flags);
     let mut console = log_in(&process, Greeting::new(Access::Operator, Some(token(2)))).await;

@@ -190,6 +190,10 @@ impl NodeService for FakeNode {
 
     fn set_clock_stopped(&self, _: bool) {}
 
+    fn check_return(&self) -> BoxFuture<'static, Result<(), raft_tui::model::Refused>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
     fn crash(&self) {
         self.crashes.fetch_add(1, Ordering::Relaxed);
     }

@@ -27,6 +27,7 @@ fn extract_command(answer: &str, grammar: Grammar) -> Option<&str> {
 fn generalize(mut operation: Operation, view: &ClusterView) -> Operation {
     match &mut operation {
         Operation::Crash(node)
+        | Operation::CrashFor { target: node, .. }
         | Operation::Pause(node)
         | Operation::Isolate(node)
         | Operation::FillDisk(node)

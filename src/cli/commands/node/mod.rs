@@ -4,6 +4,7 @@
 //! a signal.
 
 mod file;
+mod process;
 mod service;
 mod settings;
 
@@ -12,6 +13,7 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -27,10 +29,11 @@ use crate::cli::telemetry::{self, Telemetry};
 use crate::cli::trace_file::TraceFile;
 use crate::insight::report::VERSION;
 use crate::server::NodeConfig;
-use crate::server::host::{self, Ended, HaltReason, Host, HostError, Monitoring};
+use crate::server::host::{self, CrashedHost, Ended, HaltReason, Handover, Host, HostError, Monitoring};
 use crate::util::signals::{self, Signals};
 use crate::util::text::{is_safe, sanitize_str};
 pub use file::NodeFile;
+use process::{Addresses, PreviousRun, Program, ThisRun};
 pub(in crate::cli) use service::with_variables;
 pub use settings::NodeArguments;
 use settings::Settings;
@@ -74,10 +77,18 @@ pub(crate) fn run(arguments: &NodeArguments) -> anyhow::Result<Exit> {
         writeln!(Printer::Stdout, "the settings of {} are valid", settings.node.id)?;
         return Ok(Exit::Success);
     }
-    serve(settings, arguments.die_with_parent)
+    serve(settings, arguments)
 }
 
-fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
+fn serve(mut settings: Settings, arguments: &NodeArguments) -> anyhow::Result<Exit> {
+    let program = Program::current();
+    let config = settings.node.clone();
+    let previous = PreviousRun::from_environment();
+    if let Some(previous) = &previous {
+        previous.adjust(&mut settings);
+    }
+    let number = previous.as_ref().map_or(1, |previous| previous.number + 1);
+    let is_first_run = previous.is_none();
     let Settings { mut node, log_file, log_level, trace, trace_messages, ready_file } = settings;
     let telemetry = Telemetry::start(&log_level)?;
     let trace = trace.as_deref().map(|file| TraceFile::open(file, trace_messages)).transpose()?;
@@ -86,7 +97,8 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
     let exit = runtime.block_on(async {
         let reopening = |kind| signal(kind).context("installing signal handlers");
         let reopening = [reopening(SignalKind::hangup())?, reopening(SignalKind::user_defined1())?];
-        let mut request = listen_for_shutdown(die_with_parent)?;
+        let mut request = listen_for_shutdown(arguments.die_with_parent)?;
+        let shutdown = request.clone();
         let mut second_request = request.clone();
         let mut end = std::pin::pin!(async move {
             let _ = request.wait_for(|request| *request >= ShutdownRequest::Graceful).await;
@@ -97,25 +109,34 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
         };
         let id = node.id;
         let cluster = node.cluster.clone();
+        // A log file that has become unusable must not keep a crashed node from coming back.
+        if !is_first_run && let Err(error) = telemetry.open(&log_file) {
+            print_stderr(&format!("raft-tui: {error}"));
+        }
         let started = tokio::select! {
             () = &mut end => return Ok(Exit::Success),
-            started = host::start(node) => started,
+            started = start(node, previous.map(|previous| previous.handover)) => started,
         };
         let (host, monitoring) = start_monitoring(started?).await?;
         if let Some(trace) = &trace {
             trace.start_signal().begin();
         }
-        telemetry.open(&log_file)?;
+        if is_first_run {
+            telemetry.open(&log_file)?;
+        }
         telemetry::install_panic_hook(log_file.clone(), || ());
         exit_on_panic();
         let peers = host.peer_address();
         let consoles = host.control_address();
+        let addresses = Addresses { peers, control: consoles, metrics: monitoring.as_ref().map(Monitoring::address) };
+        let arguments = arguments.clone();
+        host.node().set_process(Arc::new(ThisRun { number, program, arguments, config, addresses, shutdown }));
         let banner = format!("raft-tui node {id} of cluster {cluster}: peers on {peers}, consoles on {consoles}");
         print_stderr(&banner);
         tracing::info!("{banner}");
         print_warnings(&host);
         service::notify(&format!("READY=1\nSTATUS={banner}"));
-        if let Some(file) = &ready_file {
+        if is_first_run && let Some(file) = &ready_file {
             write_ready_file(file, &host, monitoring.as_ref(), id.0)
                 .with_context(|| format!("writing {}", file.display()))?;
         }
@@ -144,6 +165,25 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
     };
     telemetry.close(false);
     exit
+}
+
+/// Starts the node. After a crash by a fault, it first waits until that fault has ended.
+async fn start(config: NodeConfig, crash: Option<Handover>) -> Result<Host, HostError> {
+    let Some(handover) = crash else { return host::start(config).await };
+    let crashed = CrashedHost::start(&config, handover).await?;
+    let status = format!("{} is down by an injected fault, and starts again when that ends", config.id);
+    print_stderr(&format!("raft-tui node {status}"));
+    tracing::warn!("{status}");
+    service::notify(&format!("STATUS={status}"));
+    // This port stays open during the recovery, which may take longer than a liveness probe allows.
+    let monitoring = crashed.open_monitoring().await?;
+    let leases = crashed.wait().await;
+    let host = host::start(config).await?;
+    host.restore_leases(leases);
+    if let Some(monitoring) = monitoring {
+        monitoring.close().await;
+    }
+    Ok(host)
 }
 
 async fn start_monitoring(host: Host) -> anyhow::Result<(Host, Option<Monitoring>)> {

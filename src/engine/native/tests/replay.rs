@@ -27,7 +27,7 @@ async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
             let operation = grammar::parse(line).expect("the operation should parse");
             channels
                 .requests
-                .send(Request { id, operation, timeout: Some(TIMEOUT) })
+                .send(Request { timeout: Some(TIMEOUT), ..Request::new(id, operation) })
                 .await
                 .expect("the session should accept requests");
             loop {

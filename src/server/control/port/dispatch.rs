@@ -12,6 +12,7 @@ use super::requests::Lookup;
 use super::state::{IN_FLIGHT_BYTES_MAX, ServerState};
 use super::{NodeService, backup, describe_rules};
 use crate::machine::sessions::SessionRequest;
+use crate::model::exchange::WAITING_EPOCH;
 use crate::model::policy;
 use crate::model::policy::Forbidden;
 use crate::model::refusal::{RefusalCode, Refused};
@@ -44,6 +45,7 @@ impl ServerState {
                 | ControlRequest::BeginBackup
                 | ControlRequest::ReadBackup { .. }
                 | ControlRequest::Journal
+                | ControlRequest::CheckReturn
         ) {
             return match self.authorize(peer, &request, if_unchanged) {
                 Ok(()) => self.read(peer, request, waiter),
@@ -89,6 +91,9 @@ impl ServerState {
             (Ok(()), ControlRequest::ChangeMembers { changes, decided_on }) => {
                 self.change_members(peer, number, changes, decided_on);
             }
+            (Ok(()), ControlRequest::CrashFor { fault, ttl_ms }) => {
+                self.crash_for(peer, number, fault, ttl_ms, if_unchanged);
+            }
             (allowed, request) => {
                 let what = describe(&request);
                 let audited = access::is_audited(&request);
@@ -118,6 +123,16 @@ impl ServerState {
                 Err(message) => ControlReply::Refused { code: RefusalCode::Invalid, message },
             }),
             ControlRequest::Journal => self.read_journal(waiter),
+            ControlRequest::CheckReturn => {
+                let checked = self.spec.node.check_return();
+                let reply = async move {
+                    match checked.await {
+                        Ok(()) => ControlReply::Done("it would come back".into()),
+                        Err(Refused { code, message }) => ControlReply::Refused { code, message },
+                    }
+                };
+                self.spawn_reply(0, reply, waiter);
+            }
             ControlRequest::ReadBackup { piece } => {
                 self.spawn_reply(backup::PIECE_BYTES, Arc::clone(self).read_backup(peer.session, piece), waiter);
             }
@@ -232,6 +247,14 @@ impl ServerState {
         let armed = inner.sessions.get(&peer.session).and_then(|session| session.armed.as_ref());
         access::check(request, peer.access, self.spec.keys, armed, now_ms).map_err(|error| forbidden(&error))?;
         drop(inner);
+        if needs_running_node(request) && self.spec.node.leadership().is_some_and(|(now, _)| now.epoch == WAITING_EPOCH)
+        {
+            return Err(Refused::new(RefusalCode::NotRunning, "it is down by a fault: restart it first"));
+        }
+        self.check_precondition(if_unchanged)
+    }
+
+    pub(super) fn check_precondition(&self, if_unchanged: Option<Precondition>) -> Result<(), Refused> {
         let Some(if_unchanged) = if_unchanged else { return Ok(()) };
         match self.spec.node.leadership() {
             Some((now, leader)) if !if_unchanged.holds(now) => {
@@ -268,7 +291,9 @@ impl ServerState {
             ControlRequest::HealFault { fault } => Ok(self.heal_fault(peer, fault)),
             ControlRequest::HealAll => Ok(self.heal_all(peer)),
             ControlRequest::HealLinks(links) => Ok(self.heal_links(peer, links)),
-            ControlRequest::FailDisk => Ok(self.fail_disk(peer)),
+            ControlRequest::FailDisk => Ok(self.fail_disk(peer, None)),
+            ControlRequest::FailDiskFor { ttl_ms } => Ok(self.fail_disk(peer, Some(ttl_ms))),
+            ControlRequest::Restart => Ok(self.restart()),
             ControlRequest::Nudge(nudge) => {
                 self.spec.node.nudge(nudge);
                 Ok(format!("{id} has queued the request"))
@@ -294,11 +319,26 @@ impl ServerState {
             | ControlRequest::ChangeMembers { .. }
             | ControlRequest::BeginBackup
             | ControlRequest::ReadBackup { .. }
+            | ControlRequest::CrashFor { .. }
+            | ControlRequest::CheckReturn
             | ControlRequest::Journal => {
                 Err(Refused::new(RefusalCode::Invalid, "a node does not support this request"))
             }
         }
     }
+}
+
+/// Whether a node that a fault keeps down refuses the request. It answers those of clients like a node that is starting.
+const fn needs_running_node(request: &ControlRequest) -> bool {
+    matches!(
+        request,
+        ControlRequest::Crash
+            | ControlRequest::CrashFor { .. }
+            | ControlRequest::FailDisk
+            | ControlRequest::FailDiskFor { .. }
+            | ControlRequest::Nudge(_)
+            | ControlRequest::Journal
+    )
 }
 
 fn command_bytes(request: &SessionRequest) -> usize {
@@ -312,7 +352,7 @@ const fn busy() -> ControlReply {
     ControlReply::Client(ClientOutcome::Busy { uncommitted_bytes: IN_FLIGHT_BYTES_MAX })
 }
 
-fn entry(peer: &Peer, action: String, result: String) -> AuditEntry {
+pub(super) fn entry(peer: &Peer, action: String, result: String) -> AuditEntry {
     AuditEntry {
         actor: peer.name.clone(),
         address: peer.address.to_string(),
@@ -342,7 +382,10 @@ fn describe(request: &ControlRequest) -> String {
         ControlRequest::HealFault { fault } => format!("heal fault {fault}"),
         ControlRequest::HealAll => "heal".into(),
         ControlRequest::HealLinks(links) => format!("heal {links}"),
-        ControlRequest::FailDisk => "fail-disk".into(),
+        ControlRequest::FailDisk | ControlRequest::FailDiskFor { .. } => "fail-disk".into(),
+        ControlRequest::CrashFor { ttl_ms, .. } => format!("crash for {ttl_ms} ms"),
+        ControlRequest::CheckReturn => "check whether the node would come back".into(),
+        ControlRequest::Restart => "restart".into(),
         ControlRequest::Crash => "crash".into(),
         ControlRequest::Nudge(Nudge::Timeout) => "campaign".into(),
         ControlRequest::Nudge(Nudge::Snapshot) => "snapshot".into(),

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use super::crashes::DiskFailure;
 use super::handshake::Peer;
 use super::state::ServerState;
 use super::{LeasedDisk, describe_rules};
@@ -12,8 +13,7 @@ use crate::model::event::ClusterEventKind;
 use crate::model::operation::Links;
 use crate::model::refusal::Refused;
 use crate::raft::NodeId;
-use crate::server::control::audit::AuditEntry;
-use crate::server::control::leases::{Lease, LeaseEnd, LeaseId};
+use crate::server::control::leases::{Lease, LeaseEnd, LeaseId, TTL_MS_MAX};
 use crate::server::control::protocol::Fault;
 use crate::transport::faults::Rules;
 use crate::transport::time::ClusterTime;
@@ -55,6 +55,7 @@ impl ServerState {
     /// Heals the faults of all sessions.
     pub(super) fn heal_all(&self, peer: &Peer) -> String {
         let healed = self.lock().leases.heal_all();
+        self.lock().disk_failure = None;
         self.spec.node.cancel_disk_failure();
         self.apply_leases();
         self.emit_fault_event(format!("heal (by {})", peer.name));
@@ -69,15 +70,17 @@ impl ServerState {
         format!("{links} is healed on {}", self.spec.id)
     }
 
-    /// Makes the next disk write fail.
-    pub(super) fn fail_disk(&self, peer: &Peer) -> String {
+    /// Makes the next disk write fail. The halt that follows ends `ttl_ms` from now.
+    pub(super) fn fail_disk(&self, peer: &Peer, ttl_ms: Option<u64>) -> String {
+        let until_ms = ttl_ms.map(|ttl_ms| self.now_ms() + ttl_ms.min(TTL_MS_MAX));
+        self.lock().disk_failure = Some(DiskFailure { session: peer.session, owner: peer.name.clone(), until_ms });
         let id = self.spec.id;
         self.spec.node.fail_disk();
         self.emit_fault_event(format!("fail-disk {id} (by {})", peer.name));
         format!("the next write of {id} will fail")
     }
 
-    fn emit_fault_event(&self, message: String) {
+    pub(super) fn emit_fault_event(&self, message: String) {
         let now = ClusterTime::from_micros(self.spec.node.node_state().now_us);
         self.spec.events.emit(now, ClusterEventKind::Faults { message });
     }
@@ -92,7 +95,7 @@ impl ServerState {
     }
 
     /// Applies the combined effect of all live leases to the node.
-    fn apply_leases(&self) {
+    pub(super) fn apply_leases(&self) {
         let base_rules = Rules::new(self.members(), self.spec.base_rules.base_delay_us());
         let inner = self.lock();
         let rules = inner.leases.rules(&base_rules);
@@ -102,6 +105,7 @@ impl ServerState {
         self.spec.node.set_faults(rules, disk, inner.leases.clock_rate());
         drop(inner);
         self.changed.notify_one();
+        self.leases_changed.notify_one();
     }
 
     /// Removes fault leases and cached replies as they expire. Never returns.
@@ -140,14 +144,7 @@ impl ServerState {
             LeaseEnd::SessionSilent => "its console stopped responding",
         };
         self.emit_fault_event(format!("healed: {} of {}: {reason}", lease.text, lease.owner));
-        self.audit(AuditEntry {
-            actor: "node".into(),
-            address: String::new(),
-            access: String::new(),
-            session,
-            action: format!("heal {}", lease.text),
-            result: format!("healed: {reason}"),
-        });
+        self.audit_own(session, format!("heal {}", lease.text), format!("healed: {reason}"));
     }
 }
 

@@ -9,6 +9,7 @@
 mod backup;
 mod capacity;
 mod console;
+mod crashes;
 mod dispatch;
 mod events;
 mod faults;
@@ -26,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
 use super::audit::Audit;
@@ -113,6 +114,9 @@ pub trait NodeService: Send + Sync + 'static {
     /// Stops or resumes the node's clock.
     fn set_clock_stopped(&self, is_stopped: bool);
 
+    /// Fails unless the node could crash and then start again by itself.
+    fn check_return(&self) -> BoxFuture<'static, Result<(), Refused>>;
+
     /// Terminates the node as if it had been killed.
     fn crash(&self);
 }
@@ -152,10 +156,10 @@ pub struct ControlConfig {
 }
 
 /// A control server running on the caller's runtime. Dropping it stops the server.
-#[derive(Debug)]
 pub(crate) struct ControlServer {
     address: SocketAddr,
-    task: AbortHandle,
+    state: Arc<ServerState>,
+    task: JoinHandle<()>,
 }
 
 impl ControlServer {
@@ -163,7 +167,18 @@ impl ControlServer {
     pub(crate) async fn start(net: Arc<dyn Net>, address: String, spec: ControlConfig) -> io::Result<Self> {
         let listener = net.listen(&address).await?;
         let address = listener.address();
-        Ok(Self { address, task: tokio::spawn(serve(listener, ServerState::new(spec))).abort_handle() })
+        let state = ServerState::new(spec);
+        Ok(Self { address, task: tokio::spawn(serve(listener, Arc::clone(&state))), state })
+    }
+
+    pub(crate) fn state(&self) -> &ServerState {
+        &self.state
+    }
+
+    /// Stops the server, and returns once its address is free.
+    pub(crate) async fn close(mut self) {
+        self.task.abort();
+        let _ = (&mut self.task).await;
     }
 
     pub(crate) const fn address(&self) -> SocketAddr {

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::ControlConfig;
 use super::backup::BackupStream;
 use super::capacity::{CLIENTS_MAX, Capacity};
+use super::crashes::DiskFailure;
 use super::reply::{CompletedRequest, Waiter};
 use super::requests::{REPLIES_MAX, Requests};
 use super::routing::Routing;
@@ -57,6 +58,7 @@ pub(super) struct Inner {
     pub(super) sessions: BTreeMap<u128, Session>,
     capacity: Capacity,
     pub(super) leases: Leases,
+    pub(super) disk_failure: Option<DiskFailure>,
     /// The cached node state, as (time of caching, time of the underlying node report, state).
     cached_state: Option<(Instant, Option<Instant>, Arc<NodeState>)>,
 }
@@ -94,6 +96,9 @@ pub struct ServerState {
     inner: Mutex<Inner>,
     /// Notified when the leases change or a connection closes.
     pub(super) changed: Notify,
+    /// Wakes a node that waits for the end of its crash.
+    pub(super) leases_changed: Notify,
+    pub(super) crash_due: Notify,
     /// Has one receiver for each client.
     pub(super) routing: watch::Sender<Option<Routing>>,
     pub(super) client_subscribed: Notify,
@@ -132,6 +137,7 @@ impl ServerState {
             sessions: BTreeMap::new(),
             capacity: Capacity::new(getrlimit(Resource::Nofile).current),
             leases: Leases::new(spec.base_rules.members().collect::<Vec<_>>()),
+            disk_failure: None,
             cached_state: None,
         };
         Arc::new(Self {
@@ -139,6 +145,8 @@ impl ServerState {
             started: Instant::now(),
             inner: Mutex::new(inner),
             changed: Notify::new(),
+            leases_changed: Notify::new(),
+            crash_due: Notify::new(),
             routing: watch::Sender::new(None),
             client_subscribed: Notify::new(),
             in_flight_bytes: AtomicU64::new(0),
@@ -247,6 +255,18 @@ impl ServerState {
         self.spec.audit.record(entry);
     }
 
+    /// Audits what the node has done by itself.
+    pub(super) fn audit_own(&self, session: u128, action: String, result: String) {
+        let actor = "node".to_owned();
+        self.audit(AuditEntry { actor, address: String::new(), access: String::new(), session, action, result });
+    }
+
+    /// Sends the node's present state to all consoles and clients.
+    pub(crate) fn publish_now(&self) {
+        self.lock().cached_state = None;
+        self.spec.events.notify_leadership_change();
+    }
+
     /// Counts a request of size `bytes` toward the limit on in-flight request bytes. Returns `None`
     /// if that would exceed the limit.
     pub(super) fn reserve_bytes(self: &Arc<Self>, bytes: usize) -> Option<ByteBudget> {
@@ -305,8 +325,13 @@ mod tests {
             session
         };
         let sessions = [(1, session(1, 0)), (2, session(0, 9)), (3, session(0, 5)), (4, Session::default())].into();
-        let mut inner =
-            Inner { sessions, capacity: Capacity::default(), leases: Leases::new(Vec::new()), cached_state: None };
+        let mut inner = Inner {
+            sessions,
+            capacity: Capacity::default(),
+            leases: Leases::new(Vec::new()),
+            disk_failure: None,
+            cached_state: None,
+        };
         for last_seen_ms in [5, 9] {
             inner.evict_replies(last_seen_ms + REPLY_RETENTION_MS - 1);
             assert_eq!(inner.next_eviction_ms(), Some(last_seen_ms + REPLY_RETENTION_MS));

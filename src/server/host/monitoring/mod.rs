@@ -7,6 +7,8 @@
 //!   majority. The result is cached for [`READINESS_CACHE_TTL`], so frequent probes do not load the
 //!   cluster.
 //!
+//! A node that an injected fault keeps down is live, but not ready, and has no metrics.
+//!
 //! A port that other machines can reach requires TLS, and either a token or a client certificate
 //! from the cluster's CA. Connections are limited in number and duration, so slow clients cannot
 //! exhaust the port.
@@ -30,8 +32,9 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
 use super::service::HostedNode;
-use super::{Host, HostError, preflight};
+use super::{CrashedHost, Host, HostError, MonitoringConfig, preflight};
 use crate::model::RunState;
+use crate::model::native_report::HALT_INJECTED;
 use crate::node::ClientOutcome;
 use crate::node::driver::ClientRequest;
 use crate::server::control::live_tokens::LiveTokens;
@@ -64,6 +67,12 @@ impl Monitoring {
     pub(crate) const fn address(&self) -> SocketAddr {
         self.address
     }
+
+    /// Closes the port, and returns once its address is free.
+    pub(crate) async fn close(mut self) {
+        self.task.abort();
+        let _ = (&mut self.task).await;
+    }
 }
 
 impl Drop for Monitoring {
@@ -87,36 +96,44 @@ impl Host {
     /// Opens the monitoring port if one is configured. If that fails, the node is shut down
     /// cleanly.
     pub(crate) async fn with_monitoring(self) -> Result<(Self, Option<Monitoring>), HostError> {
-        let Some(address) = &self.monitoring.address else { return Ok((self, None)) };
-        match self.monitor(address).await {
-            Ok(monitoring) => Ok((self, Some(monitoring))),
+        match self.monitoring.open(&self.node).await {
+            Ok(monitoring) => Ok((self, monitoring)),
             Err(error) => {
                 self.run(std::future::ready(()), std::future::ready(())).await;
                 Err(error)
             }
         }
     }
+}
 
-    /// Starts the HTTP server for metrics and health checks on `address` (`host:port`).
+impl CrashedHost {
+    pub(crate) async fn open_monitoring(&self) -> Result<Option<Monitoring>, HostError> {
+        self.monitoring.open(&self.node).await
+    }
+}
+
+impl MonitoringConfig {
+    /// Starts the HTTP server for metrics and health checks, if it has an address.
     ///
     /// It serves plain HTTP if the address is a loopback address or the node runs in insecure mode.
     /// Otherwise it uses TLS, and fails to start if TLS is not configured. Over TLS, a client needs
     /// a token or a certificate from the cluster's CA, except to get the status code of `/livez` or
     /// `/readyz`.
-    pub(crate) async fn monitor(&self, address: &str) -> Result<Monitoring, HostError> {
-        let needs_tls = preflight::check_monitoring(address, self.node.spec.insecure, self.monitoring.tls.is_some())?;
+    async fn open(&self, node: &Arc<HostedNode>) -> Result<Option<Monitoring>, HostError> {
+        let Some(address) = &self.address else { return Ok(None) };
+        let needs_tls = preflight::check_monitoring(address, node.spec.insecure, self.tls.is_some())?;
         let listener = Tcp.listen(address).await;
         let listener =
             listener.map_err(|source| HostError::Listen { address: address.to_owned(), flag: "--metrics", source })?;
         let server = Arc::new(Server {
-            cluster: self.monitoring.cluster.clone(),
-            node: Arc::clone(&self.node),
-            tls: self.monitoring.tls.clone().filter(|_| needs_tls),
-            tokens: self.monitoring.tokens.clone(),
+            cluster: self.cluster.clone(),
+            node: Arc::clone(node),
+            tls: self.tls.clone().filter(|_| needs_tls),
+            tokens: self.tokens.clone(),
             ready: Mutex::default(),
         });
         let address = listener.address();
-        Ok(Monitoring { address, task: tokio::spawn(server.serve(listener)) })
+        Ok(Some(Monitoring { address, task: tokio::spawn(server.serve(listener)) }))
     }
 }
 
@@ -194,6 +211,7 @@ impl Server {
             return text(StatusCode::METHOD_NOT_ALLOWED, "only GET is supported\n");
         }
         match path {
+            "/metrics" | "/readyz" if self.node.is_waiting() => health(Err("the node is down by a fault".to_owned())),
             "/metrics" => match exposition::text(&self.node, &self.cluster, format) {
                 Ok(metrics) => {
                     let mut response = text(StatusCode::OK, metrics);
@@ -213,7 +231,10 @@ impl Server {
     /// Fails with a reason if the node needs a restart.
     fn check_liveness(&self) -> Result<(), String> {
         match self.node.run_state() {
-            RunState::Halted { reason } => return Err(format!("the node halted: {reason}")),
+            // After an injected fault, the node either waits for its restart or exits.
+            RunState::Halted { reason } if !reason.contains(HALT_INJECTED) => {
+                return Err(format!("the node halted: {reason}"));
+            }
             RunState::Running => {}
             // A starting node counts as live, since it may have a long log to load.
             _ => return Ok(()),

@@ -197,7 +197,7 @@ impl Run {
             while let Some((entry, id)) = script.next_if(|(entry, _)| entry.at_ms <= self.at_ms) {
                 // The line was validated when the script was loaded.
                 if let Ok(operation) = grammar::parse(&entry.line) {
-                    self.submit(Request { id, operation, timeout: entry.timeout });
+                    self.submit(Request { timeout: entry.timeout, ..Request::new(id, operation) });
                 }
             }
             let next_ms = script.peek().map_or(u64::MAX, |(entry, _)| entry.at_ms);

@@ -1,0 +1,142 @@
+//! A crash that a console can undo.
+//!
+//! The node's process replaces itself with a new run of its program. Like a killed process, it loses its
+//! memory, its connections and its unwritten data. But it keeps its process ID, so no supervisor steps
+//! in. The new run opens only the control and monitoring ports, waits until the lease of the fault has
+//! ended, and then starts as usual.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::service::HostedNode;
+use super::{ControlPort, Credentials, HaltReason, HostError, MonitoringConfig, close_services, preflight};
+use crate::model::RunState;
+use crate::raft::Configuration;
+use crate::server::NodeConfig;
+use crate::server::control::audit::AuditWriter;
+use crate::server::control::leases::SavedLeases;
+use crate::server::control::live_tokens::TokenFileWatcher;
+use crate::server::control::port::{ControlServer, NodeService as _};
+use crate::server::control::protocol::Member;
+use crate::storage::{DirectoryLock, lock_directory};
+use crate::transport::net::Tcp;
+
+/// The time that a reply and a new run state get to reach the consoles, before their connections close.
+const ANNOUNCEMENT_TIME: Duration = Duration::from_millis(50);
+
+/// The process that runs a node and nothing else.
+pub(crate) trait NodeProcess: Send + Sync {
+    /// Returns the settings that a new run would have, or why that run might fail. This reads files.
+    fn next_config(&self) -> Result<NodeConfig, String>;
+
+    /// Replaces the process with a new run, and returns only if that fails.
+    fn replace(&self, handover: Handover) -> io::Error;
+
+    /// Whether the console that started the process restarts it after a halt.
+    fn belongs_to_console(&self) -> bool;
+}
+
+/// What the new run of a process learns from the old one. Every viewer may know all of it.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Handover {
+    run_state: RunState,
+    members: Vec<Member>,
+    pub(crate) leases: SavedLeases,
+}
+
+/// Makes the checks of a start in advance. `members` is the node's present configuration.
+pub(super) fn check_return(process: &dyn NodeProcess, members: Configuration) -> Result<(), String> {
+    let config = process.next_config()?;
+    preflight::check(&config).map_err(|error| error.to_string())?;
+    let NodeConfig { data_dir, peers, wire_version, .. } = config.resolve_bootstrap_once();
+    let identity = preflight::identity(&data_dir).ok_or("its data directory has been moved or damaged")?;
+    preflight::check_version(&data_dir, wire_version, &members).map_err(|error| error.to_string())?;
+    let listed: Vec<_> = peers.into_keys().collect();
+    preflight::check_listed_members(&data_dir, &listed, &identity.configuration, members)
+        .map_err(|error| error.to_string())
+}
+
+/// Crashes the running node. Returns only if that fails, and the node then goes on.
+pub(super) async fn crash(node: &HostedNode, server: &ControlServer) {
+    let run_state = RunState::Crashed { at_us: 0 };
+    node.journal_run_state(run_state.clone());
+    let error = replace_process(node, server, run_state).await;
+    tracing::error!(%error, "the node cannot crash as requested, and keeps running");
+    node.set_run_state(RunState::Running);
+    server.state().cancel_crash(&error.to_string());
+}
+
+/// Keeps a node down that an injected disk fault has halted. Returns only if the node has to exit instead.
+pub(super) async fn wait_after_halt(node: &HostedNode, server: &ControlServer, reason: &str) {
+    if node.process().is_none_or(|process| process.belongs_to_console()) {
+        return;
+    }
+    if let Err(refused) = node.check_return().await {
+        return tracing::warn!("the node exits after an injected fault: {refused}");
+    }
+    tracing::error!(node = %node.spec.id, why = %reason, "the node halted");
+    let run_state = RunState::Halted { reason: reason.to_owned() };
+    node.journal_run_state(run_state.clone());
+    server.state().hold_after_halt();
+    let error = replace_process(node, server, run_state).await;
+    tracing::warn!(%error, "the node exits after an injected fault");
+}
+
+async fn replace_process(node: &HostedNode, server: &ControlServer, run_state: RunState) -> io::Error {
+    let Some(process) = node.process() else { return io::ErrorKind::Unsupported.into() };
+    announce(node, server, run_state.clone()).await;
+    process.replace(Handover { run_state, members: node.members(), leases: server.state().save_leases() })
+}
+
+async fn announce(node: &HostedNode, server: &ControlServer, run_state: RunState) {
+    node.set_run_state(run_state);
+    server.state().publish_now();
+    tokio::time::sleep(ANNOUNCEMENT_TIME).await;
+}
+
+/// A node that a fault keeps down.
+pub(crate) struct CrashedHost {
+    pub(super) node: Arc<HostedNode>,
+    #[cfg_attr(not(feature = "metrics"), expect(dead_code, reason = "only the monitoring port reads it"))]
+    pub(super) monitoring: MonitoringConfig,
+    server: ControlServer,
+    audit_writer: AuditWriter,
+    token_file: Option<TokenFileWatcher>,
+    _lock: DirectoryLock,
+}
+
+impl CrashedHost {
+    /// Locks the data directory and opens the control port. It leaves the store as the crash has left it.
+    pub(crate) async fn start(config: &NodeConfig, handover: Handover) -> Result<Self, HostError> {
+        let path = &config.data_dir;
+        let lock = lock_directory(path).map_err(|error| HostError::Halted {
+            message: error.to_string(),
+            reason: HaltReason::from_storage_error(&error),
+        })?;
+        let identity = preflight::identity(path).ok_or_else(|| HostError::NotBootstrapped { path: path.clone() })?;
+        let options = config.raft_options(identity.configuration);
+        let ControlPort { node, server, audit_queue, token_file, monitoring, .. } =
+            ControlPort::open(Arc::new(Tcp), config, identity.cluster, &options, Credentials::load(config)?).await?;
+        let audit_writer = audit_queue.open(path).map_err(|source| HostError::Audit { path: path.clone(), source })?;
+        server.state().restore_leases(handover.leases);
+        node.set_run_state(handover.run_state);
+        node.mark_waiting(handover.members);
+        Ok(Self { node, monitoring, server, audit_writer, token_file, _lock: lock })
+    }
+
+    /// Serves consoles until no fault keeps the node down. Returns the faults that go on.
+    pub(crate) async fn wait(self) -> SavedLeases {
+        tokio::select! {
+            () = self.server.state().released() => {}
+            never = self.node.watch_certificates() => match never {},
+        }
+        announce(&self.node, &self.server, RunState::Starting).await;
+        let leases = self.server.state().save_leases();
+        drop(self.token_file);
+        close_services(self.server, self.audit_writer, self.node.events.clone()).await;
+        leases
+    }
+}
