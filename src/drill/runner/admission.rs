@@ -14,7 +14,8 @@ use crate::drill::spec::{Drill, names};
 use crate::insight;
 use crate::model::grammar::Grammar;
 use crate::model::{
-    Access, Capabilities, ClusterView, Hosting, LinkRule, Operation, Pace, RunState, Supported, impact, policy,
+    Access, Capabilities, ClusterView, Hosting, LinkRule, MemberOperation, Operation, Pace, RunState, Supported,
+    impact, policy,
 };
 use crate::raft::NodeId;
 use crate::session::NODES_MAX;
@@ -22,6 +23,8 @@ use crate::session::handle::is_reached;
 
 /// How long a member may look faulty, as it does during an election, before the drill gives up.
 const FAULTY_GRACE_US: u64 = 10_000_000;
+
+const RUNS_ELSEWHERE: &str = "The drill runs on a local cluster, with --processes or --simulated";
 
 pub(super) fn refused<T>(reason: impl Into<String>) -> Result<T, Finding> {
     Err(Finding::new(DrillVerdict::Refused, reason))
@@ -98,16 +101,38 @@ fn unsupported(operation: &Operation, view: &ClusterView, capabilities: &Capabil
     if is_native_only && view.is_polled() {
         return Some(format!("is not supported in drills on {}", view.engine.name));
     }
+    if let Operation::Members(change) = operation
+        && !capabilities.owns_cluster
+        && needs_launcher(change)
+    {
+        return Some(format!("needs a new node, which this console cannot start here. {RUNS_ELSEWHERE}"));
+    }
+    let elsewhere = if view.is_polled() { "Try the suite `hooks`" } else { RUNS_ELSEWHERE };
     let undo = if impact::is_fault(operation) { impact::undo_all(operation) } else { Vec::new() };
     let mut needed = [(operation, "done")].into_iter().chain(undo.iter().map(|undo| (undo, "undone")));
     needed.find_map(|(needed, action)| match policy::support_for(needed, capabilities) {
         Supported::Yes => None,
         Supported::No(reason) if capabilities.owns_cluster => Some(format!("cannot be {action} here: {reason}")),
         Supported::No(_) if let Some(hook) = HookKind::of(operation) => Some(format!(
-            "cannot be {action} here without the hook `{hook}` in the context (docs/reference/drill-files.md)"
+            "cannot be {action} here without the hook `{hook}` in the context (docs/reference/drill-files.md). {elsewhere}"
         )),
-        Supported::No(_) => Some(format!("cannot be {action} on this cluster, even with hooks: try the suite `hooks`")),
+        Supported::No(_) => Some(format!("cannot be {action} on this cluster, even with hooks. {elsewhere}")),
     })
+}
+
+/// Whether a change adds a node without an address, which the console would have to start.
+fn needs_launcher(change: &MemberOperation) -> bool {
+    match change {
+        MemberOperation::Add { address, .. } | MemberOperation::Replace { address, .. } => address.is_none(),
+        MemberOperation::Forced(change) => needs_launcher(change),
+        _ => false,
+    }
+}
+
+/// Returns the nodes in the order of their roles. Without a leader, any order will do for a check.
+fn roles_for_check(view: &ClusterView) -> Vec<NodeId> {
+    let roles = names::roles(view);
+    if roles.is_empty() { view.nodes.iter().map(|node| node.id).collect() } else { roles }
 }
 
 impl Runner<'_> {
@@ -118,6 +143,7 @@ impl Runner<'_> {
             return refused(format!("{}: {NO_TERMINAL}", step.note));
         }
         self.check_health().await?;
+        self.check_support().await?;
         let view = self.session.latest();
         for command in self.check_steps(&view, self.settings.confirmed)? {
             self.log(&format!("plan: {command}"));
@@ -181,6 +207,48 @@ impl Runner<'_> {
         check_known_nodes(self.drill, &view)
     }
 
+    /// Returns the drill's operations that the session performs, because no hook does.
+    fn own_operations(&self, view: &ClusterView) -> Result<Vec<Operation>, Finding> {
+        let roles = roles_for_check(view);
+        let mut operations = Vec::new();
+        for step in &self.drill.steps {
+            for text in step.prepare.iter().chain(&step.faults).chain(&step.concurrent) {
+                if let StepFault::Operation(operation) = self.resolve_fault(text, &roles, names::new_member(view))?
+                    && !self.settings.hooks.covers(&operation)
+                {
+                    operations.push(operation);
+                }
+            }
+        }
+        Ok(operations)
+    }
+
+    /// Refuses a drill that cannot be done or undone here, whatever the user confirms.
+    pub(super) async fn check_support(&mut self) -> Result<(), Finding> {
+        let view = self.session.latest();
+        let operations = self.own_operations(&view)?;
+        for operation in &operations {
+            if let Some(reason) = unsupported(operation, &view, &self.session.capabilities) {
+                return refused(format!("`{}` {reason}", Grammar::new(self.session.commands).print(operation)));
+            }
+        }
+        let restarts = operations.iter().flat_map(impact::undo_all).any(|undo| matches!(undo, Operation::Restart(_)));
+        if !restarts || view.session.hosting != Hosting::Attached {
+            return Ok(());
+        }
+        // Any member may have the target's role when the step begins.
+        for node in &view.nodes {
+            if let Some(reason) = self.session.obstacle_to_return(node.id, self.settings.request_timeout).await {
+                return refused(format!(
+                    "the drill could not restart {}: {reason}. A crash also works with the hook `crash` in the context \
+                     (docs/reference/drill-files.md)",
+                    node.id
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Refuses a cluster that has a fault or a faulty member.
     pub(super) async fn check_health(&mut self) -> Result<(), Finding> {
         let mut health = check_no_faults(&self.session.latest());
@@ -225,12 +293,7 @@ impl Runner<'_> {
 
     /// Checks every operation in the steps, and describes the hook commands that will run.
     pub(super) fn check_steps(&self, view: &ClusterView, is_confirmed: bool) -> Result<Vec<String>, Finding> {
-        let roles: Vec<NodeId> = match names::roles(view).as_slice() {
-            // Role names such as `leader` cannot be resolved while there is no leader. For this
-            // check, assign them in node order.
-            [] => view.nodes.iter().map(|node| node.id).collect(),
-            roles => roles.to_vec(),
-        };
+        let roles = roles_for_check(view);
         let mut all = Vec::new();
         let mut commands = Vec::new();
         for step in &self.drill.steps {
@@ -280,12 +343,8 @@ impl Runner<'_> {
                 refused(format!("`{text}` needs the drill's own clients"))
             };
         };
-        if self.settings.hooks.covers(operation) {
-            if insight::spare_voters(view) == 0 {
-                return refused(format!("`{text}` needs a spare voter, but the cluster has none"));
-            }
-        } else if let Some(reason) = unsupported(operation, view, &self.session.capabilities) {
-            return refused(format!("`{text}` {reason}"));
+        if self.settings.hooks.covers(operation) && insight::spare_voters(view) == 0 {
+            return refused(format!("`{text}` needs a spare voter, but the cluster has none"));
         }
         if let Operation::Members(change) = operation
             && view.session.hosting == Hosting::Attached
@@ -298,6 +357,8 @@ impl Runner<'_> {
         if view.session.hosting == Hosting::Attached && !impact.is_mild() && !is_confirmed {
             let object = impact.target;
             let count = impact.count;
+            // A drill always undoes its crash, and the forecast has to know that.
+            let operation = &impact::undoable(operation.clone(), 0);
             return refused(format!(
                 "`{text}` affects {object}; {count}. {}. Add --yes to proceed",
                 insight::describe_expected_effect(view, operation)

@@ -108,7 +108,7 @@ impl Runner<'_> {
         let health = self.check_health().await;
         let view = self.session.latest();
         let is_whole = health.is_ok();
-        match health.and_then(|()| self.check_steps(&view, true)) {
+        match health.and(self.check_support().await).and_then(|()| self.check_steps(&view, true)) {
             Ok(commands) => {
                 result.plan.extend(commands);
                 result.add(ConditionStatus::Held, "the cluster can take these faults".to_owned());

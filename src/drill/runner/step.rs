@@ -4,6 +4,7 @@
 //! be verified, the step is inconclusive regardless of its conditions.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -20,7 +21,8 @@ use crate::drill::verify::evaluate::highest_term;
 use crate::drill::verify::proof::{FaultClaim, Measurements, take_readings};
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus, ConditionWatch};
 use crate::model::grammar::Grammar;
-use crate::model::{Answer, ClusterView, MemberOperation, Operation, RefusalCode};
+use crate::model::policy::TTL_MS_MAX;
+use crate::model::{Answer, ClusterView, Hosting, MemberOperation, Operation, RefusalCode};
 use crate::raft::NodeId;
 use crate::session::Reply;
 use crate::util::units::exact_duration;
@@ -36,6 +38,10 @@ const IN_FLIGHT_GRACE_US: u64 = 100_000;
 
 /// If the target of a hook's crash or pause still responds after this long, the hook has missed.
 const HOOK_EFFECT_US: u64 = 5_000_000;
+
+/// The nodes of a running cluster end a fault by themselves this long after its TTL. The step needs
+/// that time for its last readings.
+const TTL_MARGIN: Duration = Duration::from_millis(1_500);
 
 /// What has happened in a step so far.
 #[derive(Default)]
@@ -404,7 +410,14 @@ impl Runner<'_> {
         }
         // Register the undo first, because the fault may take effect even if the request times out.
         self.undo.add_fault(operation);
-        match self.session.request(operation.clone(), Some(self.settings.request_timeout)).await {
+        let timeout = self.settings.request_timeout;
+        let response = if self.before.session.hosting == Hosting::Attached {
+            let ttl = (Duration::from_micros(ttl_us) + TTL_MARGIN).min(Duration::from_millis(TTL_MS_MAX));
+            self.session.request_fault(operation.clone(), ttl, timeout).await
+        } else {
+            self.session.request(operation.clone(), Some(timeout)).await
+        };
+        match response {
             Ok(answer) if answer.is_ok() => Ok(()),
             Ok(Answer::Refused { code, message: reason }) if code != RefusalCode::Unreachable => {
                 Err(refused(format!("`{text}`: {reason}")))

@@ -6,7 +6,7 @@ use super::step::StepRun;
 use super::{Runner, describe_response};
 use crate::drill::hooks::lease::HookLease;
 use crate::drill::report::verdict::{DrillVerdict, Finding};
-use crate::model::{Hosting, MemberOperation, Operation, Target, grammar, impact};
+use crate::model::{Answer, Hosting, MemberOperation, Operation, RefusalCode, Target, grammar, impact};
 use crate::raft::{Configuration, NodeId};
 use crate::util::units::duration;
 
@@ -65,7 +65,7 @@ impl Runner<'_> {
             let text = grammar::print(&operation);
             if matches!(&response, Ok(answer) if answer.is_ok()) {
                 self.timeline.record_operation(self.now_us(), &text, &view);
-            } else {
+            } else if !matches!(response, Ok(Answer::Refused { code: RefusalCode::AlreadyRunning, .. })) {
                 let note = format!(
                     "`{text}` failed: {}; faults expire when this session closes",
                     describe_response(&response)
@@ -131,6 +131,16 @@ pub(super) fn reverse(change: &MemberOperation) -> Option<MemberOperation> {
     }
 }
 
+/// Returns whether any part of an irreversible change has taken effect.
+fn has_begun(change: &MemberOperation, before: &Configuration, now: &Configuration) -> bool {
+    match change {
+        MemberOperation::Remove(node) => now.has_removed(*node),
+        MemberOperation::Replace { old, new, .. } => now.has_removed(*old) || now.is_member(*new),
+        MemberOperation::Forced(change) => has_begun(change, before, now),
+        _ => before.addresses() != now.addresses(),
+    }
+}
+
 /// Returns whether `undo` moves the membership back toward its state before the drill.
 fn restores(undo: &MemberOperation, before: &Configuration, now: &Configuration) -> bool {
     let differs = |node: NodeId| before.is_voter(node) != now.is_voter(node);
@@ -149,7 +159,11 @@ impl Runner<'_> {
             return;
         }
         while let Some(change) = self.undo.member_changes.pop() {
+            let members = self.session.status(self.settings.request_timeout).await.members.clone();
             let Some(undo) = reverse(&change) else {
+                if !has_begun(&change, &self.before.members, &members) {
+                    continue;
+                }
                 // This change cannot be undone, so leave the changes before it in place too. For
                 // example, a `remove` may have relied on the `add` before it.
                 return self
@@ -157,8 +171,7 @@ impl Runner<'_> {
                     .notes
                     .push(format!("`member {change}` cannot be undone, so the membership change remains"));
             };
-            if !restores(&undo, &self.before.members, &self.session.status(self.settings.request_timeout).await.members)
-            {
+            if !restores(&undo, &self.before.members, &members) {
                 continue;
             }
             if let MemberOperation::Remove(node) = undo {

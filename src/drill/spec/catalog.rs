@@ -55,7 +55,7 @@ pub(crate) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "resilience",
-        description: "all drills; needs --simulated or --processes",
+        description: "all drills; three of them need --simulated or --processes",
         drills: &[
             "kill-leader",
             "kill-follower",

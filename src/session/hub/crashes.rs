@@ -24,6 +24,14 @@ const PROCESS_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long a node may take to answer again after a timed crash.
 const WAITING_TIMEOUT: Duration = Duration::from_secs(15);
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct TimedCrash {
+    pub(super) duration: Duration,
+    /// Whether the operation is complete only once the crashed nodes answer again, so that they
+    /// receive whatever comes next.
+    pub(super) awaits_reconnection: bool,
+}
+
 impl Hub {
     fn is_down(&self, node: NodeId) -> bool {
         self.publisher.latest().node(node).is_some_and(|view| availability::is_down(&view.run_state))
@@ -75,17 +83,17 @@ impl Hub {
         Ok(Progress::Pending)
     }
 
-    pub(super) fn crash_for(&mut self, id: OperationId, target: Target, duration: Duration) -> StartResult {
+    pub(super) fn crash_for(&mut self, id: OperationId, target: Target, crash: TimedCrash) -> StartResult {
         let nodes = self.running_targets(target)?;
         if self.capabilities.owns_cluster && !self.config.outlives_session {
             let progress = self.crash(id, target)?;
-            let due = self.clock.now() + duration;
+            let due = self.clock.now() + crash.duration;
             self.pending.restarts.extend(nodes.into_iter().map(|node| (node, due)));
             return Ok(progress);
         }
         let preconditions = self.preconditions(target, &nodes);
         if nodes.len() == 1 {
-            self.send_timed_crashes(id, nodes, &preconditions, duration);
+            self.send_timed_crashes(id, nodes, &preconditions, crash);
             return Ok(Progress::Pending);
         }
         // If one of several nodes would refuse, none should crash.
@@ -93,7 +101,7 @@ impl Hub {
         self.spawn_then(self.send_all(checks, REQUEST_TIMEOUT), move |hub, replies| {
             let refused = refusals(&replies);
             if refused.is_empty() {
-                return hub.send_timed_crashes(id, nodes, &preconditions, duration);
+                return hub.send_timed_crashes(id, nodes, &preconditions, crash);
             }
             hub.answer(id, combine_errors(&refused).into());
         });
@@ -105,8 +113,9 @@ impl Hub {
         id: OperationId,
         nodes: Vec<NodeId>,
         preconditions: &BTreeMap<NodeId, Precondition>,
-        duration: Duration,
+        crash: TimedCrash,
     ) {
+        let duration = crash.duration;
         let mut requests = Vec::new();
         for node in &nodes {
             let spec = FaultSpec { is_crash: true, nodes: [*node].into(), ..FaultSpec::default() };
@@ -118,7 +127,7 @@ impl Hub {
         self.spawn_then(self.send_all(requests, REQUEST_TIMEOUT), move |hub, replies| {
             let refused = refusals(&replies);
             if refused.is_empty() {
-                let goal = Goal::Waiting { until: hub.clock.now() + WAITING_TIMEOUT, epochs, duration };
+                let goal = Goal::Waiting { until: hub.clock.now() + WAITING_TIMEOUT, epochs, crash };
                 return hub.pending.add_transition(id, nodes, goal);
             }
             let error = combine_errors(&refused);

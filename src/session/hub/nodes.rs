@@ -544,11 +544,6 @@ impl Nodes {
         self.epoch(node) != Some(*epoch)
     }
 
-    /// Returns whether a node has reported from another run than the one in `epoch`.
-    pub(super) fn has_new_run(&self, node: NodeId, epoch: Option<Epoch>) -> bool {
-        self.live(node).is_some_and(|node| node.snapshot.report().map(|report| report.epoch) != epoch)
-    }
-
     /// Returns a view of each member.
     pub(super) fn views(&mut self, now: Instant) -> Vec<NodeView> {
         let ids = self.ids();

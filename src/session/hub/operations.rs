@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::conditions::{self, Wait};
+use super::crashes::TimedCrash;
 use super::pending::Goal;
 use super::requests::{AddressedRequest, Replies, combine_errors, refusals};
 use super::targets::{Members, not_running};
@@ -98,7 +99,12 @@ impl Hub {
                 return mutant!("skip_crash", self.crash(id, target), Ok(Progress::Done("nothing was done".into())));
             }
             Operation::CrashFor { target, duration_us } => {
-                return self.crash_for(id, target, Duration::from_micros(duration_us));
+                // A drill measures from the moment of the crash, so it cannot wait for a new connection.
+                let crash = TimedCrash {
+                    duration: Duration::from_micros(duration_us),
+                    awaits_reconnection: fault_ttl.is_none(),
+                };
+                return self.crash_for(id, target, crash);
             }
             Operation::Restart(target) => return self.restart(id, target),
             Operation::Pause(target) => return self.pause(target, true),

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::availability::is_down;
 use super::conditions::{self, Wait};
+use super::crashes::TimedCrash;
 use super::{Hub, VIEW_INTERVAL};
 use crate::insight;
 use crate::model::{Answer, ClusterEvent, OperationId, RefusalCode, Refused, RunState, Topic, narrate};
@@ -61,8 +62,8 @@ pub(super) enum Goal {
     Down(Instant),
     /// The nodes have acknowledged a crash request, and must disconnect by this deadline.
     Disconnected(Instant),
-    /// The nodes have acknowledged a timed crash in these epochs, and must answer from a new run.
-    Waiting { until: Instant, epochs: Vec<Option<Epoch>>, duration: Duration },
+    /// The nodes have acknowledged a timed crash in these epochs, and must have left them by the deadline.
+    Waiting { until: Instant, epochs: Vec<Option<Epoch>>, crash: TimedCrash },
     /// The nodes are starting, and must be running by this deadline.
     Up(Instant),
     /// The old leader has confirmed the transfer. The hub waits until this deadline for the new
@@ -181,9 +182,16 @@ impl Hub {
                     Answer::TimedOut { message: format!("{names} has not exited yet") }
                 }
                 Goal::Down(_) | Goal::Disconnected(_) => return true,
-                Goal::Waiting { until, ref epochs, duration } => {
-                    if pending.nodes.iter().zip(epochs).all(|(node, epoch)| nodes.has_new_run(*node, *epoch)) {
-                        Answer::Done(format!("{names} crashed, for {}", exact_duration(duration.as_micros() as u64)))
+                Goal::Waiting { until, ref epochs, crash } => {
+                    let has_crashed = |(node, epoch): (&NodeId, &Option<Epoch>)| match nodes.live(*node) {
+                        Some(node) => node.snapshot.report().map(|report| report.epoch) != *epoch,
+                        None => !crash.awaits_reconnection,
+                    };
+                    if pending.nodes.iter().zip(epochs).all(has_crashed) {
+                        Answer::Done(format!(
+                            "{names} crashed, for {}",
+                            exact_duration(crash.duration.as_micros() as u64)
+                        ))
                     } else if now >= until {
                         Answer::TimedOut {
                             message: format!("{names} accepted the crash, but has not confirmed it: see its log"),

@@ -143,6 +143,8 @@ pub(crate) fn preview(
             Err(reason) => FaultPreview { unsupported: Some(reason), ..nothing },
             Ok(StepFault::Overload(_)) => nothing,
             Ok(StepFault::Operation(operation)) => {
+                let is_attached = view.session.hosting == Hosting::Attached && !view.is_polled();
+                let operation = if is_attached { impact::undoable(operation, step.ttl_us) } else { operation };
                 let undo = impact::undo_all(&operation);
                 let cannot = std::iter::once(&operation).chain(&undo).find_map(|one| {
                     match policy::support_for(one, capabilities) {

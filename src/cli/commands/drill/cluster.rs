@@ -17,12 +17,8 @@ use crate::engine::EngineDescriptor;
 use crate::engine::native::{self, ProcessSpec, Spec};
 use crate::model::RunState;
 use crate::server::Timing;
-use crate::session::{FaultDuration, Guard, Session};
+use crate::session::{Guard, Session};
 use crate::util::text::sanitize_str;
-
-/// On an existing cluster, the TTL of faults is extended by this margin. A fault that the drill
-/// fails to heal then expires by itself.
-const TTL_MARGIN: Duration = Duration::from_secs(15);
 
 /// The one-way delay between simulated nodes, typical of a single data center.
 const SIMULATED_LINK_US: u64 = 200;
@@ -142,9 +138,7 @@ async fn attach(drill: &Drill, arguments: &RunArguments) -> anyhow::Result<(Sess
         context: target.context,
         ..DrillSettings::default()
     };
-    let ttl_us = drill.steps.iter().map(|step| step.ttl_us).max().unwrap_or(0);
-    let faults_last = FaultDuration::Fixed(Duration::from_micros(ttl_us) + TTL_MARGIN);
-    let needs = SessionOptions { follow_events: true, faults_last, ..SessionOptions::default() };
+    let needs = SessionOptions { follow_events: true, ..SessionOptions::default() };
     let (session, guard) = commands::connect(&endpoints, needed_access(drill, &settings), needs).await?;
     Ok((session, guard, settings))
 }
