@@ -196,10 +196,16 @@ impl HistoryTracker {
     pub(crate) fn add_journal(&mut self, node: NodeId, part: JournalPart, now_unix_us: u64, began_unix_us: u64) {
         let JournalPart { now_unix_us: of_node, entries, missing } = part;
         let before = self.before();
+        let local_us = |unix_us: u64| unix_us.saturating_add(now_unix_us).saturating_sub(of_node);
+        let events = entries.iter().map(|entry| (&entry.kind, local_us(entry.unix_us)));
+        before.unplanned_restarts.insert(node, crate::model::journal::unplanned_restarts(node, events));
+        if before.known.contains(&node) {
+            return;
+        }
         before.known.push(node);
         before.missing = before.missing.saturating_add(missing);
         for entry in entries {
-            let unix_us = entry.unix_us.saturating_add(now_unix_us).saturating_sub(of_node);
+            let unix_us = local_us(entry.unix_us);
             if unix_us < began_unix_us {
                 let before_start_us = began_unix_us - unix_us;
                 let event = ClusterEvent { number: 0, at_us: entry.at_us, kind: entry.kind };
@@ -214,7 +220,13 @@ impl HistoryTracker {
 
     /// Records that a node keeps no journal, or runs a version without journals.
     pub(crate) fn mark_journal_missing(&mut self, node: NodeId) {
-        self.before().unknown.push(node);
+        if !self.past.journals.unknown.contains(&node) {
+            self.before().unknown.push(node);
+        }
+    }
+
+    pub(crate) fn so_far(&self) -> Arc<ClusterHistory> {
+        Arc::clone(&self.past)
     }
 
     fn before(&mut self) -> &mut JournalHistory {

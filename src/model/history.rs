@@ -92,6 +92,8 @@ pub struct JournalHistory {
     pub known: Vec<NodeId>,
     /// The nodes that keep no journal or run a version without journals.
     pub unknown: Vec<NodeId>,
+    /// The Unix times of each node's unplanned restarts, including those during the session.
+    pub unplanned_restarts: BTreeMap<NodeId, Vec<u64>>,
     /// The number of journal events that were lost or unreadable.
     pub missing: u64,
 }

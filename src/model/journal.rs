@@ -3,8 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::event::ClusterEventKind;
-use super::native_report::RunState;
-use crate::raft::EventKind;
+use super::native_report::{HALT_INJECTED, RunState};
+use crate::raft::{EventKind, NodeId};
+
+/// The note that ends a run which was asked to stop. Released nodes write this text.
+pub(crate) const SHUTDOWN_NOTE: &str = "it is shutting down on request";
 
 /// One event in a node's journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +32,39 @@ pub struct JournalPart {
     pub entries: Vec<JournalEntry>,
     /// The number of events that were unreadable or never written.
     pub missing: u64,
+}
+
+/// Returns the times of the restarts of `id` that followed neither a requested stop nor an injected
+/// fault. `events` are those of a journal, oldest first, each with its time.
+pub(crate) fn unplanned_restarts<'a>(
+    id: NodeId,
+    events: impl Iterator<Item = (&'a ClusterEventKind, u64)>,
+) -> Vec<u64> {
+    let mut restarts = Vec::new();
+    let mut is_planned = false;
+    for (kind, time) in events {
+        match kind {
+            ClusterEventKind::Note { node, note } if *node == id => is_planned |= note == SHUTDOWN_NOTE,
+            // A node can record its own crash only if it was asked to crash.
+            ClusterEventKind::RunState { node, run_state: RunState::Crashed { .. } } if *node == id => {
+                is_planned = true;
+            }
+            ClusterEventKind::RunState { node, run_state: RunState::Halted { reason } } if *node == id => {
+                is_planned = reason.contains(HALT_INJECTED);
+            }
+            ClusterEventKind::Node { node, event }
+                if *node == id
+                    && let EventKind::Started { epoch, .. } = event.kind =>
+            {
+                if epoch.0 > 1 && !is_planned {
+                    restarts.push(time);
+                }
+                is_planned = false;
+            }
+            _ => {}
+        }
+    }
+    restarts
 }
 
 /// Whether an event belongs in the journal, which keeps only rare events that help explain

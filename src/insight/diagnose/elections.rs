@@ -8,6 +8,7 @@ use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::Evidence;
 use crate::insight::outages::{is_transfer, outage_cause};
 use crate::insight::verdict::{Verdict, verdict};
+use crate::model::journal::unplanned_restarts;
 use crate::model::{ClusterEventKind, ClusterView, Hosting, OutagePhases, SessionMode};
 use crate::raft::event::StepDownReason;
 use crate::raft::{Event, EventKind, NodeId, Term};
@@ -151,19 +152,12 @@ impl Evidence<'_> {
         disks.chain(self.broken_links(None)).collect()
     }
 
-    /// Returns a problem if the node has restarted several times in the last minute.
+    /// Returns a problem if the node has restarted unexpectedly several times in the last minute.
     pub(super) fn restarts(&self, node: NodeId) -> Option<NodeProblem> {
-        let started = self.journal().filter(|(.., ago_us)| *ago_us < WARNING_WINDOW_US);
-        let mut epochs: Vec<_> = started
-            .filter_map(|(source, event, _)| match event.kind {
-                EventKind::Started { epoch, .. } if source == node && epoch.0 > 1 => Some(epoch),
-                EventKind::PeerRestarted { peer, epoch } if peer == node => Some(epoch),
-                _ => None,
-            })
-            .collect();
-        epochs.sort_unstable();
-        epochs.dedup();
-        (epochs.len() >= REPEATED_RESTARTS).then_some(NodeProblem::Restarts { times: epochs.len() })
+        let events = self.view.history.journals.events.iter();
+        let ages_us = events.map(|it| (&it.event.kind, it.before_start_us.saturating_add(self.view.now_us)));
+        let times = unplanned_restarts(node, ages_us).into_iter().filter(|ago_us| *ago_us < WARNING_WINDOW_US).count();
+        (times >= REPEATED_RESTARTS).then_some(NodeProblem::Restarts { times })
     }
 
     pub(super) fn explain_interrupted(&self) -> Reason {

@@ -320,12 +320,27 @@ impl Evaluator<'_> {
         let shared = if self.view.nodes.len() > 1 { counts.reduce(f64::min).unwrap_or(0.0) } else { 0.0 };
         for node in &self.view.nodes {
             let restarts = self.past.restarts(node, self.now_ms);
-            if restarts.go_on && restarts.count - shared >= RESTARTS {
+            if restarts.go_on
+                && restarts.count - shared >= RESTARTS
+                && !self.are_restarts_planned(node, restarts.within_ms)
+            {
                 let within = age(restarts.within_ms.saturating_mul(1_000));
                 let text = format!("it has started at least {} times in the last {within}", restarts.count);
                 evaluation.add_alarm(node.id, RESTARTING, text);
             }
         }
+    }
+
+    /// Whether operators have caused the restarts that were seen lately. Only our own nodes can tell.
+    fn are_restarts_planned(&self, node: &NodeView, within_ms: u64) -> bool {
+        let journals = &self.view.history.journals;
+        let Some(times_us) = journals.unplanned_restarts.get(&node.id) else {
+            let is_being_read = node.is_running() && node.native.is_some() && !journals.unknown.contains(&node.id);
+            return node.is_waiting() || (is_being_read && self.view.session.hosting == Hosting::Attached);
+        };
+        // A restart is seen up to a window after it has happened.
+        let since_ms = self.now_ms.saturating_sub(within_ms + series::WINDOW_MS);
+        (times_us.iter().filter(|time_us| **time_us / 1_000 >= since_ms).count() as f64) < RESTARTS
     }
 
     /// Returns the changes of leader that most members have counted. What only one has counted is

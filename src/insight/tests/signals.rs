@@ -1,5 +1,7 @@
 //! Tests for the evaluator of the tables of signals, and for what it remembers.
 
+use std::sync::Arc;
+
 use crate::insight::answer;
 use crate::insight::signals::{Evaluation, Past, evaluate};
 use crate::model::signal::{Fault, Form, Peers, Proof, Reading, Signal, SignalTable, Source, Take, Value};
@@ -50,6 +52,7 @@ impl Cluster {
     fn new() -> Self {
         let mut view = healthy(3);
         view.session.hosting = Hosting::Attached;
+        Arc::make_mut(&mut Arc::make_mut(&mut view.history).journals).unknown = [1, 2, 3].map(NodeId).into();
         let mut cluster = Self { view, past: Past::default(), now_ms: BEGAN_MS };
         for member in 1..=3 {
             cluster.read(member, Reading::Started { at_ms: BEGAN_MS - DAY_MS, uptime_ms: DAY_MS });
@@ -231,6 +234,19 @@ fn three_restarts_of_one_member_are_an_alarm_and_rolling_restarts_are_not() {
     }
     cluster.restart(2);
     assert_eq!(cluster.alarms(), [(2, Cause::Restarts)]);
+}
+
+#[test]
+fn restarts_count_only_if_the_journal_shows_no_request() {
+    for (unplanned, expected) in [(2, vec![]), (3, vec![(2, Cause::Restarts)])] {
+        let mut cluster = Cluster::new();
+        for _ in 0..4 {
+            cluster.restart(2);
+        }
+        let journals = Arc::make_mut(&mut Arc::make_mut(&mut cluster.view.history).journals);
+        journals.unplanned_restarts.insert(NodeId(2), vec![cluster.now_ms * 1_000; unplanned]);
+        assert_eq!(cluster.alarms(), expected);
+    }
 }
 
 #[test]

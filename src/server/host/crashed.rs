@@ -59,7 +59,14 @@ pub(super) fn check_return(process: &dyn NodeProcess, members: Configuration) ->
         .map_err(|error| error.to_string())
 }
 
-/// Crashes the running node. Returns only if that fails, and the node then goes on.
+/// Ends the process permanently, once the journal has had its time to note that this was requested.
+pub(super) async fn kill(node: &HostedNode) -> ! {
+    node.journal_run_state(RunState::Crashed { at_us: 0 });
+    tokio::time::sleep(ANNOUNCEMENT_TIME).await;
+    preflight::kill_process()
+}
+
+/// Crashes the running node. Returns only if that fails, and the node then keeps running.
 pub(super) async fn crash(node: &HostedNode, server: &ControlServer) {
     let run_state = RunState::Crashed { at_us: 0 };
     node.journal_run_state(run_state.clone());
@@ -127,7 +134,7 @@ impl CrashedHost {
         Ok(Self { node, monitoring, server, audit_writer, token_file, _lock: lock })
     }
 
-    /// Serves consoles until no fault keeps the node down. Returns the faults that go on.
+    /// Serves consoles until no fault keeps the node down. Returns the faults that are still active.
     pub(crate) async fn wait(self) -> SavedLeases {
         tokio::select! {
             () = self.server.state().released() => {}

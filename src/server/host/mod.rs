@@ -349,7 +349,7 @@ impl Host {
         let halted = loop {
             tokio::select! {
                 () = &mut stop => break None,
-                Some(()) = crashes.recv() => preflight::kill_process(),
+                Some(()) = crashes.recv() => crashed::kill(&node).await,
                 () = server.state().crash_is_due() => crashed::crash(&node, &server).await,
                 ended = &mut handle.ended => break Some(into_ended(ended)),
                 count = observed.recv_many(&mut batch, 256) => if count > 0 {

@@ -385,7 +385,7 @@ impl HostedNode {
 
     /// Records in the journal that the node is shutting down on request.
     pub(crate) fn journal_shutdown(&self) {
-        let what = ClusterEventKind::Note { node: self.spec.id, note: "it is shutting down on request".into() };
+        let what = ClusterEventKind::Note { node: self.spec.id, note: journal::SHUTDOWN_NOTE.into() };
         self.events.write_journal(self.spec.clock.now(), what, true);
     }
 

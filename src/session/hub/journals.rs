@@ -31,6 +31,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 pub(super) struct Journals {
     /// The nodes whose journals were requested, each with a retry time if the request failed.
     requested: BTreeMap<NodeId, Option<Instant>>,
+    /// The run in which each remote node was last seen. Its journal tells why it has started a new one.
+    epochs: BTreeMap<NodeId, crate::raft::Epoch>,
     /// The number of unanswered journal requests.
     in_flight: usize,
     /// The notable events that were emitted just after the session started.
@@ -53,6 +55,15 @@ impl Hub {
             return;
         }
         let now = self.clock.now();
+        for node in self.nodes.ids() {
+            let epoch = self.nodes.live(node).and_then(|node| node.snapshot.report()).map(|report| report.epoch);
+            if !self.capabilities.owns_cluster
+                && let Some(epoch) = epoch
+                && self.journals.epochs.insert(node, epoch).is_some_and(|before| before != epoch)
+            {
+                self.journals.requested.insert(node, Some(now));
+            }
+        }
         let is_due = |node: &NodeId| match self.journals.requested.get(node) {
             None => true,
             Some(retry_at) => retry_at.is_some_and(|at| now >= at),
@@ -120,6 +131,7 @@ impl Hub {
                 // that the two clocks agree.
                 let read_unix_us = part.now_unix_us.max(requested_unix_us).min(self.clock.unix_us());
                 self.publisher.history_mut().add_journal(node, *part, read_unix_us, self.journals.began_unix_us);
+                self.signals.invalidate();
             }
             Ok(ControlReply::Refused { code: RefusalCode::Unsupported, .. }) => {
                 self.publisher.history_mut().mark_journal_missing(node);

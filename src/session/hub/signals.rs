@@ -62,6 +62,11 @@ impl Signals {
         has_any
     }
 
+    /// Makes the next update evaluate the table, because other evidence has arrived.
+    pub(super) const fn invalidate(&mut self) {
+        self.evaluated_ms = 0;
+    }
+
     pub(super) fn alarms(&self) -> &[Alarm] {
         &self.alarms
     }

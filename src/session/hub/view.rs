@@ -175,7 +175,7 @@ impl Hub {
                 values_masked: self.masks_values(),
                 console_bytes_per_second: self.nodes.bytes_per_second(self.clock.now()),
             },
-            history: Arc::default(),
+            history: self.publisher.history.so_far(),
             forecast_log: Arc::default(),
             limits: self.config.limits,
             doubts: BTreeMap::new(),
