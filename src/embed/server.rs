@@ -324,8 +324,14 @@ impl ServerBuilder {
         if peers.is_empty() {
             return Err(NodeError::Settings("restore() needs peers()".to_owned()));
         }
-        let options =
-            RestoreOptions { storage, data_dir, id, members: peers.into_keys().collect(), cluster: Some(cluster) };
+        let options = RestoreOptions {
+            storage,
+            data_dir,
+            id,
+            members: peers.into_keys().collect(),
+            cluster: Some(cluster),
+            chaos: false,
+        };
         recovery::restore(&recovery::read_backup(backup.as_ref())?, &options)?;
         Ok(())
     }

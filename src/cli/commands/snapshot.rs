@@ -112,6 +112,10 @@ pub struct RestoreArguments {
     /// Name of the new cluster [default: the old name]
     #[arg(long, value_name = "NAME", value_parser = cluster_name)]
     pub cluster: Option<String>,
+
+    /// Permanently allow fault injection in the new cluster, which needs a new name; must match on all members
+    #[arg(long)]
+    pub chaos: bool,
 }
 
 /// The members of a new cluster.
@@ -307,7 +311,7 @@ fn print_summary(backup: &Backup, file: &Path, output: Output, out: &mut dyn Wri
 }
 
 fn restore(arguments: &RestoreArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let RestoreArguments { file, data_dir, id, members, cluster } = arguments;
+    let RestoreArguments { file, data_dir, id, members, cluster, chaos } = arguments;
     let spool = Spool::open(file)?;
     if backup_usage::open(&spool.file()).is_some() {
         let message = format!("{} is another engine's backup; restore it with that engine's tools", file.display());
@@ -321,6 +325,7 @@ fn restore(arguments: &RestoreArguments, out: &mut dyn Write) -> anyhow::Result<
         id: *id,
         members: members.clone(),
         cluster: cluster.clone(),
+        chaos: *chaos,
     };
     let owner_change = OwnerChange::plan(data_dir, data_dir);
     recovery::restore(&backup, &options)?;
@@ -338,6 +343,12 @@ fn restore(arguments: &RestoreArguments, out: &mut dyn Write) -> anyhow::Result<
     if members.len() > 1 {
         let others: Vec<_> = members.iter().filter(|member| *member != id).map(ToString::to_string).collect();
         writeln!(out, "restore {} too, from copies of the same file and with the same --members", others.join(", "))?;
+    }
+    if *chaos {
+        writeln!(
+            out,
+            "faults are allowed: restore every member with --chaos, and start it with --enable-chaos and a chaos token"
+        )?;
     }
     print_start_command(*id, &members, &name, data_dir, out)
 }

@@ -38,6 +38,8 @@ pub(crate) struct RestoreOptions {
     pub members: Vec<NodeId>,
     /// The name of the new cluster, or `None` to keep the old name.
     pub cluster: Option<String>,
+    /// Whether the new cluster allows faults, even if the old one did not.
+    pub chaos: bool,
 }
 
 /// Opens a backup file and verifies its entire contents.
@@ -48,7 +50,7 @@ pub(crate) fn read_backup(file: &Path) -> Result<Backup, HostError> {
 /// Creates a data directory from a backup. Does nothing if an earlier call has already created the
 /// same directory.
 pub(crate) fn restore(backup: &Backup, options: &RestoreOptions) -> Result<(), HostError> {
-    let RestoreOptions { storage, data_dir, id, members, cluster } = options;
+    let RestoreOptions { storage, data_dir, id, members, cluster, chaos } = options;
     if !members.contains(id) {
         return Err(HostError::Members(format!(
             "--members does not include {id}: list all members, including this one"
@@ -57,7 +59,12 @@ pub(crate) fn restore(backup: &Backup, options: &RestoreOptions) -> Result<(), H
     let members = Configuration::new(members.iter().copied());
     preflight::check_member_count(members.members().len())?;
     let name = cluster.as_ref().unwrap_or(&backup.label.name);
-    let base_id = cluster_id::derive(name, &members, cluster_id::allows_faults(backup.label.cluster));
+    let had_chaos = cluster_id::allows_faults(backup.label.cluster);
+    if *chaos && !had_chaos && *name == backup.label.name {
+        let message = "a copy that allows faults needs a name of its own: add --cluster, as in --cluster staging";
+        return Err(HostError::Members(message.to_owned()));
+    }
+    let base_id = cluster_id::derive(name, &members, *chaos || had_chaos);
     let identity =
         Identity { cluster: cluster_id::successor(base_id, backup.id), node: *id, configuration: members.clone() };
     let origin = format!("backup {:032x}, as {id} of cluster {:032x}\n", backup.id, identity.cluster);
