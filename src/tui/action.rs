@@ -358,6 +358,19 @@ impl Requirement {
             Some(operation) => check_allowed(&operation, capabilities, mode),
         }
     }
+
+    /// Returns why arming would not meet the requirement, although the cluster supports the action.
+    pub(crate) fn arming_obstacle(
+        self,
+        capabilities: Capabilities,
+        session: &crate::model::SessionView,
+    ) -> Option<String> {
+        let operation = self.operation()?;
+        if !policy::support_for(&operation, &capabilities).is_yes() {
+            return None;
+        }
+        session.arm_error(policy::required_for(&operation).armed_for())
+    }
 }
 
 /// Checks whether the session's capabilities and mode allow `operation`.

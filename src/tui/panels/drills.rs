@@ -232,7 +232,8 @@ fn confirm_and_start(state: &mut State) -> Vec<Effect> {
         return warn(state, NEEDS_REAL_TIME);
     }
     if !matches!(state.view.session.mode, SessionMode::Owner) && !state.view.session.mode.allows(Access::Chaos) {
-        return warn(state, "read-only: press A and arm for a drill");
+        let obstacle = state.view.session.arm_error(Access::Chaos);
+        return warn(state, obstacle.as_deref().unwrap_or("read-only: press A and arm for a drill"));
     }
     let faults: Vec<_> = drill
         .steps

@@ -215,7 +215,8 @@ pub(crate) fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect
         return restart::offer_command(state);
     }
     if let Supported::No(reason) = need.check(state.session.capabilities(), &state.view.session.mode) {
-        toast(state, Tone::Warn, format!("{key}: {reason}"));
+        let obstacle = need.arming_obstacle(state.session.capabilities(), &state.view.session);
+        toast(state, Tone::Warn, format!("{key}: {}", obstacle.as_deref().unwrap_or(reason)));
         return Vec::new();
     }
     match action {
