@@ -179,9 +179,10 @@ impl Exit {
             }
             ClusterError::AccessDenied { .. } => Self::Refused,
             ClusterError::NodeCountMismatch { .. } | ClusterError::NewerFormat { .. } => Self::Configuration,
-            ClusterError::Locked { .. } | ClusterError::WorldWritable { .. } | ClusterError::Create { .. } => {
-                Self::DataDirUnavailable
-            }
+            ClusterError::Locked { .. }
+            | ClusterError::StillRunning { .. }
+            | ClusterError::WorldWritable { .. }
+            | ClusterError::Create { .. } => Self::DataDirUnavailable,
             ClusterError::NotAClusterDir { .. }
             | ClusterError::SeveralClusters { .. }
             | ClusterError::UncertainCluster { .. } => Self::WrongIdentity,

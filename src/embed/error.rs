@@ -238,6 +238,7 @@ impl From<ClusterError> for NodeError {
             | ClusterError::SeveralClusters { .. }
             | ClusterError::UncertainCluster { .. } => Self::Address(Failure::new(attach_kind(&error), text).labeled()),
             ClusterError::Locked { .. }
+            | ClusterError::StillRunning { .. }
             | ClusterError::NotAClusterDir { .. }
             | ClusterError::WorldWritable { .. }
             | ClusterError::NewerFormat { .. }

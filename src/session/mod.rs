@@ -64,6 +64,8 @@ pub enum ClusterError {
     /// Another process is using the data directory.
     #[error("{path} is in use by another raft-tui; stop it, or choose another --data-dir")]
     Locked { path: PathBuf },
+    #[error("the nodes in {path} are still running; {commands}")]
+    StillRunning { path: PathBuf, commands: String },
     /// The data directory contains files, but no cluster.
     #[error("{path} is not empty and does not contain a cluster; choose an empty or new directory with --data-dir")]
     NotAClusterDir { path: PathBuf },

@@ -17,6 +17,7 @@ use std::sync::{Arc, Mutex};
 use serde::{Deserialize, Serialize};
 
 use super::Disks;
+use super::kept::{self, AttachHint};
 use crate::model::StoredFile;
 use crate::raft::{Epoch, Incarnation, NodeId};
 use crate::session::ClusterError;
@@ -123,6 +124,18 @@ pub(crate) struct DataDir {
 impl DataDir {
     /// Opens or creates the data directory of a cluster. Returns `None` for an in-memory cluster.
     pub(crate) fn open(disks: &Disks, nodes: u64) -> Result<Option<Self>, ClusterError> {
+        let Some(opened) = Self::open_beside_nodes(disks, nodes)? else { return Ok(None) };
+        let ports = opened.ports()?.unwrap_or_default();
+        let running = kept::running_nodes(&opened.path, &ports);
+        if running.is_empty() {
+            return Ok(Some(opened));
+        }
+        let commands = AttachHint::of_running(&opened.path, &ports, &running).to_string().replace('\n', "; ");
+        Err(ClusterError::StillRunning { path: opened.path.clone(), commands })
+    }
+
+    /// Like [`Self::open`], but allows nodes that an earlier console has left running.
+    pub(super) fn open_beside_nodes(disks: &Disks, nodes: u64) -> Result<Option<Self>, ClusterError> {
         match disks {
             Disks::Memory => Ok(None),
             Disks::Directory(path) => Self::open_at(path.clone(), nodes, None).map(Some),

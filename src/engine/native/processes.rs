@@ -16,13 +16,14 @@ use tokio::time::Instant;
 
 use super::Spec;
 use super::data_dir::{DataDir, Ports};
-use crate::engine::attach::AttachSpec;
+use super::kept::{self, AttachHint};
+use crate::engine::attach::{AttachSpec, attach};
 use crate::engine::supervisor::Supervisor;
 use crate::machine;
 use crate::model::{Access, Capabilities, Hosting, NodeView, Pace, RunState, StoredFile, Supported};
 use crate::node::driver::HaltReason;
 use crate::raft::{Configuration, Epoch, NodeId};
-use crate::server::control::tokens::Token;
+use crate::server::control::tokens::{Token, Tokens};
 use crate::server::control::validate;
 use crate::server::host;
 use crate::session::clock::SessionClock;
@@ -95,41 +96,19 @@ pub(crate) struct ProcessSpec {
     pub trace_messages: bool,
 }
 
-/// The details that another console needs to attach to the cluster, displayed as a shell command.
-#[derive(Clone, Debug)]
-pub(crate) struct AttachHint {
-    pub addresses: Vec<String>,
-    pub token_file: PathBuf,
-    /// The processes that were left running, once the session has ended.
-    pub kept: Arc<OnceLock<Vec<u32>>>,
-}
-
-impl std::fmt::Display for AttachHint {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(
-            f,
-            "raft-tui attach {} --token-file {}",
-            self.addresses.join(","),
-            crate::util::text::shell_path(&self.token_file)
-        )?;
-        if let Some(kept) = self.kept.get().filter(|kept| !kept.is_empty()) {
-            write!(f, "\nto stop them: kill {}", kept.iter().map(u32::to_string).collect::<Vec<_>>().join(" "))?;
-        }
-        Ok(())
-    }
-}
-
-/// Starts the processes. Must be called
-/// within a tokio runtime.
+/// Starts the processes, or attaches to those that `keep` has left running. Must be called within a
+/// tokio runtime.
 pub(crate) async fn start(spec: ProcessSpec) -> Result<(Session, Guard, AttachHint), ClusterError> {
     let nodes = spec.cluster.nodes;
     if nodes == 0 || nodes > NODES_MAX {
         return Err(ClusterError::InvalidNodeCount { nodes, max: NODES_MAX });
     }
-    let data_dir = DataDir::open(&spec.cluster.disks, nodes)?;
-    let data_dir = data_dir.ok_or(ClusterError::MemoryProcesses)?;
+    let data_dir = match DataDir::open(&spec.cluster.disks, nodes) {
+        Err(ClusterError::StillRunning { .. }) if spec.keep => return Box::pin(rejoin(spec)).await,
+        opened => opened?.ok_or(ClusterError::MemoryProcesses)?,
+    };
     let token = Token::random();
-    let token_file = data_dir.path.join("console.token");
+    let token_file = kept::token_file(&data_dir.path);
     write_private(&token_file, &format!("{} console {}\n", Access::Chaos, token.to_hex()))?;
 
     let attach_spec = AttachSpec {
@@ -149,6 +128,33 @@ pub(crate) async fn start(spec: ProcessSpec) -> Result<(Session, Guard, AttachHi
     let attach = AttachHint { addresses: cluster.control_addresses(), token_file, kept: Arc::clone(&cluster.kept) };
     let (session, guard) = Hub::new(hub, Box::new(cluster)).serve();
     Ok((session, guard, attach))
+}
+
+/// Attaches to the nodes that an earlier console has left running, and starts any that have stopped since.
+async fn rejoin(spec: ProcessSpec) -> Result<(Session, Guard, AttachHint), ClusterError> {
+    let data_dir = DataDir::open_beside_nodes(&spec.cluster.disks, spec.cluster.nodes)?;
+    let data_dir = data_dir.ok_or(ClusterError::MemoryProcesses)?;
+    let path = data_dir.path.clone();
+    let token_file = kept::token_file(&path);
+    let tokens = Tokens::read(&token_file).map_err(|error| ClusterError::AccessDenied { reason: error.to_string() })?;
+    let attach_spec = AttachSpec {
+        access: Access::Chaos,
+        token: tokens.for_access(Access::Chaos).map(|holder| Arc::new(holder.token.clone())),
+        ..AttachSpec::new(Arc::new(Tcp), Vec::new())
+    };
+    let ports = data_dir.ports()?.unwrap_or_default();
+    let mut running = kept::running_nodes(&path, &ports);
+    let mut cluster =
+        ProcessCluster { ports, ..ProcessCluster::new(spec, data_dir, token_file, attach_spec.dialer_and_config().0) };
+    for node in cluster.ids().into_iter().filter(|node| !running.contains(node)) {
+        cluster.spawn(node)?;
+    }
+    cluster.ready().await;
+    running.extend(cluster.ids().into_iter().filter(|node| cluster.is_alive(*node)));
+    running.sort_unstable();
+    let hint = AttachHint::of_running(&path, &cluster.ports, &running);
+    let (session, guard) = attach(AttachSpec { addresses: hint.addresses.clone(), ..attach_spec }).await?;
+    Ok((session, guard, hint))
 }
 
 /// Returns the trace path for an incarnation of a node: `FILE.n1` at first, and `FILE.n1.2` after a
@@ -306,7 +312,7 @@ impl ProcessCluster {
     }
 
     fn ready_file(&self, node: NodeId) -> PathBuf {
-        self.data_dir.path.join(format!("{node}.ready"))
+        kept::ready_file(&self.data_dir.path, node)
     }
 
     fn stderr_file(&self, node: NodeId) -> PathBuf {

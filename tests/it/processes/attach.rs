@@ -203,6 +203,13 @@ fn keep_flag_leaves_nodes_running_and_prints_attach_command() {
     let mut console = attach(words[0], &words[1..]);
     console.leader();
     assert_eq!(console.value("read kept"), "yes");
+
+    // Repeating the command leads back to the same nodes, and starts the one that was killed.
+    console.request_all_ok(&["arm drill 5m test", "crash n2"]);
+    let (again, status) = run_plain(&arguments, "wait converged\nread local via n2 kept\n", dir.path());
+    assert!(status.success() && again.contains(attach_line) && again.contains(": yes"), "{again}");
+    let (refusal, status) = run_plain(&arguments[2..], "", dir.path());
+    assert!(status.code() == Some(73) && refusal.contains(words[0]) && refusal.contains("kill "), "{refusal}");
     for pid in crate::support::processes::pids_matching(&data) {
         if pid != console.id() {
             let pid = rustix::process::Pid::from_raw(pid.cast_signed()).expect("the pid should be valid");

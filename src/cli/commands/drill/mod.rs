@@ -286,6 +286,9 @@ fn find(argument: &str) -> anyhow::Result<Vec<Drill>> {
     if catalog::text(argument).is_some() {
         return Ok(vec![built_in(argument)?]);
     }
+    if crate::cli::intent::is_address(argument) && !Path::new(argument).exists() {
+        return Err(not_found(format!("to drill a running cluster, write --endpoints {}", sanitize_str(argument))));
+    }
     if is_file(Path::new(argument)) {
         return Ok(vec![read(Path::new(argument))?]);
     }
