@@ -346,6 +346,7 @@ impl ClusterTarget {
         }
         if let Some(file) = token_file {
             let tokens = Tokens::read(file)?;
+            spec.token_file = Some(file.clone());
             let best = tokens.holders().iter().max_by_key(|holder| holder.access);
             let holder = match (choice, access_limit) {
                 (TokenChoice::For(needed), _) => Some(tokens.for_access(needed).ok_or_else(|| {

@@ -24,7 +24,7 @@ use super::protocol::{
     Admission, CLIENTS_SINCE, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, FromConsole, FromNode,
     HELLO_BYTES_MAX, Hello, MAGIC, NodeState, Proof, Purpose, Rejection, SubscriptionLevel, VERSIONS, Welcome,
 };
-use super::tokens::{Claim, Tokens, proof, random_bytes};
+use super::tokens::{Claim, Holder, Tokens, proof, random_bytes};
 use super::{state_parts, validate};
 use crate::model::node_view::ConnectFailure;
 use crate::model::operation::Access;
@@ -47,6 +47,8 @@ const FIRST_BACK_OFF: Duration = Duration::from_millis(75);
 /// How old a node's state can be when the node sends it. Nodes sample their state about 30 times
 /// per second, and send changes at most 20 times per second.
 const MAX_REPORT_AGE: Duration = Duration::from_millis(100);
+/// How many tokens of a file are tried. The node audits each one that it refuses.
+const TOKENS_TRIED_MAX: usize = 4;
 /// The maximum number of requests batched into one write.
 const MAX_BATCH: usize = 256;
 /// Replies update the `NodeSnapshot` at most this often, so that a burst of replies does not keep
@@ -228,24 +230,42 @@ impl ConnectionTask {
         }
     }
 
-    /// Switches to another token if the current one was removed from the token file. An unreadable
-    /// file changes nothing.
-    async fn reload_token(&mut self) {
-        let Some(path) = self.spec.token_file.clone() else { return };
+    /// Returns the tokens that the token file has for this connection now: the one in use first, and
+    /// then the weakest. An unreadable file has none.
+    async fn usable_tokens(&self) -> Vec<Holder> {
+        let Some(path) = self.spec.token_file.clone() else { return Vec::new() };
         // Reload only a regular file. If the path is a pipe, its contents were consumed by the
         // first read.
         let read = tokio::task::spawn_blocking(move || path.is_file().then(|| Tokens::read(&path))).await;
-        if let Ok(Some(Ok(tokens))) = read
-            && let Some(holder) = tokens.for_access(self.access)
-            && self.spec.token.as_ref().is_none_or(|token| !tokens.contains(token))
-        {
-            self.spec.name.clone_from(&holder.name);
-            self.spec.token = Some(Arc::new(holder.token.clone()));
+        let Ok(Some(Ok(tokens))) = read else { return Vec::new() };
+        let mut holders: Vec<_> =
+            tokens.holders().iter().filter(|holder| holder.access >= self.access).cloned().collect();
+        holders.sort_by_key(|holder| (!self.uses(holder), holder.access));
+        holders.truncate(TOKENS_TRIED_MAX);
+        holders
+    }
+
+    fn uses(&self, holder: &Holder) -> bool {
+        self.spec.token.as_deref() == Some(&holder.token)
+    }
+
+    /// Connects with the first token that the node accepts. During a rotation, the file may have one
+    /// that the node knows no longer, or not yet.
+    async fn connect(&mut self) -> Result<Established, ConnectError> {
+        let mut holders = self.usable_tokens().await.into_iter();
+        loop {
+            if let Some(holder) = holders.next().filter(|holder| !self.uses(holder)) {
+                self.spec.name.clone_from(&holder.name);
+                self.spec.token = Some(Arc::new(holder.token.clone()));
+            }
+            match self.connect_once().await {
+                Err(error) if error.refused && holders.len() > 0 => {}
+                result => return result,
+            }
         }
     }
 
-    async fn connect(&mut self) -> Result<Established, ConnectError> {
-        self.reload_token().await;
+    async fn connect_once(&mut self) -> Result<Established, ConnectError> {
         let ConnectionSpec { net, address, tls, .. } = &self.spec;
         net.look_up(address).await;
         let dialled = timeout(CONNECT_TIMEOUT, net.dial(address)).await;

@@ -48,6 +48,8 @@ pub(super) struct Session {
     /// The name of the token that opened the session. Later connections must authenticate with the
     /// same name.
     verified_name: Option<String>,
+    /// Whether any of its connections could change the cluster.
+    is_operator: bool,
     connections: usize,
     last_seen_ms: u64,
     pub(super) armed: Option<Armed>,
@@ -201,13 +203,15 @@ impl ServerState {
             .or_insert_with(|| Session { verified_name: verified_name.map(str::to_owned), ..Session::default() });
         if known.verified_name.as_deref() != verified_name {
             // This session was opened with a different token. Allow that only for token rotation:
-            // the old token must be revoked, and the new connection must have operator access.
+            // the old token must be revoked, and a viewer cannot continue an operator's session.
             // Keeping the session ensures that a resent request still takes effect only once.
-            if access < Access::Operator || !known.verified_name.as_deref().is_some_and(|name| self.is_revoked(name)) {
+            let is_weaker = known.is_operator && access < Access::Operator;
+            if is_weaker || !known.verified_name.as_deref().is_some_and(|name| self.is_revoked(name)) {
                 return Err(Rejection::NotAllowed);
             }
             known.verified_name = verified_name.map(str::to_owned);
         }
+        known.is_operator |= access >= Access::Operator;
         known.connections += 1;
         known.last_seen_ms = now_ms;
         inner.leases.keep_alive(session, now_ms);
