@@ -11,7 +11,7 @@ use super::dial::Dialer;
 use super::native::member;
 use crate::machine::CommandSet;
 use crate::model::signal::SignalTable;
-use crate::model::{Access, Capabilities, EngineInfo, Hosting, Limits, Pace, Supported};
+use crate::model::{Access, Capabilities, ConnectFailure, EngineInfo, Hosting, Limits, Pace, Supported};
 use crate::raft::Ticks;
 use crate::server::control::client::ConnectionSpec;
 use crate::server::control::protocol::SubscriptionLevel;
@@ -48,6 +48,9 @@ pub const CAPABILITIES: Capabilities = Capabilities {
 /// The advice if no member responds where a cluster is known to be.
 pub(crate) const OUTAGE_ADVICE: &str = "A cluster belongs there, so it is down or cut off from this machine. Start its members. \
     If they exit again, `raft-tui logs FILE` finds the cause in their logs";
+
+/// The remark if a connection fails because of TLS or the credentials.
+pub(crate) const SERVER_RESPONDS: &str = "A server runs there, so the cluster may be working";
 
 /// An external Raft implementation, such as etcd.
 #[derive(Clone)]
@@ -238,6 +241,16 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
     hub.wait_for_first_response(spec.extra_time).await.map_err(|error| match error {
         ClusterError::Unreachable { .. } if let Some(cause) = hub.route_failure() => {
             ClusterError::Unreachable { reason: format!("{cause}. The cluster may be working") }
+        }
+        ClusterError::Unreachable { reason }
+            if hub.has_failure(ConnectFailure::Tls) || hub.has_failure(ConnectFailure::Denied) =>
+        {
+            ClusterError::Unreachable { reason: format!("{reason}. {SERVER_RESPONDS}") }
+        }
+        ClusterError::Unreachable { reason } if was_there && hub.has_failure(ConnectFailure::NoAnswer) => {
+            ClusterError::Unreachable {
+                reason: format!("{reason}. Either the route is too slow, or the server is frozen or overloaded"),
+            }
         }
         ClusterError::Unreachable { reason } => ClusterError::Unreachable { reason: format!("{reason}. {advice}") },
         other => other,

@@ -226,7 +226,7 @@ pub(in crate::cli) fn explain_failure(error: anyhow::Error, endpoints: &[String]
         },
         Ok(None) => match endpoints.iter().find_map(|endpoint| suggest_by_port(endpoint)) {
             Some(hint) => vec![hint],
-            None if is_denied => Vec::new(),
+            None if is_denied || with_causes(&error).contains(crate::engine::attach::SERVER_RESPONDS) => Vec::new(),
             None => vec![format!("Other engines need a scheme, as in {}://HOST:PORT", ENGINES[0].scheme)],
         },
     };

@@ -28,7 +28,7 @@ use crate::transport::tls::Tls;
 
 /// The timeout for establishing a connection to a node.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout for the handshake, once connected.
+/// The timeout for each round trip of the handshake.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The connection is dropped if a node that owes an answer sends no complete frame for this long.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(6);

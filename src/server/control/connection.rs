@@ -31,8 +31,8 @@ use crate::model::operation::Access;
 use crate::model::refusal::RefusalCode;
 use crate::raft::{Epoch, NodeId};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter, frames};
-use crate::transport::net::RECONNECT_INTERVAL;
-use crate::transport::tls::CertificateRejection;
+use crate::transport::net::{RECONNECT_INTERVAL, Wire};
+use crate::transport::tls::{CertificateRejection, Tls};
 
 /// What a client subscribes to on a node of an older release, which also reports a new leader at once.
 const OLD_NODE_LEVEL: SubscriptionLevel = SubscriptionLevel::States { interval_ms: 500 };
@@ -137,6 +137,10 @@ impl From<FrameError> for ConnectError {
         let mut text = match &error {
             FrameError::Wire(error) if error.kind() == std::io::ErrorKind::InvalidData => {
                 format!("this is not the control port of a node ({error})")
+            }
+            // A process that exits does not end its TLS sessions first.
+            FrameError::Wire(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
+                "it closed the connection".to_owned()
             }
             FrameError::Tls => "it uses TLS: pass the cluster's CA with --tls-ca".to_owned(),
             FrameError::NoTls => "it does not use TLS: omit --tls-ca".to_owned(),
@@ -279,35 +283,10 @@ impl ConnectionTask {
             Ok(wire) => wire.map_err(io)?,
             Err(_) => return Err(ConnectError::lost("no connection within 2 s").with_failure(ConnectFailure::Timeout)),
         };
-        let tls = tls.clone();
-        let limit = if self.is_returning_client() { QUEUED_HANDSHAKE_TIMEOUT } else { HANDSHAKE_TIMEOUT };
-        let handshake = timeout(limit, async {
-            let Some(tls) = tls else { return self.handshake(frames(wire, HELLO_BYTES_MAX)).await };
-            let (wire, certified) = match tls.connect(wire).await {
-                Ok(connected) => connected,
-                Err(error) => {
-                    let Some(CertificateRejection::Theirs(why)) = CertificateRejection::from_error(&error) else {
-                        return Err(io(error));
-                    };
-                    // The CA may have been rotated since startup, so reload it for the next
-                    // attempt.
-                    let _ = tokio::task::spawn_blocking(move || tls.reload_roots()).await;
-                    return Err(ConnectError::lost(format!("its certificate {why}")).with_failure(ConnectFailure::Tls));
-                }
-            };
-            let connection = self.handshake(frames(wire, HELLO_BYTES_MAX)).await?;
-            let node = connection.welcome.node;
-            if !certified.is(node) {
-                return Err(ConnectError::lost(format!(
-                    "it claims to be {node}, but has no certificate for it: check its --tls-cert"
-                )));
-            }
-            Ok(connection)
-        });
-        let connection = handshake.await.unwrap_or_else(|_| {
-            Err(ConnectError::lost(format!("connected, but no response within {} s", limit.as_secs()))
-                .with_failure(ConnectFailure::NoAnswer))
-        })?;
+        let connection = match tls.clone() {
+            Some(tls) => self.handshake_over_tls(tls, wire).await?,
+            None => self.handshake(frames(wire, HELLO_BYTES_MAX)).await?,
+        };
         let welcome = Arc::clone(&connection.welcome);
         self.snapshot.send_modify(|snapshot| {
             snapshot.connection = ConnectionState::Live;
@@ -315,6 +294,38 @@ impl ConnectionTask {
             snapshot.last_seen_at = Some(Instant::now());
         });
         Ok(connection)
+    }
+
+    async fn handshake_over_tls(&mut self, tls: Arc<Tls>, wire: Wire) -> Result<Established, ConnectError> {
+        let (wire, certified) = match self.round_trip(tls.connect(wire)).await? {
+            Ok(connected) => connected,
+            Err(error) => {
+                let Some(CertificateRejection::Theirs(why)) = CertificateRejection::from_error(&error) else {
+                    return Err(FrameError::from(error).into());
+                };
+                // The CA may have been rotated since startup, so reload it for the next attempt.
+                let _ = tokio::task::spawn_blocking(move || tls.reload_roots()).await;
+                return Err(ConnectError::lost(format!("its certificate {why}")).with_failure(ConnectFailure::Tls));
+            }
+        };
+        let connection = self.handshake(frames(wire, HELLO_BYTES_MAX)).await?;
+        let node = connection.welcome.node;
+        if !certified.is(node) {
+            return Err(ConnectError::lost(format!(
+                "it claims to be {node}, but has no certificate for it: check its --tls-cert"
+            )));
+        }
+        Ok(connection)
+    }
+
+    /// Waits for one answer of a handshake. Each has its own time limit, so that a frozen node is
+    /// noticed soon, and a distant one can still be reached.
+    async fn round_trip<T>(&self, answer: impl Future<Output = T>) -> Result<T, ConnectError> {
+        let limit = if self.is_returning_client() { QUEUED_HANDSHAKE_TIMEOUT } else { HANDSHAKE_TIMEOUT };
+        timeout(limit, answer).await.map_err(|_| {
+            ConnectError::lost(format!("connected, but no response within {} s", limit.as_secs()))
+                .with_failure(ConnectFailure::NoAnswer)
+        })
     }
 
     fn is_client(&self) -> bool {
@@ -354,7 +365,7 @@ impl ConnectionTask {
         let closed =
             || ConnectError::lost("it closed the connection immediately: check the port, and whether it requires TLS");
         writer.send(&hello).await?;
-        let (node_nonce, proof_wanted) = match reader.next().await?.ok_or_else(closed)? {
+        let (node_nonce, proof_wanted) = match self.round_trip(reader.next()).await??.ok_or_else(closed)? {
             Challenge::Prove { version, .. } if version < VERSIONS.0 || version > VERSIONS.1 => {
                 return Err(ConnectError::refused(Rejection::Version.to_string()));
             }
@@ -377,7 +388,7 @@ impl ConnectionTask {
         writer.flush().await?;
         reader.set_max_bytes(FRAME_BYTES_MAX);
         writer.set_max_bytes(FRAME_BYTES_MAX);
-        match reader.next().await?.ok_or_else(closed)? {
+        match self.round_trip(reader.next()).await??.ok_or_else(closed)? {
             Admission::Welcome(mut welcome) => {
                 validate::welcome(&mut welcome)?;
                 Ok(Established { reader, writer, welcome: Arc::from(welcome) })

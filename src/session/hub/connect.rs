@@ -78,6 +78,11 @@ impl Hub {
         }
     }
 
+    /// Whether the connection to any address has failed in this way.
+    pub(crate) fn has_failure(&self, failure: ConnectFailure) -> bool {
+        self.nodes.all().iter().any(|node| node.snapshot.connection.failure() == Some(failure))
+    }
+
     /// Returns the error of the proxy or port forward, if every connection has failed there.
     pub(crate) fn route_failure(&self) -> Option<String> {
         let errors = self.nodes.all().iter().map(|node| match &node.snapshot.connection {

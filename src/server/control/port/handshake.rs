@@ -6,6 +6,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use tokio::time::timeout;
+
+use super::HANDSHAKE_TIMEOUT;
 use super::state::{ServerState, SessionGuard};
 use crate::model::operation::Access;
 use crate::server::control::audit::AuditEntry;
@@ -39,7 +42,7 @@ pub(super) async fn accept(
     from: SocketAddr,
 ) -> Option<(Peer, FrameReader, FrameWriter)> {
     let wire = match &state.spec.tls_acceptor {
-        Some(accept_tls) => match accept_tls(wire).await {
+        Some(accept_tls) => match timeout(HANDSHAKE_TIMEOUT, accept_tls(wire)).await.ok()? {
             Ok(wire) => wire,
             Err(error) => {
                 tracing::debug!(%from, %error, "the TLS handshake with a console failed");
@@ -49,7 +52,7 @@ pub(super) async fn accept(
         None => wire,
     };
     let (mut reader, mut writer) = frames(wire, HELLO_BYTES_MAX);
-    let hello = match reader.next::<Hello>().await {
+    let hello = match timeout(HANDSHAKE_TIMEOUT, reader.next::<Hello>()).await.ok()? {
         Ok(Some(hello)) if hello.magic == MAGIC && is_valid_name(&hello.name) => hello,
         Ok(None) => return None,
         Ok(Some(_)) | Err(_) => {
@@ -67,7 +70,7 @@ pub(super) async fn accept(
         Claim { console_nonce: hello.nonce, node_nonce: random_bytes(), session: hello.session, access: hello.access };
     let proof_wanted = wants_proof(state, &hello);
     writer.send(&Challenge::Prove { version, nonce: claim.node_nonce, proof_wanted }).await.ok()?;
-    let proof = reader.next::<Proof>().await.ok()??;
+    let proof = timeout(HANDSHAKE_TIMEOUT, reader.next::<Proof>()).await.ok()?.ok()??;
     let purpose = if version >= CLIENTS_SINCE { Some(reader.next::<Purpose>().await.ok()??) } else { None };
     match authenticate(state, &hello, version, &claim, &proof, purpose, from) {
         Ok((peer, welcome)) => {

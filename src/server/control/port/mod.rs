@@ -51,7 +51,7 @@ pub use state::ServerState;
 /// The maximum number of concurrent handshakes.
 pub(crate) const HANDSHAKES_MAX: usize = 64;
 
-/// The timeout for a console's handshake.
+/// The timeout for each of the three steps of a console's handshake: TLS, hello and proof.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The number of events buffered for each console. On overflow, the oldest events are dropped.
@@ -199,7 +199,8 @@ pub async fn serve(mut listener: Box<dyn net::Listener>, state: Arc<ServerState>
     consoles.spawn(async move { leases.run_expiry().await });
     let routing = Arc::clone(&state);
     consoles.spawn(async move { routing.watch_routing().await });
-    let limits = HandshakeLimits { total: HANDSHAKES_MAX, per_address: HANDSHAKES_MAX, duration: HANDSHAKE_TIMEOUT };
+    let limits =
+        HandshakeLimits { total: HANDSHAKES_MAX, per_address: HANDSHAKES_MAX, duration: 3 * HANDSHAKE_TIMEOUT };
     let pending = Arc::new(PendingHandshakes::new(limits));
     loop {
         let (wire, from) = tokio::select! {
