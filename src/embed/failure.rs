@@ -6,7 +6,7 @@
 
 use super::ErrorKind;
 use super::wording::for_library;
-use crate::model::{Answer, ClusterView, ConnectFailure, NodeView, RunState, SessionMode, narrate};
+use crate::model::{Answer, ClusterView, ConnectFailure, Lockout, NodeView, RunState, SessionMode, narrate};
 use crate::node::ClientOutcome;
 use crate::node::driver::HaltReason;
 
@@ -57,6 +57,9 @@ impl Failure {
     pub(super) fn explained_by(self, view: &ClusterView) -> Self {
         if view.leader().is_some() || view.nodes.is_empty() {
             return self;
+        }
+        if let Some(cause) = view.session.lockout.as_ref().map(Lockout::refusal) {
+            return Self::new(ErrorKind::from_code(cause.code), for_library(&cause.message));
         }
         let describe = |kind, node: &NodeView, verb: &str| match &node.run_state {
             RunState::Unreachable { reason, .. } | RunState::Halted { reason } => {

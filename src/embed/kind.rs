@@ -68,6 +68,10 @@ pub enum ErrorKind {
     /// The disks are too full for the command. It works again once data is deleted or space is added.
     #[error("no space")]
     NoSpace,
+    /// Another cluster answers at most of the client's addresses, as after a restore, and its own at none.
+    /// The client never follows it: connect a new one.
+    #[error("another cluster")]
+    OtherCluster,
 }
 
 impl ErrorKind {
@@ -87,6 +91,7 @@ impl ErrorKind {
         Self::AddressUnavailable,
         Self::Other,
         Self::NoSpace,
+        Self::OtherCluster,
     ];
 
     /// Returns the kind of a boxed or wrapped error, or `None` if neither the error nor any of its
@@ -127,6 +132,7 @@ impl ErrorKind {
             Code::UnknownNode => Self::NotMember,
             Code::Halted => Self::Halted,
             Code::NoSpace => Self::NoSpace,
+            Code::OtherCluster => Self::OtherCluster,
             Code::AlreadyRunning | Code::Unsupported | Code::OutOfBounds | Code::Invalid | Code::Rejected => {
                 Self::InvalidInput
             }

@@ -232,6 +232,8 @@ pub struct SessionView {
     pub values_masked: bool,
     /// The console's traffic with all nodes, or `None` if it uses no network.
     pub console_bytes_per_second: Option<u64>,
+    #[serde(skip)]
+    pub lockout: Option<super::Lockout>,
 }
 
 impl SessionView {
@@ -257,6 +259,7 @@ impl Default for SessionView {
             chaos: false,
             values_masked: false,
             console_bytes_per_second: None,
+            lockout: None,
         }
     }
 }

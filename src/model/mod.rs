@@ -87,7 +87,7 @@ pub use operation::{
 };
 pub use recent::{LedTerm, RecentActivity, RefusedVote, ReplacedRun};
 pub(crate) use refusal::NO_LEADER;
-pub use refusal::{RefusalCode, Refused};
+pub use refusal::{Lockout, RefusalCode, Refused};
 pub use safety::{RuleView, SafetyRule, SafetyVerdict, SafetyView};
 pub use sent::SentMessage;
 pub use simulation::{Breakpoint, Release, SimulationOperation};

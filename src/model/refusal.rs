@@ -55,12 +55,32 @@ pub enum RefusalCode {
     TimedOut,
     /// The disks are too full for the command. A node sends this as a `FailureReason`.
     NoSpace,
+    /// Another cluster has taken the place of the session's. No node sends this.
+    OtherCluster,
+}
+
+/// Why no member serves a session any more, although nodes answer at its addresses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lockout {
+    /// `OtherCluster` or `AccessDenied`.
+    pub code: RefusalCode,
+    pub message: String,
+    /// Whether waiting will not help, so that a program should exit.
+    pub is_permanent: bool,
+}
+
+impl Lockout {
+    /// Returns the error for a request. Only a permanent one has the code `OtherCluster`.
+    pub(crate) fn refusal(&self) -> Refused {
+        let may_pass = self.code == RefusalCode::OtherCluster && !self.is_permanent;
+        Refused::new(if may_pass { RefusalCode::Unreachable } else { self.code }, self.message.clone())
+    }
 }
 
 impl RefusalCode {
     /// All codes, in the order in which they are documented.
     #[cfg(test)]
-    pub(crate) const ALL: [Self; 21] = [
+    pub(crate) const ALL: [Self; 22] = [
         Self::UnknownNode,
         Self::NotRunning,
         Self::AlreadyRunning,
@@ -82,6 +102,7 @@ impl RefusalCode {
         Self::Unknown,
         Self::TimedOut,
         Self::NoSpace,
+        Self::OtherCluster,
     ];
 
     /// Returns the name used in JSON output.
@@ -108,6 +129,7 @@ impl RefusalCode {
             Self::Unknown => "unknown",
             Self::TimedOut => "timed_out",
             Self::NoSpace => "no_space",
+            Self::OtherCluster => "other_cluster",
         }
     }
 }
@@ -138,6 +160,7 @@ impl RefusalCode {
             Self::Unknown => "the request may or may not take effect: read before you retry",
             Self::TimedOut => "the request timed out and may or may not take effect",
             Self::NoSpace => "the disks are too full, and the command was not applied: delete data or add space",
+            Self::OtherCluster => "another cluster has taken the place of this one, as after a restore: connect again",
         }
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::{self, Instant};
 
+use super::ClusterError;
 use super::hub::backups::Backups;
 use super::hub::clients::Clients;
 use super::router::{Channels, Router};
@@ -15,8 +16,8 @@ use crate::machine::{CommandSet, default_commands};
 use crate::model::exchange::ControlReply;
 use crate::model::request::ControlRequest;
 use crate::model::{
-    Access, Answer, Capabilities, ClusterEvent, ClusterView, Hosting, NodeView, Operation, RefusalCode, Refused,
-    RunState, SessionMode,
+    Access, Answer, Capabilities, ClusterEvent, ClusterView, Hosting, Lockout, NodeView, Operation, RefusalCode,
+    Refused, RunState, SessionMode,
 };
 use crate::raft::{Index, NodeId};
 
@@ -239,6 +240,26 @@ impl Session {
             Ok(Answer::Refused { code, message }) => Err(Refused::new(code, message)),
             Ok(answer) => Err(Refused::new(RefusalCode::Invalid, crate::model::narrate::describe_answer(&answer))),
             Err(_) => Err(Refused::new(RefusalCode::Unreachable, "the request to arm timed out")),
+        }
+    }
+
+    /// Completes if the session has lost its cluster for good. An outage never does that.
+    pub(crate) async fn locked_out(&self) -> ClusterError {
+        let mut view = self.view.clone();
+        loop {
+            let lockout = view.borrow_and_update().session.lockout.clone();
+            match lockout {
+                Some(Lockout { code: RefusalCode::AccessDenied, message: reason, is_permanent: true }) => {
+                    return ClusterError::AccessDenied { reason };
+                }
+                Some(Lockout { message: reason, is_permanent: true, .. }) => {
+                    return ClusterError::UncertainCluster { reason };
+                }
+                _ => {}
+            }
+            if view.changed().await.is_err() {
+                return std::future::pending().await;
+            }
         }
     }
 

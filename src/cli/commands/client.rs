@@ -28,9 +28,9 @@ use crate::cli::plain::{ReadLine, read_lines};
 use crate::insight::report::VERSION;
 use crate::machine;
 use crate::machine::kv::{KEY_MAX, KvPage, LIST_DEFAULT, LIST_MAX};
-use crate::model::{Access, Operation, ReadLevel, RefusalCode};
+use crate::model::{Access, Operation, ReadLevel, RefusalCode, Refused};
 use crate::raft::NodeId;
-use crate::session::Session;
+use crate::session::{ClusterError, Session};
 use crate::util::codec::describe_json_error;
 use crate::util::text::sanitize_str;
 
@@ -95,7 +95,7 @@ type Connected = Result<Session, String>;
 #[derive(Clone)]
 struct Requester {
     connected: watch::Receiver<Option<Connected>>,
-    refusal: watch::Receiver<Option<String>>,
+    refusal: watch::Receiver<Option<Refused>>,
     reason: String,
     end: ShutdownSignal,
 }
@@ -112,13 +112,17 @@ impl Requester {
         if self.end.is_requested() {
             return (op, fail("the client exited before sending this request"));
         }
+        let last_error = self.refusal.clone();
         let connected = tokio::select! {
-            connected = timeout(time_limit, self.connected.wait_for(Option::is_some)) => match connected {
-                Ok(connected) => connected.ok().and_then(|connected| connected.clone()),
-                Err(_) => return (op, fail("no node responded in time")),
-            },
-            Ok(refusal) = self.refusal.wait_for(Option::is_some) => {
-                let reason = refusal.clone().unwrap_or_default();
+            connected = timeout(time_limit, self.connected.wait_for(Option::is_some)) => {
+                let Ok(connected) = connected else {
+                    let error = last_error.borrow();
+                    return (op, fail(error.as_ref().map_or("no node responded in time", |error| &error.message)));
+                };
+                connected.ok().and_then(|connected| connected.clone())
+            }
+            Ok(refusal) = self.refusal.wait_for(|it| it.as_ref().is_some_and(|it| it.code == RefusalCode::Busy)) => {
+                let reason = refusal.as_ref().map(|refusal| refusal.message.clone()).unwrap_or_default();
                 return (op, OperationOutcome::Fail { code: RefusalCode::Busy, reason });
             }
             () = self.end.requested() => None,
@@ -145,11 +149,19 @@ impl Requester {
     }
 }
 
-/// Responds to input lines until the input ends or shutdown is requested. Lines are accepted while
-/// `connecting` is still pending. They fail at once while `refusal` says why the nodes have no room.
+async fn locked_out(mut connected: watch::Receiver<Option<Connected>>) -> ClusterError {
+    match connected.wait_for(Option::is_some).await.map(|connected| connected.clone()) {
+        Ok(Some(Ok(session))) => session.locked_out().await,
+        _ => std::future::pending().await,
+    }
+}
+
+/// Responds to input lines until the input ends, shutdown is requested, or the session is locked out.
+/// Lines are accepted while `connecting` is still pending. `refusal` has the error of its last attempt;
+/// if that is `Busy`, lines fail at once.
 pub async fn run(
     connecting: impl Future<Output = anyhow::Result<Session>>,
-    refusal: watch::Receiver<Option<String>>,
+    refusal: watch::Receiver<Option<Refused>>,
     arguments: &ClientArguments,
     input: impl AsyncBufRead + Send + Unpin + 'static,
     out: &mut dyn Write,
@@ -158,6 +170,7 @@ pub async fn run(
     let default_timeout = arguments.endpoints.timeout_or_default();
     let mut connecting = pin!(connecting);
     let (connect, connected) = watch::channel(None);
+    let mut locked_out = pin!(locked_out(connected.clone()));
     let requester = Requester { connected, refusal, reason: arguments.arm.clone(), end: end.clone() };
     let (read, mut lines) = mpsc::channel(LINES_AHEAD);
     let reader = tokio::spawn(read_lines(input, read, "write other bytes as {\"b64\":\"…\"}, in base64"));
@@ -176,6 +189,11 @@ pub async fn run(
                 reader.abort();
                 ending = true;
                 exit = Exit::Failed;
+            }
+            error = &mut locked_out, if !ending => {
+                reader.abort();
+                ending = true;
+                connect_error = Some(error.into());
             }
             session = &mut connecting, if connect.borrow().is_none() => {
                 // If connecting failed, keep the error message, so that every request can fail with

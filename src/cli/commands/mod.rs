@@ -519,13 +519,18 @@ async fn run_client(
     let (refusal, refusals) = tokio::sync::watch::channel(None);
     let connecting = async {
         loop {
-            match connect(&arguments.endpoints, access, SessionOptions::client()).await {
+            match connect(&arguments.endpoints, access, SessionOptions { fail_fast: true, ..SessionOptions::client() })
+                .await
+            {
                 Err(error) if matches!(error.downcast_ref(), Some(ClusterError::Full { .. })) => {
-                    refusal.send_replace(Some(error.to_string()));
+                    refusal.send_replace(Some(Refused::new(RefusalCode::Busy, error.to_string())));
                     tokio::time::sleep(RECONNECT_INTERVAL).await;
                     refusal.send_replace(None);
                 }
-                Err(error) if error.is::<UnreachableError>() => tokio::time::sleep(RECONNECT_DELAY).await,
+                Err(error) if error.is::<UnreachableError>() => {
+                    refusal.send_replace(Some(Refused::new(RefusalCode::Unreachable, error.to_string())));
+                    tokio::time::sleep(RECONNECT_DELAY).await;
+                }
                 connected => {
                     let (session, new_guard) = connected?;
                     guard = Some(new_guard);

@@ -67,7 +67,7 @@ impl WatchArguments {
     }
 }
 
-/// Prints events until `--for` elapses, shutdown is requested, or the connection is lost.
+/// Prints events until `--for` elapses, shutdown is requested, or the session is locked out of its cluster.
 pub(crate) async fn run(
     session: Session,
     arguments: &WatchArguments,
@@ -97,6 +97,7 @@ pub(crate) async fn run(
     loop {
         tokio::select! {
             () = end.requested() => return printer.end(out),
+            error = session.locked_out() => return printer.end(out).and(Err(error.into())),
             () = &mut deadline => return printer.end(out),
             event = events.recv() => {
                 let Some(event) = event else { return Err(UnreachableError("lost the connection to the cluster".into()).into()) };

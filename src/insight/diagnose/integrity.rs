@@ -33,12 +33,23 @@ impl Evidence<'_> {
         self.has_alarm(node.id, &AlarmKind::DataDirectory) && (node.is_leader() || is_alone)
     }
 
+    /// Whether the other cluster may be this one's successor: this one has lost most addresses to it, or is silent.
+    fn may_be_replaced(&self) -> bool {
+        self.reporting().next().is_none() || self.view.members.is_majority(|voter| self.is_in_other_cluster(voter))
+    }
+
     pub(super) fn integrity_step(&self) -> Option<NextStep> {
         self.view.nodes.iter().find_map(|node| self.second_cluster_step(node)).or_else(|| self.data_step())
     }
 
     pub(crate) fn second_cluster_step(&self, node: &NodeView) -> Option<NextStep> {
         let id = node.id;
+        if self.is_in_other_cluster(id) && self.may_be_replaced() {
+            return Some(NextStep::new(
+                "if the cluster was restored or recovered, quit and attach again, and restart its clients. Otherwise find \
+                 out which cluster has your data before you stop any node",
+            ));
+        }
         if self.is_in_other_cluster(id) {
             return Some(NextStep::new(format!(
                 "stop {id}, because its clients use another database. Keep its data directory, which may hold their \

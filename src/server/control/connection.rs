@@ -87,6 +87,8 @@ pub(super) struct ConnectionTask {
     access: Access,
     /// The protocol version negotiated in the last handshake.
     version: u16,
+    /// The cluster that has answered first. Requests go to no other.
+    cluster: Option<u128>,
     /// The level of detail to subscribe to.
     detail: watch::Receiver<SubscriptionLevel>,
     snapshot: watch::Sender<NodeSnapshot>,
@@ -169,6 +171,7 @@ impl ConnectionTask {
         Self {
             access: spec.access,
             version: VERSIONS.0,
+            cluster: None,
             spec,
             detail,
             snapshot,
@@ -427,6 +430,7 @@ impl ConnectionTask {
         welcome: &Welcome,
     ) -> Result<(), ConnectError> {
         let incarnation = (welcome.cluster, welcome.node, welcome.epoch);
+        self.cluster.get_or_insert(welcome.cluster);
         self.begin(writer, incarnation).await?;
         let mut pings = Pings::new();
         let mut published_at = Instant::now();
@@ -540,6 +544,12 @@ impl ConnectionTask {
         number: u64,
         incarnation: Incarnation,
     ) -> Result<(), ConnectError> {
+        if self.cluster != Some(incarnation.0)
+            && let Some(pending) = self.pending.remove(&number)
+        {
+            let message = "another cluster answers at its address".into();
+            let _ = pending.outgoing.reply_tx.send(Err(RequestError { was_sent: false, message }));
+        }
         let Some(pending) = self.pending.get_mut(&number) else { return Ok(()) };
         let Outgoing { request, if_unchanged, sent, reply_tx } = &pending.outgoing;
         sent.store(true, Ordering::SeqCst);

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use crate::model::{AlarmKind, ClusterView, ConnectFailure, RunState, SessionMode};
+use crate::model::{AlarmKind, ClusterView, ConnectFailure, RefusalCode, Refused, RunState, SessionMode};
 use crate::raft::{NodeId, format_node_ids};
 
 /// Clients stop waiting for a node that has been unreachable for this many microseconds.
@@ -82,18 +82,38 @@ pub(super) fn is_full(view: &ClusterView, via: Option<NodeId>) -> Option<String>
     }
 }
 
-/// Returns a refusal that may explain why no leader was found. Either a node has refused this
-/// client, or a node's data directory was rejected by its peers.
-pub(super) fn refusal(view: &ClusterView) -> Option<String> {
-    let denied = view.nodes.iter().find_map(|node| match (&node.run_state, node.connection.as_ref()?.failure?) {
-        (RunState::Unreachable { reason, .. }, ConnectFailure::Denied) => {
-            Some(format!("{} refuses this client: {reason}", node.id))
-        }
-        _ => None,
-    });
-    denied.or_else(|| {
-        let node = view.alarms.iter().find(|alarm| alarm.kind == AlarmKind::DataDirectory)?.about;
-        Some(format!("no leader was found, and peers refuse the data directory of {node}; run `why` for details"))
+/// Explains why this client has found no leader, if the view shows more than that there is none.
+pub(super) fn obstacle(view: &ClusterView) -> Option<Refused> {
+    if let Some(lockout) = &view.session.lockout {
+        return Some(lockout.refusal());
+    }
+    let leader = view.unreachable_leader().map(|(leader, _)| leader);
+    for node in view.nodes.iter().filter(|node| leader.is_none_or(|leader| leader == node.id)) {
+        let (RunState::Unreachable { reason, .. }, Some(connection)) = (&node.run_state, &node.connection) else {
+            continue;
+        };
+        let id = node.id;
+        let message = match connection.failure {
+            Some(ConnectFailure::Denied) => format!("{id} refuses this client: {reason}"),
+            Some(ConnectFailure::Tls) => format!("this client cannot connect to {id}: {reason}"),
+            _ if leader.is_some() && view.session.mode != SessionMode::Owner => format!(
+                "{id} leads, but this machine cannot reach it at {}: {reason}. Every node must be reachable, \
+                 directly or through a proxy (docs/guide/connecting.md)",
+                connection.address
+            ),
+            _ => continue,
+        };
+        return Some(Refused::new(RefusalCode::Unreachable, message));
+    }
+    view.alarms.iter().find_map(|alarm| {
+        let cause = match alarm.kind {
+            AlarmKind::DataDirectory => format!("peers refuse the data directory of {}", alarm.about),
+            AlarmKind::OtherCluster { is_member: true } => {
+                format!("another cluster answers at the address of {}", alarm.about)
+            }
+            _ => return None,
+        };
+        Some(Refused::new(RefusalCode::NoLeader, format!("no leader was found, and {cause}; run `why` for details")))
     })
 }
 

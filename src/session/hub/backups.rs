@@ -153,7 +153,7 @@ async fn begin(clients: &Clients, spec: &BackupSpec<'_>) -> Result<(NodeId, Arc<
             }
         }
         if clock.now() >= deadline {
-            return Err(reason);
+            return Err(if spec.via.is_none() { clients.obstacle().unwrap_or(reason) } else { reason });
         }
         clock.sleep_until(clock.now() + RETRY_DELAY).await;
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::future::select_all;
 use tokio::sync::mpsc;
 
+use super::nodes::RECHECK_LOCKOUT;
 use super::{Hub, VIEW_INTERVAL, availability};
 use crate::model::exchange::SubscriptionLevel;
 use crate::model::{Operation, Request};
@@ -36,7 +37,9 @@ impl Hub {
         self.nodes.follow(SubscriptionLevel::Leadership);
         while !self.ended {
             self.on_tick();
-            let interval = availability::next_gone_in(&self.publisher.latest()).unwrap_or(QUIET_INTERVAL);
+            let view = self.publisher.latest();
+            let usual = if view.session.lockout.is_some() { RECHECK_LOCKOUT } else { QUIET_INTERVAL };
+            let interval = availability::next_gone_in(&view).unwrap_or(usual);
             let mut wakeups: Vec<_> = self.nodes.all().iter().filter_map(|node| node.handle.changed()).collect();
             // The wakeups miss a change between the tick and their creation, so look once more.
             self.nodes.read_snapshots();

@@ -355,7 +355,7 @@ impl Clients {
                 biased;
                 opening = sessions.opening.lock() => opening,
                 () = timer.deadline.sleep_past_grace(&*self.shared.clock) => {
-                    let reason = timed_out("no session could be opened in time; check the nodes with `status`");
+                    let reason = self.explain(timed_out("no session could be opened in time; check the nodes with `status`"));
                     let outcome = ClientOutcome::NotApplied { reason };
                     return Err(Answer::Client { outcome, node: None, elapsed_us: self.now_us() - timer.at_us });
                 }
@@ -454,16 +454,20 @@ impl Clients {
             {
                 state.last_error = FailureReason::Coded(RefusalCode::Busy, reason.into());
                 return answer(state.give_up(), via);
+            } else if self.is_locked_out() {
+                state.last_error = self.explain(state.last_error);
+                return answer(state.give_up(), via);
             } else if let Some(gone) = self.unavailable_reason(via) {
                 let code = if via.is_some() { RefusalCode::Unreachable } else { RefusalCode::NoLeader };
                 state.last_error = FailureReason::Coded(code, gone.into());
                 return answer(state.give_up(), via);
             } else if let Some(node) = via {
                 state.last_error = format!("{node} is not responding; run `status` for details").into();
-            } else if let Some(reason) = availability::refusal(&self.shared.view.borrow()) {
-                state.last_error = reason.into();
             }
             if deadline.has_passed(&**clock) {
+                if via.is_none() {
+                    state.last_error = self.explain(state.last_error);
+                }
                 return answer(state.give_up(), last);
             }
             if last.is_none() && self.is_client() {
@@ -476,6 +480,19 @@ impl Clients {
                 }
             }
         }
+    }
+
+    fn is_locked_out(&self) -> bool {
+        self.shared.view.borrow().session.lockout.as_ref().is_some_and(|lockout| lockout.is_permanent)
+    }
+
+    /// Returns what keeps this client from a leader, if it has none and the cause is known.
+    pub(super) fn obstacle(&self) -> Option<crate::model::Refused> {
+        if self.leader().is_some() { None } else { availability::obstacle(&self.shared.view.borrow()) }
+    }
+
+    fn explain(&self, symptom: FailureReason) -> FailureReason {
+        self.obstacle().map_or(symptom, |cause| FailureReason::Coded(cause.code, cause.message.into()))
     }
 
     /// Whether this is an application and not a console.

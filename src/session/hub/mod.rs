@@ -26,6 +26,7 @@ mod idle;
 mod inject;
 mod journals;
 mod load;
+mod lockout;
 mod membership;
 mod nodes;
 mod operations;

@@ -10,12 +10,13 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::endpoints;
+use super::lockout::{self, Stranger};
 use super::other_clusters::{self, Witnesses};
 use crate::model::exchange::{ConnectionState, Member, NodeEvent, Precondition, SubscriptionLevel, WAITING_EPOCH};
 use crate::model::signal::Reading;
 use crate::model::{
-    Alarm, AlarmKind, ClusterEvent, ClusterEventKind, ConnectionInfo, EngineInfo, MemberLabel, NodeView, RunState,
-    cluster_view,
+    Alarm, AlarmKind, ClusterEvent, ClusterEventKind, ConnectionInfo, EngineInfo, Lockout, MemberLabel, NodeView,
+    RunState, cluster_view,
 };
 use crate::node::meters::Rate;
 use crate::raft::{Configuration, Epoch, NodeId, Role};
@@ -23,6 +24,8 @@ use crate::session::member::{Dial, MemberSnapshot, MemberState, NodeHandle, Poll
 
 /// The delay before reconnecting to an address that belongs to another cluster.
 const RECHECK_FOREIGN: Duration = Duration::from_secs(15);
+/// The same while no member of the session's own cluster answers.
+pub(super) const RECHECK_LOCKOUT: Duration = Duration::from_secs(1);
 
 /// A node closes its connections when a timed crash begins and when it ends. For this long afterwards,
 /// it counts as being in the state that it has announced.
@@ -100,6 +103,14 @@ impl Node {
     }
 }
 
+/// What was last found at an address that belongs to another cluster.
+struct Foreign {
+    alarm: Alarm,
+    /// The ID of that cluster, unless it is the same as the session's.
+    cluster: Option<u128>,
+    checked_at: Instant,
+}
+
 /// What the nodes have sent since the hub last asked.
 pub(super) struct Taken {
     /// The events, in time order.
@@ -122,9 +133,11 @@ pub(super) struct Nodes {
     configuration: Option<Configuration>,
     /// The cluster's ID and name, once a node has reported them.
     cluster: Option<(u128, String)>,
-    /// The addresses that belong to other clusters, each with its alarm and the time of the last
-    /// check.
-    foreign: BTreeMap<String, (Alarm, Instant)>,
+    foreign: BTreeMap<String, Foreign>,
+    /// Since when no member has answered.
+    alone_since: Option<Instant>,
+    /// Since when most members have refused the session.
+    denied_since: Option<Instant>,
     witnesses: Arc<Witnesses>,
     /// When each member without a connection was first found unreachable.
     unreached_since: BTreeMap<NodeId, Instant>,
@@ -155,6 +168,8 @@ impl Nodes {
             configuration: None,
             cluster: None,
             foreign: BTreeMap::new(),
+            alone_since: None,
+            denied_since: None,
             witnesses: Arc::default(),
             unreached_since: BTreeMap::new(),
             crashed: BTreeMap::new(),
@@ -386,16 +401,42 @@ impl Nodes {
             let node = &self.open[index];
             let is_unreported = node.is_live() && node.snapshot.state.is_none();
             if let Some(alarm) = alarm {
-                self.foreign.insert(self.open.remove(index).address, (alarm, now));
+                let other = other_clusters::cluster_of(node).map(|(id, _)| *id).filter(|id| *id != cluster.0);
+                self.foreign
+                    .insert(self.open.remove(index).address, Foreign { alarm, cluster: other, checked_at: now });
             } else if node.snapshot.connection != ConnectionState::Connecting && !is_unreported {
                 self.foreign.remove(&node.address);
             }
         }
         self.witnesses = Arc::new(witnesses);
-        let due = self.foreign.iter().filter(|(_, (_, checked_at))| now - *checked_at > RECHECK_FOREIGN);
+        let is_alone = !self.open.iter().any(Node::is_live);
+        self.alone_since = if is_alone { self.alone_since.or(Some(now)) } else { None };
+        let interval = if is_alone { RECHECK_LOCKOUT } else { RECHECK_FOREIGN };
+        let due = self.foreign.iter().filter(|(_, foreign)| now - foreign.checked_at >= interval);
         for address in due.map(|(address, _)| address.clone()).collect::<Vec<_>>() {
             self.open(&address);
         }
+    }
+
+    /// Returns why no member serves the session, if the cause is not an outage.
+    pub(super) fn lockout(&mut self, now: Instant) -> Option<Lockout> {
+        let denial = lockout::denial(&self.open, self.members.len());
+        self.denied_since = if denial.is_some() { self.denied_since.or(Some(now)) } else { None };
+        let alone_since = self.alone_since?;
+        if let Some((reason, since)) = denial.zip(self.denied_since) {
+            return Some(lockout::by_denial(reason, now - since));
+        }
+        let mut strangers = Vec::new();
+        // A member may have returned to an address since that was checked.
+        let mut is_settled = true;
+        for (address, foreign) in &self.foreign {
+            is_settled &= foreign.checked_at >= alone_since + RECHECK_LOCKOUT;
+            strangers.extend(foreign.cluster.map(|cluster| Stranger { address, cluster, node: foreign.alarm.node }));
+        }
+        for node in self.open.iter().filter(|node| !self.foreign.contains_key(&node.address)) {
+            is_settled &= node.snapshot.connection.has_failed();
+        }
+        lockout::by_strangers(&strangers, self.members.len().max(self.listed.len()), is_settled)
     }
 
     /// Closes duplicate connections to each node, keeping the first live one.
@@ -421,7 +462,7 @@ impl Nodes {
 
     /// Returns alarms for the addresses that do not lead to a member of this cluster.
     pub(super) fn alarms(&self, engine: &EngineInfo) -> Vec<Alarm> {
-        let attribute = |(address, (alarm, _)): (&String, &(Alarm, Instant))| {
+        let attribute = |(address, Foreign { alarm, .. }): (&String, &Foreign)| {
             // Only external engines have member IDs that are unique across clusters. So match by ID
             // only if the member has a label, which marks it as external.
             let is_same_member = |member: &&Member| {
@@ -626,7 +667,7 @@ impl Nodes {
         let address = self.members.get(&id).and_then(|member| member.control_address.clone());
         let tried = address.as_ref().and_then(|address| self.open.iter().find(|node| node.address == *address));
         let foreign =
-            address.as_ref().and_then(|address| self.foreign.get(address)).map(|(alarm, _)| alarm.text.clone());
+            address.as_ref().and_then(|address| self.foreign.get(address)).map(|foreign| foreign.alarm.text.clone());
         let failure = tried.and_then(|node| node.snapshot.connection.failure());
         let run_state = match (tried.map(|node| &node.snapshot.connection), &address) {
             _ if let Some(reason) = foreign => {

@@ -60,6 +60,12 @@ impl Hub {
                 self.publish();
                 self.answer(id, Answer::Done(done));
             }
+            Err(refused)
+                if refused.code == RefusalCode::NoLeader
+                    && let Some(obstacle) = self.clients.obstacle() =>
+            {
+                self.answer(id, obstacle.into());
+            }
             Err(refused) => self.answer(id, refused.into()),
         }
     }

@@ -12,7 +12,7 @@ use crate::transport::cluster_id;
 /// A cluster's id and name.
 type Cluster = (u128, String);
 
-fn cluster_of(node: &Node) -> Option<&Cluster> {
+pub(super) fn cluster_of(node: &Node) -> Option<&Cluster> {
     node.snapshot.identity.as_ref()?.cluster.as_ref()
 }
 

@@ -138,6 +138,7 @@ impl Hub {
             self.emit_at(now_us, ClusterEventKind::Faults { message: text });
         }
         let links = self.links(&states);
+        let lockout = self.nodes.lockout(self.clock.now());
         let identities = || self.nodes.all().iter().filter_map(|node| node.snapshot.identity.as_ref());
         let chaos = identities().any(|identity| identity.chaos);
         let chaos_allowed = identities().any(|identity| identity.chaos_allowed);
@@ -173,6 +174,7 @@ impl Hub {
                 chaos_allowed,
                 chaos,
                 values_masked: self.masks_values(),
+                lockout,
                 console_bytes_per_second: self.nodes.bytes_per_second(self.clock.now()),
             },
             history: self.publisher.history.so_far(),

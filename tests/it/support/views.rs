@@ -190,6 +190,7 @@ pub fn healthy(count: u64) -> ClusterView {
         alarms: Vec::new(),
         safety: board::all_rules_hold(count as usize),
         session: SessionView {
+            lockout: None,
             hosting: Hosting::InProcess,
             mode: SessionMode::Owner,
             chaos: true,
