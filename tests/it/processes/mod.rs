@@ -53,10 +53,12 @@ mod scripts;
 mod second_cluster;
 mod service_user;
 mod sim;
+mod staying_connected;
 #[cfg(feature = "mutants")]
 mod sweeps;
 mod terminal;
 mod three_processes;
+mod timed_crash;
 mod token_file;
 mod unix;
 mod upgrade;
