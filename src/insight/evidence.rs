@@ -10,8 +10,8 @@
 use super::diagnose::reason::NodeProblem;
 use crate::model::timing::{LONGEST_ELECTION, STOPPED_TIMER, Timeouts};
 use crate::model::{
-    AlarmKind, Backlog, Cause, ClusterView, ConnectFailure, NodeView, PeerContact, ReadProbe, RunState, STALLED_US,
-    impact,
+    AlarmKind, Backlog, Cause, ClusterView, ConnectFailure, Hosting, NodeView, PeerContact, ReadProbe, RunState,
+    STALLED_US, impact,
 };
 use crate::raft::{NodeId, Role, TICK_US, format_node_ids};
 
@@ -115,6 +115,24 @@ impl<'a> Evidence<'a> {
         self.silent_us.is_some_and(|us| us < self.stale_after_us)
             && self.reporting().next().is_some()
             && !self.is_hidden_by_route()
+            && !self.is_still_connecting()
+    }
+
+    /// Whether a console that has just attached to our own nodes has yet to hear from the leader or
+    /// from a majority. Over a slow route, the first connections take seconds.
+    fn is_still_connecting(&self) -> bool {
+        const CONNECTING_US_MAX: u64 = 20_000_000;
+        let view = self.view;
+        if view.session.hosting != Hosting::Attached || view.is_polled() || view.real_us > CONNECTING_US_MAX {
+            return false;
+        }
+        let is_awaited = |id| {
+            view.node(id).is_some_and(|node| {
+                node.role.is_none() && matches!(node.run_state, RunState::Connecting | RunState::Starting)
+            })
+        };
+        let awaits_majority = view.knows_voters() && !view.members.is_majority(|voter| !is_awaited(voter));
+        awaits_majority || view.nodes.iter().filter_map(|node| node.leader).any(is_awaited)
     }
 
     /// Whether a failed route leaves too few members in sight to judge the cluster.

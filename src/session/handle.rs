@@ -243,7 +243,7 @@ impl Session {
         }
     }
 
-    /// Completes if the session has lost its cluster for good. An outage never does that.
+    /// Completes if the session has lost its cluster permanently. An outage never does that.
     pub(crate) async fn locked_out(&self) -> ClusterError {
         let mut view = self.view.clone();
         loop {
@@ -291,14 +291,6 @@ pub(crate) fn is_settled(view: &ClusterView) -> bool {
         state => *state != RunState::Starting && node.connection.as_ref().is_none_or(|reach| reach.age_us.is_some()),
     };
     !view.nodes.is_empty() && view.nodes.iter().all(known)
-}
-
-/// Returns whether the console has only just attached, and is still making its first connections.
-pub(super) fn is_connecting(view: &ClusterView) -> bool {
-    view.session.hosting == Hosting::Attached
-        && !view.is_polled()
-        && view.real_us < CONNECT_GRACE_US
-        && !is_settled(view)
 }
 
 /// Returns whether the nodes have had their time to start, so that a verdict on them means something.

@@ -99,9 +99,7 @@ impl Hub {
         self.emit_run_states(view);
         // The console reports its own changes to the members of a cluster that it started.
         let mut events = if self.capabilities.owns_cluster { Vec::new() } else { self.publisher.members.update(view) };
-        if !crate::session::handle::is_connecting(view) {
-            events.extend(self.publisher.problems.update(view));
-        }
+        events.extend(self.publisher.problems.update(view));
         for event in events {
             self.emit(event);
         }
