@@ -27,6 +27,8 @@ const MAX_OPERATIONS_PER_KEY: u64 = 400;
 
 /// The length of the sliding window for rates and latencies.
 const WINDOW_US: u64 = 1_000_000;
+/// The window is longer if it would otherwise hold fewer round trips than this.
+const WINDOW_ROUND_TRIPS: u64 = 3;
 
 /// The maximum number of time slots in a load curve.
 const MAX_SLOTS: u64 = 200;
@@ -183,6 +185,8 @@ pub(crate) struct Ledger {
     rates_from_us: u64,
     /// The time at which the latest fault was in place.
     injected_us: u64,
+    /// The latency of the fastest successful read.
+    fastest_us: Option<u64>,
 }
 
 fn parse_value(value: Option<&Bytes>) -> u64 {
@@ -221,6 +225,7 @@ impl Ledger {
             interval_us: u64::MAX,
             rates_from_us: 0,
             injected_us: 0,
+            fastest_us: None,
         }
     }
 
@@ -305,6 +310,7 @@ impl Ledger {
                 state.acknowledged = number;
             }
         } else if let HistoryEvent::Ok { result: CallResult::Value(value), .. } = &event {
+            self.fastest_us = Some(self.fastest_us.unwrap_or(u64::MAX).min(now_us.saturating_sub(pending.sent_us)));
             let read = parse_value(value.as_ref());
             if read < pending.floor && !state.unknown.contains(&read) {
                 self.stale_reads += 1;
@@ -473,9 +479,12 @@ impl Ledger {
     /// Returns the current metrics for a step that started at `since_us`. Rates and latencies are
     /// unknown for the first second, because their window would include time before the step.
     pub(crate) fn metrics(&self, since_us: u64, now_us: u64) -> ClientMetrics {
-        let metrics = self.metrics_in_window(now_us.saturating_sub(WINDOW_US), since_us, now_us);
-        if now_us.saturating_sub(since_us.max(self.rates_from_us)) >= WINDOW_US {
-            return metrics;
+        // Far from the cluster, a second has room for so few operations that all of them may be reads.
+        let window_us = WINDOW_US.max(WINDOW_ROUND_TRIPS * self.fastest_us.unwrap_or(0));
+        let metrics = self.metrics_in_window(now_us.saturating_sub(window_us), since_us, now_us);
+        if now_us.saturating_sub(since_us.max(self.rates_from_us)) >= window_us {
+            let writes = metrics.writes.map(|writes| (writes * WINDOW_US).div_ceil(window_us));
+            return ClientMetrics { writes, ..metrics };
         }
         ClientMetrics { writes: None, writes_ok: None, reads_ok: None, p50_us: None, p99_us: None, ..metrics }
     }
