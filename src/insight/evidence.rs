@@ -116,6 +116,7 @@ impl<'a> Evidence<'a> {
             && self.reporting().next().is_some()
             && !self.is_hidden_by_route()
             && !self.is_still_connecting()
+            && self.view.session.lockout.is_none()
     }
 
     /// Whether a console that has just attached to our own nodes has yet to hear from the leader or

@@ -10,7 +10,17 @@ pub(in crate::insight) const SPLIT_STEP: &str = "if an endpoint is listed by mis
      forced into a cluster of its own: decide which cluster has the right data, and stop the servers of the others. Move \
      their data directories aside, and join them to that cluster";
 
+const REPLACED_STEP: &str = "if the cluster was restored or recovered, quit and attach again, and restart its clients. \
+    Otherwise find out which cluster has your data before you stop any node";
+
 impl Evidence<'_> {
+    pub(crate) fn lockout_step(&self) -> Option<NextStep> {
+        Some(NextStep::new(match self.view.session.lockout.as_ref()?.code {
+            crate::model::RefusalCode::OtherCluster => REPLACED_STEP,
+            _ => "put a token that the nodes accept into the token file of this console",
+        }))
+    }
+
     pub(in crate::insight) fn has_alarm(&self, node: NodeId, kind: &AlarmKind) -> bool {
         self.view.alarms.iter().any(|alarm| alarm.about == node && alarm.kind == *kind)
     }
@@ -45,10 +55,7 @@ impl Evidence<'_> {
     pub(crate) fn second_cluster_step(&self, node: &NodeView) -> Option<NextStep> {
         let id = node.id;
         if self.is_in_other_cluster(id) && self.may_be_replaced() {
-            return Some(NextStep::new(
-                "if the cluster was restored or recovered, quit and attach again, and restart its clients. Otherwise find \
-                 out which cluster has your data before you stop any node",
-            ));
+            return Some(NextStep::new(REPLACED_STEP));
         }
         if self.is_in_other_cluster(id) {
             return Some(NextStep::new(format!(

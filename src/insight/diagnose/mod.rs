@@ -133,6 +133,9 @@ impl Evidence<'_> {
     }
 
     fn explain_view_lost(&self) -> Reason {
+        if let Some(lockout) = &self.view.session.lockout {
+            return Reason::NoReports { cause: Some(lockout.message.clone()) };
+        }
         if let Some((_, cause)) = super::route_failure(self.view) {
             return Reason::NoReports { cause: Some(cause.to_owned()) };
         }

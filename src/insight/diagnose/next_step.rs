@@ -157,6 +157,7 @@ impl Evidence<'_> {
                 Some(NextStep::new("check the network and the firewall between the peer ports of the nodes"))
             }
             Reason::EndpointsDisagree { .. } => Some(NextStep::new(SPLIT_STEP)),
+            Reason::NoReports { .. } if self.view.session.lockout.is_some() => self.lockout_step(),
             Reason::NoReports { .. } if crate::insight::route_failure(self.view).is_some() => {
                 Some(NextStep::new("restore the proxy or kubectl, or run raft-tui on a member's host over ssh"))
             }

@@ -38,5 +38,9 @@ const RULES: &[fn(&Evidence<'_>) -> Vec<Finding>] = &[
 ];
 
 pub(super) fn run(evidence: &Evidence<'_>) -> Vec<Finding> {
+    // A console that is locked out has only old reports, which say nothing about the present.
+    if let Some(finding) = writes::lockout(evidence) {
+        return vec![finding];
+    }
     RULES.iter().flat_map(|rule| rule(evidence)).collect()
 }

@@ -75,6 +75,13 @@ pub(in crate::insight) fn finding(of: &Evidence<'_>, kind: Kind, text: &str, exp
     finding
 }
 
+pub(super) fn lockout(evidence: &Evidence<'_>) -> Option<Finding> {
+    let lockout = evidence.view.session.lockout.as_ref()?;
+    let kind = if lockout.code == crate::model::RefusalCode::OtherCluster { Kind::OtherCluster } else { Kind::NoData };
+    let finding = Finding::new(kind, Subject::Cluster, lockout.message.clone(), evidence.lockout_step()?);
+    Some(finding.with_severity(Severity::Unknown))
+}
+
 /// A failed route says nothing about the members behind it.
 pub(super) fn route(evidence: &Evidence<'_>) -> Vec<Finding> {
     let Some((node, cause)) = route_failure(evidence.view) else { return Vec::new() };

@@ -152,7 +152,13 @@ fn programs_never_follow_a_restored_cluster_and_give_up_once_it_has_a_majority()
     );
     let error = programs.library_writes("late").unwrap_err();
     assert!(error.kind() == ErrorKind::Unreachable && error.to_string().contains("another cluster"), "{error:?}");
+    until("the cause", || {
+        std::fs::read_to_string(nodes.path("watch.log")).unwrap().contains("another cluster answers")
+    });
     assert!(programs.watch.0.try_wait().unwrap().is_none());
+    programs
+        .dashboard
+        .until("advice", |screen| screen.contains("attach again") && !screen.contains("check the network"));
 
     nodes.restart(2);
     nodes.restart(3);
