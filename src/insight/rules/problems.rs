@@ -30,6 +30,11 @@ pub(super) fn finding(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProbl
     {
         let _ = write!(text, " ({})", alarm.text);
     }
+    if *problem == NodeProblem::Down
+        && let Some(fault) = evidence.view.faults.iter().find(|fault| fault.text.starts_with(&format!("crash {node} ")))
+    {
+        let _ = write!(text, " by an injected fault ({})", fault.text);
+    }
     let mut finding = Finding::new(kind, subject_of(node, problem), text, step)
         .with_evidence(evidence.evidence_of(node, problem))
         .confirmed_after(confirm_us(evidence, node, problem));

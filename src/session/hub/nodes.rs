@@ -13,6 +13,7 @@ use super::endpoints;
 use super::lockout::{self, Stranger};
 use super::other_clusters::{self, Witnesses};
 use crate::model::exchange::{ConnectionState, Member, NodeEvent, Precondition, SubscriptionLevel, WAITING_EPOCH};
+use crate::model::native_report::HALT_INJECTED;
 use crate::model::signal::Reading;
 use crate::model::{
     Alarm, AlarmKind, ClusterEvent, ClusterEventKind, ConnectionInfo, EngineInfo, Lockout, MemberLabel, NodeView,
@@ -51,6 +52,14 @@ impl Node {
             WAITING_EPOCH => Some(self.last_reported.as_ref()?.report.as_ref()?.epoch),
             epoch => Some(epoch),
         }
+    }
+
+    /// Whether an injected fault has halted the node only a moment ago, so that it may yet begin to wait.
+    fn has_just_halted(&self, now: Instant) -> bool {
+        let ConnectionState::Lost { since, .. } = self.snapshot.connection else { return false };
+        let run_state = self.snapshot.state.as_ref().map(|state| &state.run_state);
+        now < since + RECONNECT_GRACE
+            && matches!(run_state, Some(RunState::Halted { reason }) if reason.contains(HALT_INJECTED))
     }
 
     /// Returns the state of a node that is entering a timed crash, is in one, or is leaving it.
@@ -554,6 +563,12 @@ impl Nodes {
         let live =
             self.open.iter().filter(|node| node.is_direct() || is_preferred(node) || node.waiting_state(now).is_some());
         live.filter_map(|node| node.snapshot.state.clone()).collect()
+    }
+
+    /// Returns the last states of the nodes that an injected fault has just halted. Their faults are still active.
+    pub(super) fn halting_states(&self, now: Instant) -> Vec<Arc<MemberState>> {
+        let halting = self.open.iter().filter(|node| node.has_just_halted(now) && node.waiting_state(now).is_none());
+        halting.filter_map(|node| node.snapshot.state.clone()).collect()
     }
 
     /// Returns the bytes transferred over all connections, or `None` if all nodes are in this

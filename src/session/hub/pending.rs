@@ -1,6 +1,6 @@
 //! Tracks the operations that wait for the cluster to reach some state, and answers them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -53,6 +53,8 @@ struct Transition {
     id: OperationId,
     nodes: Vec<NodeId>,
     goal: Goal,
+    /// The nodes that have been seen to start.
+    started: BTreeSet<NodeId>,
 }
 
 /// The condition that a pending crash, restart or leadership transfer waits for.
@@ -84,7 +86,7 @@ impl PendingOperations {
     }
 
     pub(super) fn add_transition(&mut self, id: OperationId, nodes: Vec<NodeId>, goal: Goal) {
-        self.transitions.push(Transition { id, nodes, goal });
+        self.transitions.push(Transition { id, nodes, goal, started: BTreeSet::new() });
     }
 
     /// Returns whether a pending operation needs the view to be updated at the highest rate.
@@ -160,7 +162,10 @@ impl Hub {
         let launcher = &self.launcher;
         let nodes = &self.nodes;
         let now = self.clock.now();
-        self.pending.transitions.retain(|pending| {
+        self.pending.transitions.retain_mut(|pending| {
+            pending
+                .started
+                .extend(view.nodes.iter().filter(|node| node.run_state == RunState::Starting).map(|node| node.id));
             let states = || pending.nodes.iter().map(|node| (*node, view.node(*node).map(|node| &node.run_state)));
             let names = format_node_ids(&pending.nodes);
             let has_ended =
@@ -211,8 +216,14 @@ impl Hub {
                     _ => Answer::Done(format!("{names} has transferred leadership")),
                 },
                 Goal::Up(until) => {
-                    let failed =
-                        states().filter(|(node, _)| launcher.nodes().contains(node) && !launcher.is_alive(*node));
+                    let failed = states().filter(|(node, _)| {
+                        // A remote node shows its earlier state until the restart has reached it.
+                        if launcher.nodes().contains(node) {
+                            !launcher.is_alive(*node)
+                        } else {
+                            pending.started.contains(node)
+                        }
+                    });
                     let failed = failed.filter_map(|(node, state)| match state {
                         Some(RunState::Halted { reason }) => Some((node, reason.clone())),
                         Some(RunState::Crashed { .. }) => Some((node, "its process exited immediately".to_owned())),

@@ -121,7 +121,10 @@ impl Hub {
         for node in &mut nodes {
             node.is_learner = !members.voters().is_empty() && !members.is_voter(node.id);
         }
-        let states = self.nodes.states(self.clock.now());
+        let mut states = self.nodes.states(self.clock.now());
+        if !self.capabilities.owns_cluster {
+            states.extend(self.nodes.halting_states(self.clock.now()));
+        }
         let (now_us, stopped) = self.clock.cluster_now();
         let (mut faults, messages) = self.reported_faults.merge(self.config.session, &states, now_us);
         if self.capabilities.owns_cluster {

@@ -88,6 +88,8 @@ fn node_that_an_injected_disk_fault_has_halted_waits_for_its_restart() {
         console.request_ok(fault);
         assert_eq!(console.request("submit SET other 1")["ok"], false);
         until_state(&nodes, 1, "halted");
+        console.request_ok("status");
+        assert_eq!(console.count_lines(&format!("healed: {fault}")), 0, "{:?}", console.recent_output());
         console.request_all_ok(&[remedy, "wait leader"]);
         assert!(console.value("read city").contains("Oslo"));
     }
@@ -176,7 +178,7 @@ fn attached_dashboard_crashes_and_restarts_with_its_keys() {
         terminal.press("\r");
         if status(&nodes)["nodes"][follower - 1]["run_state"] == "crashed" { Ok(()) } else { Err(terminal.screen()) }
     });
-    terminal.until_shown("2 of 3 up");
+    terminal.until_shown("is down by an injected fault");
     terminal.press("r");
     terminal.until_shown("3 of 3 up");
     assert!(nodes.log(follower as u64).contains("audit: restart"));
