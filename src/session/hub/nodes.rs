@@ -55,8 +55,8 @@ impl Node {
     }
 
     /// Whether an injected fault has halted the node only a moment ago, so that it may yet begin to wait.
-    fn has_just_halted(&self, now: Instant) -> bool {
-        let ConnectionState::Lost { since, .. } = self.snapshot.connection else { return false };
+    pub(super) fn has_just_halted(&self, now: Instant) -> bool {
+        let since = if let ConnectionState::Lost { since, .. } = self.snapshot.connection { since } else { now };
         let run_state = self.snapshot.state.as_ref().map(|state| &state.run_state);
         now < since + RECONNECT_GRACE
             && matches!(run_state, Some(RunState::Halted { reason }) if reason.contains(HALT_INJECTED))
@@ -567,7 +567,10 @@ impl Nodes {
 
     /// Returns the last states of the nodes that an injected fault has just halted. Their faults are still active.
     pub(super) fn halting_states(&self, now: Instant) -> Vec<Arc<MemberState>> {
-        let halting = self.open.iter().filter(|node| node.has_just_halted(now) && node.waiting_state(now).is_none());
+        let halting = self
+            .open
+            .iter()
+            .filter(|node| !node.is_live() && node.has_just_halted(now) && node.waiting_state(now).is_none());
         halting.filter_map(|node| node.snapshot.state.clone()).collect()
     }
 

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use super::{Hub, REQUEST_TIMEOUT};
 use crate::model::exchange::{ControlReply, Precondition, RequestError};
 use crate::model::request::ControlRequest;
-use crate::model::{Answer, OperationId, RefusalCode, Refused};
+use crate::model::{Answer, NodeView, OperationId, RefusalCode, Refused};
 use crate::node::ClientOutcome;
 use crate::raft::NodeId;
 use crate::session::member::ReplyResult;
@@ -62,8 +62,11 @@ impl Hub {
         timeout: Duration,
     ) -> impl Future<Output = Replies> + Send + use<> {
         let sent = requests.into_iter().map(|(node, request, if_unchanged)| {
-            let answer =
-                self.nodes.live(node).map(|live| live.handle.send_with_timeout(request, if_unchanged, timeout));
+            // A node that has just crashed by a fault answers again in a moment, and must not miss its heal.
+            let may_wait = matches!(request, ControlRequest::HealAll | ControlRequest::HealFault { .. })
+                && self.publisher.latest().node(node).is_some_and(NodeView::is_waiting);
+            let connection = if may_wait { self.nodes.get(node) } else { self.nodes.live(node) };
+            let answer = connection.map(|live| live.handle.send_with_timeout(request, if_unchanged, timeout));
             async move {
                 let gone = || RequestError { was_sent: false, message: "it is not responding".into() };
                 let answer = match answer {

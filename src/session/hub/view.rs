@@ -206,6 +206,11 @@ impl Hub {
         views.sort_by_key(|view| view.id);
         let masks_values = self.masks_values();
         for view in &mut views {
+            if !self.capabilities.owns_cluster
+                && self.nodes.get(view.id).is_some_and(|node| node.has_just_halted(self.clock.now()))
+            {
+                view.set_waiting(true);
+            }
             if masks_values {
                 view.tail = Arc::default();
                 view.data = None;

@@ -42,12 +42,17 @@ fn use_dashboard(arguments: &[&str], variables: &[(&str, &str)], mut nodes: Opti
     let follower = until("a follower", || (1..=3).find(|id| terminal.screen().contains(&format!("n{id} ○ follower"))));
     terminal.press(&format!("{follower}c"));
     if nodes.is_some() {
-        super::dashboard::wait_for_dialog(&terminal, "a supervisor or a person");
+        super::dashboard::wait_for_dialog(&terminal, "until it is restarted");
         terminal.press("\r");
     }
     terminal.until_shown("2 of 3 up");
     terminal.press(&format!("{}r", follower % 3 + 1));
+    terminal.until_shown("3 of 3 up");
     if let Some(nodes) = &mut nodes {
+        // For a process that has really died, the key offers the hook's command.
+        nodes.kill(follower);
+        terminal.until_shown("2 of 3 up");
+        terminal.press("r");
         let command = format!("start-node 'host {follower}'");
         terminal.until_shown(&command);
         terminal.allow_clipboard();
@@ -56,7 +61,6 @@ fn use_dashboard(arguments: &[&str], variables: &[(&str, &str)], mut nodes: Opti
         assert!(!nodes.is_running(follower));
         return;
     }
-    terminal.until_shown("3 of 3 up");
 
     terminal.press("Z");
     let other = follower % 3 + 1;

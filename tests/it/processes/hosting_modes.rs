@@ -182,8 +182,8 @@ struct Cluster {
     name: &'static str,
     capabilities: Capabilities,
     program: Program,
-    /// The node processes, if the cluster is attached. The test restarts them itself, because the
-    /// console cannot.
+    /// The node processes, if the cluster is attached. The test restarts those that were killed,
+    /// because the console cannot.
     nodes: Option<Nodes>,
     /// The ID of the node in each role, in the order of `ROLES`.
     roles: [String; 3],
@@ -318,6 +318,10 @@ impl Cluster {
             operation.map(|operation| policy::support_for(&operation, &self.capabilities))
         {
             assert!(text.contains(reason) && answer["code"] == "unsupported", "{}: `{command}`: {answer}", self.name);
+            return self.handle_unsupported(line);
+        }
+        if !self.capabilities.owns_cluster && line.starts_with("restart") && answer["kind"] == "refused" {
+            assert!(text.contains("a timed crash"), "{}: `{command}`: {answer}", self.name);
             return self.handle_unsupported(line);
         }
         if command == "quit" {
