@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::faults::FaultSpec;
 use super::operations::{Progress, StartResult};
 use super::pending::Goal;
-use super::requests::{Replies, combine_errors, refusals};
+use super::requests::{Replies, combine_errors, refusals, send_to_waiting};
 use super::targets::{not_running, restartable};
 use super::{Hub, REQUEST_TIMEOUT, availability};
 use crate::model::exchange::{ControlReply, Precondition};
@@ -152,7 +152,7 @@ impl Hub {
                 self.restart_process(node);
             } else if let Some(connection) = self.nodes.get(node).filter(|_| is_held) {
                 // Just after the crash, the request has to wait for the new connection.
-                let reply = connection.handle.send_with_timeout(ControlRequest::Restart, None, WAITING_TIMEOUT);
+                let reply = send_to_waiting(&connection.handle, ControlRequest::Restart, WAITING_TIMEOUT);
                 requests.push(async move { (node, reply.await) });
             }
         }

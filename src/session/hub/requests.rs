@@ -14,7 +14,8 @@ use crate::model::request::ControlRequest;
 use crate::model::{Answer, NodeView, OperationId, RefusalCode, Refused};
 use crate::node::ClientOutcome;
 use crate::raft::NodeId;
-use crate::session::member::ReplyResult;
+use crate::session::member::{NodeHandle, ReplyResult};
+use crate::transport::net::BoxFuture;
 
 /// How long to wait for the remaining nodes after one has accepted an `Arm` request.
 const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(250);
@@ -65,8 +66,11 @@ impl Hub {
             // A node that has just crashed by a fault answers again in a moment, and must not miss its heal.
             let may_wait = matches!(request, ControlRequest::HealAll | ControlRequest::HealFault { .. })
                 && self.publisher.latest().node(node).is_some_and(NodeView::is_waiting);
-            let connection = if may_wait { self.nodes.get(node) } else { self.nodes.live(node) };
-            let answer = connection.map(|live| live.handle.send_with_timeout(request, if_unchanged, timeout));
+            let answer = if may_wait {
+                self.nodes.get(node).map(|node| send_to_waiting(&node.handle, request, timeout))
+            } else {
+                self.nodes.live(node).map(|live| live.handle.send_with_timeout(request, if_unchanged, timeout))
+            };
             async move {
                 let gone = || RequestError { was_sent: false, message: "it is not responding".into() };
                 let answer = match answer {
@@ -150,6 +154,23 @@ impl Hub {
             let _ = continuations.send(Box::new(move |hub| then(hub, ready)));
         });
     }
+}
+
+/// Sends a repeatable request to a node that a fault keeps down. If the node's process replaces itself
+/// at that moment, the request is lost, so it is sent once more.
+pub(super) fn send_to_waiting(
+    handle: &Arc<dyn NodeHandle>,
+    request: ControlRequest,
+    timeout: Duration,
+) -> BoxFuture<'static, ReplyResult> {
+    let handle = Arc::clone(handle);
+    let first = handle.send_with_timeout(request.clone(), None, timeout);
+    Box::pin(async move {
+        match first.await {
+            Err(error) if error.was_sent => handle.send_with_timeout(request, None, timeout).await.or(Err(error)),
+            reply => reply,
+        }
+    })
 }
 
 /// Returns the nodes whose requests failed, with their errors.
