@@ -1,7 +1,7 @@
 //! The two things that happen only under the paper's rules, which have no pre-vote and no `CheckQuorum`.
 //!
 //! A node that is cut off campaigns alone, and its higher term deposes a working leader when it
-//! returns. And a leader that hears nobody stays, for as long as its heartbeats arrive.
+//! returns. And a leader that receives no replies stays, for as long as its heartbeats arrive.
 
 use super::diagnose::reason::Reason;
 use super::evidence::Evidence;
@@ -11,7 +11,7 @@ use crate::raft::{Cause, Event, EventKind, NodeId, Term};
 
 const LONE_CANDIDATES_MAX: usize = 64;
 
-/// Returns the nodes that have campaigned where `leader` cannot hear them, while a majority follows it.
+/// Returns the nodes that have campaigned without reaching `leader`, while a majority follows it.
 pub(crate) fn campaigning_alone(view: &ClusterView, leader: &NodeView) -> Vec<NodeId> {
     let follows = |id| view.are_connected(id, leader.id) && view.node(id).is_some_and(|node| node.term == leader.term);
     if view.rules != Some(ElectionRules::Paper) || !view.members.is_majority(follows) {

@@ -133,7 +133,7 @@ impl Session {
         Box::pin(self.request_through_hub(operation, timeout)).await
     }
 
-    /// Injects a fault that the nodes of an attached cluster end by themselves after `ttl`.
+    /// Injects a fault into an attached cluster, where it expires after `ttl`.
     pub(crate) async fn request_fault(&self, operation: Operation, ttl: Duration, timeout: Duration) -> Reply {
         self.router.start();
         let operation = crate::model::impact::undoable(operation, ttl.as_micros() as u64);

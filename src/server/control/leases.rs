@@ -73,7 +73,7 @@ impl Lease {
     }
 }
 
-/// The leases of a node, on their way to the next run of its process.
+/// The leases of a node, saved for the next run of its process.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SavedLeases {
     /// When they were saved, by a clock that both runs share.

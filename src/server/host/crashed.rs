@@ -1,6 +1,6 @@
 //! A crash that a console can undo.
 //!
-//! The node's process replaces itself with a new run of its program. Like a killed process, it loses its
+//! The node's process replaces itself with a new run of raft-tui. Like a killed process, it loses its
 //! memory, its connections and its unwritten data. But it keeps its process ID, so no supervisor steps
 //! in. The new run opens only the control and monitoring ports, waits until the lease of the fault has
 //! ended, and then starts as usual.

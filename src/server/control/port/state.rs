@@ -259,7 +259,7 @@ impl ServerState {
         self.spec.audit.record(entry);
     }
 
-    /// Audits what the node has done by itself.
+    /// Audits an action that no console requested.
     pub(super) fn audit_own(&self, session: u128, action: String, result: String) {
         let actor = "node".to_owned();
         self.audit(AuditEntry { actor, address: String::new(), access: String::new(), session, action, result });
