@@ -3,7 +3,7 @@
 use super::claims::{Verdict, leads, number, parts, reaches_majority, require};
 use super::truth::Truth;
 use crate::insight;
-use crate::model::{ClusterView, VerdictKind};
+use crate::model::{ClusterView, RunState, VerdictKind};
 use crate::raft::{NodeId, Term};
 use crate::support::screen::Screen;
 use crate::tui::panels::diagnosis;
@@ -39,8 +39,12 @@ pub(super) fn is_stuck_with_its_leader(view: &ClusterView) -> bool {
     let Some(leader) = view.leader() else { return false };
     let mut others = view.nodes.iter().filter(|node| node.is_running() && node.id != leader.id);
     view.rules == Some(crate::model::ElectionRules::Paper)
-        && !reaches_majority(view, leader)
+        && !view.members.is_majority(|id| view.are_connected(leader.id, id) && runs_or_starts(view, id))
         && others.all(|node| node.term == leader.term && !view.is_cut(leader.id, node.id))
+}
+
+fn runs_or_starts(view: &ClusterView, id: NodeId) -> bool {
+    view.node(id).is_some_and(|node| node.is_running() || node.run_state == RunState::Starting)
 }
 
 pub(super) fn check_timeline(view: &ClusterView, truth: &Truth) -> Verdict {
