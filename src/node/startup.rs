@@ -50,8 +50,9 @@ impl Opened {
             if recovered.configuration(&options.configuration).voters() == [options.id] && !remembered.has_met_peers {
                 return Err(Ended::Halted {
                     message: format!(
-                        "{}; in a single-node cluster, no other node can restore the log: restore a backup or a copy \
-                         of the data directory",
+                        "the log of the only voter is damaged: {}. To go on without the damaged part, run \
+                         `raft-tui recover --data-dir DIR --as-only-member`, which leaves DIR unchanged. If that finds \
+                         too little, restore a backup",
                         notes.join("; ")
                     ),
                     reason: HaltReason::Corrupt,

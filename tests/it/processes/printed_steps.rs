@@ -1,6 +1,7 @@
 //! Follows what raft-tui prints about its own nodes, and changes nothing but the placeholders.
 
 use crate::support::command::{clean_command, finish};
+use crate::support::members::{Member, read, three_members, write};
 use crate::support::nodes::{FAILOVER, Nodes, PROGRAM};
 use crate::support::ports::free_ports;
 use crate::support::wait::{eventually, until};
@@ -50,6 +51,37 @@ fn moved_node_gets_its_new_address() {
     nodes.console().request_ok(&format!("member move n3 127.0.0.1:{}", free_ports(1)[0]));
     let command = printed(&nodes, "member move");
     run_and_find_the_data(&nodes, &command.replace("HOST:PORT", &nodes.peer_address(3)));
+}
+
+#[test]
+#[ignore = "real time"]
+fn only_voter_with_a_damaged_log_is_recovered() {
+    let root = tempfile::tempdir().unwrap();
+    let mut member = three_members(root.path(), &[]).remove(&1).unwrap();
+    member.peers.retain(|id, _| *id == 1);
+    member.cluster = None;
+    let process = member.start();
+    write(&[member.control], "before", "1");
+    write(&[member.control], "after", "DAMAGE");
+    process.terminate();
+    let journal = member.dir.join("db/0.jnl");
+    let mut bytes = std::fs::read(&journal).unwrap();
+    let offset = bytes.windows(6).position(|window| window == b"DAMAGE").unwrap();
+    bytes[offset] ^= 1;
+    std::fs::write(&journal, bytes).unwrap();
+
+    let (code, error) = member.run_to_exit(&[]);
+    assert_eq!(code, Some(65), "{error}");
+    let command = error.split('`').find_map(|quoted| quoted.strip_prefix("raft-tui ")).expect(&error);
+    let mut recover = clean_command(PROGRAM);
+    // Without a terminal, --yes stands for the confirmation.
+    recover.current_dir(root.path()).args(command.replace("DIR", "n1").split(' ')).arg("--yes");
+    let report = finish(&mut recover);
+    assert_eq!(report.code, 0, "{report:?}");
+    let recovered = Member { dir: member.dir.with_extension("recovered"), ..member };
+    let _process = recovered.start();
+    assert_eq!(read(&[recovered.control], "before"), "1");
+    write(&[recovered.control], "after", "2");
 }
 
 #[test]
