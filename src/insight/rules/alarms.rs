@@ -78,5 +78,5 @@ pub(super) fn of_endpoints(evidence: &Evidence<'_>) -> Vec<Finding> {
 }
 
 pub(super) fn full_disk_step(node: NodeId) -> NextStep {
-    NextStep::new(format!("enlarge the disk of {node}, or delete data"))
+    NextStep::new(format!("enlarge the disk of {node}, or delete keys or other programs' files"))
 }

@@ -1,7 +1,7 @@
 //! Measures the free space on a node's disk and the size of its data directory.
 //!
-//! Callers never wait for the disk. Measurements run on a blocking thread, at most once per
-//! [`MEASURE_INTERVAL`].
+//! Callers never wait for the disk. Measurements run on a blocking thread, once per
+//! [`MEASURE_INTERVAL`], and when the disk becomes full or has room again.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -27,6 +27,7 @@ struct Latest {
     space_measured_at: Option<Instant>,
     space: Option<DiskSpace>,
     lacks_inodes: bool,
+    is_full: bool,
     data_measured_at: Option<Instant>,
     log: Option<[Index; 2]>,
     data_bytes: Option<u64>,
@@ -59,6 +60,15 @@ impl SpaceMeter {
             });
         }
         latest.space
+    }
+
+    /// Records whether the node finds its disk full. A change discards the last measurement, which
+    /// would contradict the node.
+    pub(super) fn set_full(&self, is_full: bool) {
+        let mut latest = lock(&self.latest);
+        if latest.is_full != is_full {
+            *latest = Latest { is_full, space_measured_at: None, space: None, lacks_inodes: false, ..*latest };
+        }
     }
 
     /// Whether the file system had run out of inodes when its space was last measured.
@@ -101,4 +111,24 @@ fn disk_space(space: &StatVfs) -> Option<DiskSpace> {
     }
     let bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize);
     Some(DiskSpace { free_bytes: bytes(space.f_bavail), total_bytes: bytes(space.f_blocks) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn space_is_measured_again_when_the_disk_fills_or_has_room_again() {
+        let meter = SpaceMeter::new(std::env::temp_dir());
+        let outdated = Some(DiskSpace { free_bytes: 1, total_bytes: 2 });
+        for is_full in [true, false] {
+            lock(&meter.latest).space = outdated;
+            lock(&meter.latest).space_measured_at = Some(Instant::now());
+            meter.set_full(!is_full);
+            assert_eq!(meter.space(), outdated);
+            meter.set_full(is_full);
+            let latest = *lock(&meter.latest);
+            assert_eq!((latest.space, latest.space_measured_at), (None, None));
+        }
+    }
 }

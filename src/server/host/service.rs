@@ -408,11 +408,15 @@ impl HostedNode {
     fn resource_alarms(&self) -> Vec<Problem> {
         let Some(report) = self.report() else { return Vec::new() };
         let mut alarms = report.alarms.clone();
-        // The node counts such a disk as having no space, which `df` would contradict.
-        if self.space.as_ref().is_some_and(SpaceMeter::lacks_inodes)
-            && let Some(alarm) = alarms.iter_mut().find(|alarm| alarm.kind == AlarmKind::FullDisk)
-        {
-            crate::storage::NO_INODES.clone_into(&mut alarm.text);
+        if let Some(meter) = &self.space {
+            let full = alarms.iter_mut().find(|alarm| alarm.kind == AlarmKind::FullDisk);
+            meter.set_full(full.is_some());
+            // The node counts such a disk as having no space, which `df` would contradict.
+            if meter.lacks_inodes()
+                && let Some(alarm) = full
+            {
+                crate::storage::NO_INODES.clone_into(&mut alarm.text);
+            }
         }
         // A node without a data directory may be simulated, and must not depend on this machine.
         if self.spec.data_dir.is_some()
