@@ -31,6 +31,10 @@ impl Members {
     /// Checks that `node`, if given, is a member.
     pub(super) fn check_member(&self, node: Option<NodeId>) -> Result<(), Refused> {
         match node {
+            Some(node) if self.ids.is_empty() => {
+                let reason = format!("{node} is not known as a member; add a member's address to --endpoints");
+                Err(Refused::new(RefusalCode::UnknownNode, reason))
+            }
             Some(node) if !self.ids.contains(&node) => {
                 let reason = format!("there is no {node}; the nodes are {}", format_node_ids(&self.ids));
                 Err(Refused::new(RefusalCode::UnknownNode, reason))
