@@ -82,7 +82,7 @@ pub struct NodeArguments {
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
 
-    /// Initialize an empty data directory; required on first start
+    /// Initialize an empty data directory for a new cluster
     #[arg(long)]
     bootstrap: bool,
 
