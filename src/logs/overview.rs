@@ -40,7 +40,7 @@ impl Overview {
             findings.push(
                 match alike[0].state {
                     State::Ongoing => "Still wrong at the end of the logs:",
-                    State::Latest => "The latest outage that is over:",
+                    State::Latest => "The latest faults that have ended:",
                     State::Over => "Over:",
                 }
                 .to_owned(),
