@@ -79,8 +79,9 @@ impl Meaning {
 pub(super) const OTHER_CLUSTER_STEP: &str = "find out which member was restored or set up again, and which side has the data \
     that you want. Back up both sides before you replace a member";
 
-const REPLACE: &str = "check that {node} has its own data directory. If the data is gone and the others have a leader, remove \
-    {node} and add it as a new member. Keep its files until that has worked. If a majority has lost its data, restore a backup";
+const REPLACE: &str = "check the disk of {node}, and that it has its own data directory. If the data is lost and the others \
+    have a leader, keep its files and replace {node} with a new member. If a majority has lost its data, recover from an \
+    intact member, or else from a backup";
 
 pub(super) const FORCED_STEP: &str = "if members were left out, make sure that they do not run with their old data";
 
@@ -138,6 +139,7 @@ pub(super) const CAUSES: &[Fault] = &[
         patterns: &[
             "crc mismatch",
             "invalid page type",
+            "page expected to be",
             "invalid freelist page",
             "failed to get all reachable pages",
             "page*already freed",
@@ -148,8 +150,7 @@ pub(super) const CAUSES: &[Fault] = &[
             "read wal error",
         ],
         text: "{node} found a damaged or missing data file",
-        step: "check the disk of {node}, and copy its data directory. If the others have a leader, replace {node} with a \
-               new member; otherwise restore a backup",
+        step: REPLACE,
     },
     Fault {
         kind: Kind::OtherCluster,

@@ -179,3 +179,15 @@ fn errors_of_one_connection_leave_room_for_the_warning_that_says_why() {
     let quotes: Vec<_> = main_complaints(&log).into_iter().map(|quote| quote.text).collect();
     assert!(quotes.len() == 2 && quotes[1].contains("not configured for TLS"), "{quotes:?}");
 }
+
+#[test]
+fn advice_for_lost_data_prefers_an_intact_member_to_a_backup() {
+    for panic in [
+        "assertion failed: Page expected to be: 14, but self identifies as 0",
+        "tocommit(9) is out of range [lastIndex(0)]",
+    ] {
+        let report = analyze(&[format!("Mar 02 08:05:00 cp1 etcd[1]: panic: {panic}\n")]);
+        let step = report.next_step.as_deref().unwrap_or_default();
+        assert!(step.contains("recover from an intact member, or else from a backup"), "{report}");
+    }
+}
