@@ -112,6 +112,7 @@ pub(crate) struct ReportCoverage {
 pub(crate) struct LiveChecker {
     nodes: BTreeMap<NodeId, LastReport>,
     positions: BTreeMap<NodeId, PolledPosition>,
+    has_polled: bool,
     elections: Elections,
     /// The log's hash chain up to each entry, keyed by the entry's index and term.
     chains: Agreement<(Index, Term), Digest, NodeId>,
@@ -139,6 +140,7 @@ impl Default for LiveChecker {
         Self {
             nodes: BTreeMap::new(),
             positions: BTreeMap::new(),
+            has_polled: false,
             elections: Elections::default(),
             chains: Agreement::bounded(FACTS_MAX),
             committed: Agreement::bounded(FACTS_MAX),
@@ -219,6 +221,7 @@ impl LiveChecker {
     /// Checks the polled status of a member whose log is not visible. Each term must have at most
     /// one leader, and the member's term and commit index must never decrease while it runs.
     pub(crate) fn position(&mut self, node: NodeId, now: &PolledPosition) {
+        self.has_polled = true;
         let before = self
             .positions
             .insert(node, *now)
@@ -251,11 +254,10 @@ impl LiveChecker {
         );
     }
 
-    /// Forgets the roles of polled members that no longer respond.
-    pub(crate) fn retain_roles(&mut self, responds: impl Fn(NodeId) -> bool) {
-        for (_, position) in self.positions.iter_mut().filter(|(node, _)| !responds(**node)) {
-            position.role = None;
-        }
+    /// Forgets the polled members that no longer respond. They may be restored from a backup, and
+    /// their epochs need not show that, because the count starts again if an address is dialled anew.
+    pub(crate) fn retain_positions(&mut self, responds: impl Fn(NodeId) -> bool) {
+        self.positions.retain(|node, _| responds(*node));
     }
 
     /// Discards all facts about the cluster, because it was recreated under the same name.
@@ -503,7 +505,7 @@ impl LiveChecker {
         let ReportCoverage { missing, covered, members } = coverage;
         let is_recent = |at_us: &u64| self.now_us.saturating_sub(*at_us) < MISSED_NOTICE_US;
         let missed_notice = self.missed_at_us.filter(is_recent).map(|_| format!("{} events were missed", self.missed));
-        let is_polled = self.nodes.is_empty() && !self.positions.is_empty();
+        let is_polled = self.nodes.is_empty() && self.has_polled;
         let view = |rule: SafetyRule| {
             let RuleState { checks, violated } = self.rule_states.get(&rule).cloned().unwrap_or_default();
             let verdict = match (violated, &missing) {

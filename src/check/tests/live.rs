@@ -2,7 +2,7 @@
 
 use crate::check::history::EncodedCall;
 use crate::check::live::{
-    LiveChecker, OperationEnd, ReportCoverage, SafetyReport, SafetyRule, SafetyVerdict, SafetyView,
+    LiveChecker, OperationEnd, PolledPosition, ReportCoverage, SafetyReport, SafetyRule, SafetyVerdict, SafetyView,
 };
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 use crate::model::NativeReport;
@@ -294,4 +294,17 @@ fn live_checker_allows_write_with_unknown_outcome_to_apply_later() {
         run_operation(checker, None, &value(read), index);
     }
     assert_eq!(fixture.violated(), []);
+}
+
+#[test]
+fn commit_index_of_a_polled_member_may_fall_only_after_an_absence() {
+    let before =
+        PolledPosition { group: 1, route: 1, epoch: Epoch(2), role: None, term: Term(2), commit: Some(Index(8)) };
+    for responds in [true, false] {
+        let mut fixture = Fixture::new();
+        fixture.checker.position(NodeId(1), &before);
+        fixture.checker.retain_positions(|_| responds);
+        fixture.checker.position(NodeId(1), &PolledPosition { commit: Some(Index(7)), ..before });
+        assert_eq!(fixture.violated().contains(&SafetyRule::Monotonic), responds);
+    }
 }

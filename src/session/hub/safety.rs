@@ -39,7 +39,7 @@ impl SafetyMonitor {
     pub(super) fn record_reports(&self, nodes: &Nodes, now_us: u64) {
         let mut checker = lock(&self.checker);
         checker.set_now(now_us);
-        checker.retain_roles(|node| nodes.direct(node).is_some());
+        checker.retain_positions(|node| nodes.direct(node).is_some());
         for node in nodes.all().iter().filter(|node| node.is_direct()) {
             if let Some(state) = &node.snapshot.state
                 && let (Some(polled), Some(report)) = (&state.polled, &state.report)
