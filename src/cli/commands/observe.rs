@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::insight::{self, Assessment, Finding, Kind, Severity};
+use crate::insight::{self, Assessment, Finding, Kind, Severity, Verdict};
 use crate::model::confirmation::Confirmation;
 use crate::model::timing::{CHECK_WATCH_US, FIRST_LOOK_EXTRA_US, FIRST_LOOK_US, SECOND_LOOK_US, WHY_WATCH_US};
 use crate::model::{Cause, ClusterView, Limits};
@@ -65,6 +65,7 @@ impl Observer {
     pub async fn observe(self, session: &Session, groups: Groups) -> Observation {
         let view = self.view(session).await;
         let view = self.watch_longer(session, view, false, &mut || {}).await;
+        let view = self.recheck_absent(session, view).await;
         self.add_groups(session, view, groups).await
     }
 
@@ -73,6 +74,7 @@ impl Observer {
     pub async fn investigate(self, session: &Session, groups: Groups, announce: &mut dyn FnMut()) -> Observation {
         let view = self.view(session).await;
         let view = self.watch_longer(session, view, true, announce).await;
+        let view = self.recheck_absent(session, view).await;
         self.add_groups(session, view, groups).await
     }
 
@@ -114,6 +116,20 @@ impl Observer {
             sleep(VIEW_INTERVAL).await;
             view = session.latest();
         }
+    }
+
+    /// A polled member that is down is tried rarely, and once more when another one fails. In a rolling
+    /// restart it is back by then, so this waits for that attempt before it believes in a stall.
+    async fn recheck_absent(self, session: &Session, view: Arc<ClusterView>) -> Arc<ClusterView> {
+        if !view.is_polled() || !matches!(insight::verdict(&view), Verdict::Stalled { .. }) {
+            return view;
+        }
+        sleep(VIEW_INTERVAL).await;
+        let later = session.latest();
+        if insight::count_up(&later) > insight::count_up(&view) {
+            return self.complete(session, later).await;
+        }
+        view
     }
 
     async fn add_groups(self, session: &Session, mut view: Arc<ClusterView>, groups: Groups) -> Observation {

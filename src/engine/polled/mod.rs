@@ -97,7 +97,7 @@ struct Alert {
     changed_at: Instant,
     /// The members that may have a problem, identified by `Member::number`.
     suspects: BTreeSet<u64>,
-    /// The member that went down most recently, and when.
+    /// The member that went down or was sealed most recently, and when.
     last_loss: Option<(u64, Instant)>,
     /// Until when the session wants frequent readings.
     close_until: Instant,
@@ -292,10 +292,12 @@ impl Member {
         let mut inner = lock(&self.inner);
         inner.snapshot.bytes += result.as_ref().map_or(0, |reading| reading.bytes);
         lock(&self.cluster.directory).addresses.observe(&self.address, &mut result);
+        let was_sealed = inner.track.is_sealed();
         let is_other_member = inner.track.end(index, self.cluster.us(now), result, &mut lock(&self.cluster.directory));
         inner.refreshed_at = None;
         let outage = inner.track.outage(self.cluster.us(now));
         let went_down = outage.is_some() && self.outage.borrow().is_none();
+        let became_sealed = inner.track.is_sealed() && !was_sealed;
         // This also wakes the sources whose results were those of another member.
         self.outage.send_if_modified(|known| std::mem::replace(known, outage) != *known || is_other_member);
         let condition = inner.track.condition(self.cluster.us(now));
@@ -304,7 +306,7 @@ impl Member {
         // Release `inner` before locking `alert`. `due` locks `inner` while its caller holds
         // `alert`, so holding both here could deadlock.
         drop(inner);
-        if went_down {
+        if went_down || became_sealed {
             self.cluster.alert.send_modify(|alert| alert.last_loss = Some((self.number, now)));
         }
         if has_changed {

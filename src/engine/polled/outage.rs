@@ -59,7 +59,7 @@ mod tests {
 
     use super::*;
     use crate::engine::ENGINES;
-    use crate::engine::polled::http::{Interceptor, PendingCall};
+    use crate::engine::polled::http::{Interceptor, PendingCall, Reply};
     use crate::engine::secret::Secret;
     use crate::util::sync::lock;
 
@@ -79,20 +79,33 @@ mod tests {
         }
     }
 
-    /// Refuses every call, and records its address.
+    const SEALED: &str = "127.0.0.1:3";
+
+    /// Refuses every call, except to a sealed Vault, and records its address.
     #[derive(Default)]
     struct Closed(Mutex<Vec<String>>);
 
     impl Interceptor for Closed {
         fn intercept<'a>(&'a self, address: &'a str, _: &'a str, _: PendingCall<'a>) -> PendingCall<'a> {
             lock(&self.0).push(address.to_owned());
+            if address == SEALED {
+                return Box::pin(std::future::ready(Ok(Reply {
+                    status: hyper::StatusCode::SERVICE_UNAVAILABLE,
+                    headers: hyper::HeaderMap::new(),
+                    body: r#"{"initialized":true,"sealed":true,"standby":true,"version":"1.19.0"}"#.into(),
+                    received_bytes: 0,
+                    is_new_connection: false,
+                    certificate: None,
+                })));
+            }
             Box::pin(std::future::ready(Err(SourceError::new(ConnectFailure::Refused, "down").unreachable())))
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn dead_member_is_tried_once_more_when_another_goes_down() {
-        for engine in ENGINES {
+    async fn dead_member_is_tried_once_more_when_another_goes_down_or_is_sealed() {
+        let vault = ENGINES.iter().find(|engine| engine.name == "Vault").unwrap();
+        for (engine, other) in ENGINES.iter().map(|engine| (engine, "127.0.0.1:2")).chain([(vault, SEALED)]) {
             let closed = Arc::new(Closed::default());
             let options = EngineOptions {
                 interceptor: Some(closed.clone()),
@@ -103,7 +116,7 @@ mod tests {
             let _first = dial("127.0.0.1:1");
             sleep(Duration::from_millis(3_100)).await;
             lock(&closed.0).clear();
-            let _second = dial("127.0.0.1:2");
+            let _second = dial(other);
             sleep(Duration::from_millis(500)).await;
             let tried = lock(&closed.0);
             assert_eq!(tried.iter().filter(|address| *address == "127.0.0.1:1").count(), 1, "{}", engine.name);

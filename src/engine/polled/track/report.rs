@@ -97,7 +97,7 @@ impl MemberTracker {
         state
     }
 
-    fn is_sealed(&self) -> bool {
+    pub(crate) fn is_sealed(&self) -> bool {
         self.slots.iter().filter_map(Slot::reading).any(|reading| reading.is_sealed)
     }
 
