@@ -32,11 +32,16 @@ pub(super) struct Truth {
     pub(super) promises: BTreeSet<Promise>,
 }
 
+/// The last report of a crashed node still names a leader.
+fn follows(view: &ClusterView, id: NodeId, leader: NodeId) -> bool {
+    view.node(id).is_some_and(|node| node.is_running() && node.leader == Some(leader))
+}
+
 impl Truth {
     pub(super) fn record_view(&mut self, view: &ClusterView) {
         if let Some(leader) = view.leader()
             && reaches_majority(view, leader)
-            && view.members.is_majority(|id| view.node(id).is_some_and(|node| node.leader == Some(leader.id)))
+            && view.members.is_majority(|id| follows(view, id, leader.id))
         {
             self.campaigns_without_leader = 0;
         }
