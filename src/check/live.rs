@@ -255,7 +255,7 @@ impl LiveChecker {
     }
 
     /// Forgets the polled members that no longer respond. They may be restored from a backup, and
-    /// their epochs need not show that, because the count starts again if an address is dialled anew.
+    /// their epochs need not show that, because the count restarts when an address is dialled again.
     pub(crate) fn retain_positions(&mut self, responds: impl Fn(NodeId) -> bool) {
         self.positions.retain(|node, _| responds(*node));
     }

@@ -50,7 +50,7 @@ impl Opened {
             if recovered.configuration(&options.configuration).voters() == [options.id] && !remembered.has_met_peers {
                 return Err(Ended::Halted {
                     message: format!(
-                        "the log of the only voter is damaged: {}. To go on without the damaged part, run \
+                        "the log of the only voter is damaged: {}. To continue without the damaged part, run \
                          `raft-tui recover --data-dir DIR --as-only-member`, which leaves DIR unchanged. If that finds \
                          too little, restore a backup",
                         notes.join("; ")

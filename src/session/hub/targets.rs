@@ -32,7 +32,7 @@ impl Members {
     pub(super) fn check_member(&self, node: Option<NodeId>) -> Result<(), Refused> {
         match node {
             Some(node) if self.ids.is_empty() => {
-                let reason = format!("{node} is not known as a member; add a member's address to --endpoints");
+                let reason = format!("{node} is unknown to this console; add a member's address to --endpoints");
                 Err(Refused::new(RefusalCode::UnknownNode, reason))
             }
             Some(node) if !self.ids.contains(&node) => {
