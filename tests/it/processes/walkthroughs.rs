@@ -78,6 +78,20 @@ impl Walkthrough {
         self.terminal.until(&format!("the event `{text}`"), |screen| Self::events(screen).contains(text));
     }
 
+    /// Waits until the clock in the header has changed twice, which takes at least a tenth of a
+    /// second of the cluster's time.
+    fn let_time_pass(&self) {
+        for _ in 0..2 {
+            let before = self.terminal.screen();
+            self.terminal.until("the clock to advance", |screen| Self::clock(screen) > Self::clock(&before));
+        }
+    }
+
+    /// Returns the time in the header, such as `00:01.5`.
+    fn clock(screen: &str) -> Option<&str> {
+        screen.lines().next()?.split_once(" clock ")?.1.split_whitespace().next()
+    }
+
     fn quit(mut self) {
         assert_eq!(self.steps.next(), None, "a step of the page is not tested");
         self.terminal.press("q");
@@ -161,8 +175,12 @@ fn simulator_dashboard_draws_messages() {
 #[ignore = "real time"]
 fn simulation_guide_time_travel_works_as_documented() {
     let mut walkthrough = Walkthrough::start(TEACHING, "raft-tui sim ", "## Rewind a cluster", &["sim"]);
+    // The rewind below needs a recorded view between these answers and the crash. Without one, it
+    // goes back to a time at which the write has no answer yet.
     walkthrough.step(&["SET city Oslo: stored"]);
+    walkthrough.let_time_pass();
     walkthrough.step(&["the clock will stop at term>=2"]);
+    walkthrough.let_time_pass();
     walkthrough.step(&["n3 ✗ DOWN", "PAUSED"]);
     walkthrough.until_event("the clock stopped at a breakpoint");
     let key = walkthrough.keys().concat();
