@@ -81,7 +81,7 @@ pub(super) const OTHER_CLUSTER_STEP: &str = "find out which member was restored 
 
 const REPLACE: &str = "check the disk of {node}, and that it has its own data directory. If the data is lost and the others \
     have a leader, keep its files and replace {node} with a new member. If a majority has lost its data, recover from an \
-    intact member, or else from a backup";
+    intact member, or else from a backup; for etcd, see \"Restore a backup\" in docs/guide/etcd.md";
 
 pub(super) const FORCED_STEP: &str = "if members were left out, make sure that they do not run with their old data";
 
@@ -227,7 +227,7 @@ pub(super) const CAUSES: &[Fault] = &[
             "write *file too large",
         ],
         text: "{node} could not write to its storage",
-        step: "check the disk of {node}, its permissions and its limits; the error below names the file",
+        step: "check the disk of {node} for errors, free space, permissions and limits",
     },
 ];
 

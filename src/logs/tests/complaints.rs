@@ -189,5 +189,6 @@ fn advice_for_lost_data_prefers_an_intact_member_to_a_backup() {
         let report = analyze(&[format!("Mar 02 08:05:00 cp1 etcd[1]: panic: {panic}\n")]);
         let step = report.next_step.as_deref().unwrap_or_default();
         assert!(step.contains("recover from an intact member, or else from a backup"), "{report}");
+        assert!(step.contains("\"Restore a backup\" in docs/guide/etcd.md"), "{report}");
     }
 }
