@@ -28,9 +28,9 @@ use crate::transport::net::BoxFuture;
 pub(crate) const READ_ONLY: &str =
     "this cluster is read-only: changes need --access operator, and faults need a drill with hooks";
 
-/// The error message for a membership change that must be made with `raft-tui member`.
-pub(crate) const USE_CTL_MEMBER: &str =
-    "change the members of this cluster with `raft-tui member`, which shows its plan first";
+/// The error message for a membership change that a session cannot make on another engine.
+pub(crate) const USE_CTL_MEMBER: &str = "change the members of etcd with `raft-tui member`, which shows its plan first, \
+    and those of NATS, Vault, Nomad or Consul with their own tools";
 
 /// The properties of a member that stay fixed until it restarts.
 #[derive(Clone, Debug, PartialEq, Eq)]
