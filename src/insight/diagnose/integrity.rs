@@ -60,7 +60,7 @@ impl Evidence<'_> {
         if self.is_in_other_cluster(id) {
             return Some(NextStep::new(format!(
                 "stop {id}, because its clients use another database. Keep its data directory, which may hold their \
-                 writes. If its settings name the wrong cluster, correct them; otherwise replace the member"
+                 writes. If it still has its directory from this cluster, start it on that; otherwise replace the member"
             )));
         }
         // Advise replacing the member only if there is a leader to do it. If a majority has lost
