@@ -71,9 +71,11 @@ pub(super) fn open(node_dir: &NodeDir, was_closed: bool, notes: &mut Vec<String>
     cut.set_len(prefix_bytes).and_then(|()| cut.sync_all()).context("cutting", &journal)?;
     match Database::open(&node_dir.database) {
         Ok(database) => {
+            // fjall also cuts off the start of the batch that the prefix ends in.
+            let kept_bytes = file_bytes(&journal).min(prefix_bytes);
             notes.push(format!(
                 "the database did not open ({reason}); {} bytes at the end of its journal, of {found_bytes}, were cut off",
-                found_bytes - prefix_bytes
+                found_bytes - kept_bytes
             ));
             Ok(Salvaged::Usable(database))
         }

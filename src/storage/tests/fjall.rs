@@ -66,7 +66,6 @@ fn torn_unsynced_journal_tail_loses_no_acknowledged_entries() {
     put(&mut store, &[next.append(3, 40, 600)]);
     let bytes = journal_bytes(&dir);
     assert!(bytes.len() > used + 24_000);
-    let mut torn_opened = 0;
     for (name, torn) in sample(3, [("page", 4096..8192), ("sector", 9000..9512), ("end", 20_000..24_000)]) {
         let copied = root.path().join(name);
         copy(&crashed, &copied);
@@ -76,7 +75,6 @@ fn torn_unsynced_journal_tail_loses_no_acknowledged_entries() {
         let loaded = load_all(&copied);
         log.assert_is(&loaded.recovered);
         assert!(loaded.notes.iter().any(|note| note.contains("did not close")), "{:?}", loaded.notes);
-        torn_opened += usize::from(loaded.notes.iter().any(|note| note.contains("were cut off")));
         assert!(!copied.join("journal.aside").exists());
         assert!(!copied.join("salvage.tmp").exists());
         assert_takes_a_thousand_writes(&copied, log.clone());
@@ -91,8 +89,8 @@ fn torn_unsynced_journal_tail_loses_no_acknowledged_entries() {
     fs::write(journal(&copied), &after).unwrap();
     let loaded = load_all(&copied);
     log.assert_is(&loaded.recovered);
-    torn_opened += usize::from(loaded.notes.iter().any(|note| note.contains("were cut off")));
-    assert!(torn_opened > 0, "no case needed salvaging, so the test is ineffective");
+    let whole_batch = format!("; {} bytes at the end of its journal", bytes.len() - used);
+    assert!(loaded.notes.iter().any(|note| note.contains(&whole_batch)), "{whole_batch}: {:?}", loaded.notes);
     assert_takes_a_thousand_writes(&copied, log);
 }
 
