@@ -138,7 +138,7 @@ impl Database {
     }
 
     fn read(&self) -> Result<Contents, Unreadable> {
-        let missing = |key: &str| format!("`{key}` is missing");
+        let missing = |key: &str| format!("the database has lost its record `{key}`");
         let owner = self.meta("owner", decode_record)?.ok_or_else(|| missing("owner"))?;
         let bounds: Bounds = self.meta("bounds", decode_record)?.ok_or_else(|| missing("bounds"))?;
         let hard_state = self.meta("hard", decode_record)?.ok_or_else(|| missing("hard"))?;
