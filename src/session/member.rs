@@ -29,8 +29,8 @@ pub(crate) const READ_ONLY: &str =
     "this cluster is read-only: changes need --access operator, and faults need a drill with hooks";
 
 /// The error message for a membership change that a session cannot make on another engine.
-pub(crate) const USE_CTL_MEMBER: &str = "change the members of etcd with `raft-tui member`, which shows its plan first, \
-    and those of NATS, Vault, Nomad or Consul with their own tools";
+pub(crate) const USE_CTL_MEMBER: &str = "change the members with the servers' own tools, or with `raft-tui member` if \
+    docs/reference/engines.md lists that for this engine";
 
 /// The properties of a member that stay fixed until it restarts.
 #[derive(Clone, Debug, PartialEq, Eq)]
