@@ -128,7 +128,9 @@ impl Evidence<'_> {
             RunState::Unreachable { since_us, .. } => self.view.real_us.saturating_sub(since_us),
             _ => u64::MAX,
         };
-        if is_confirmed_by_peers(node, lost_ago_us) {
+        // etcd still reports a frozen peer as active, so believe a leader that receives nothing from it.
+        let is_silent = self.silence_us(node.id).is_some_and(|us| us > self.max_election_timeout_us);
+        if !is_silent && is_confirmed_by_peers(node, lost_ago_us) {
             return true;
         }
         // Right after the loss, the next probe is not due yet, so the last one still counts.

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use crate::engine::{EngineDescriptor, EngineOptions, consul, etcd, nomad, vault};
 use crate::insight::answer;
-use crate::model::{ClusterView, ConnectFailure, ConnectionInfo, DatabaseSize, EngineInfo, Figure, RunState, Topic};
+use crate::model::{
+    ClusterView, ConnectFailure, ConnectionInfo, DatabaseSize, EngineInfo, Figure, PeerContact, RunState, Topic,
+};
 use crate::support::views::{change, healthy};
 
 /// Returns three nodes led by n3. `None` selects the native engine.
@@ -53,6 +55,18 @@ fn removal_is_offered_only_if_member_is_unreachable_and_leader_lost_contact() {
             disconnect(&mut view, 0, failure);
             assert_eq!(advice(&view).contains(command), is_offered, "{failure:?}: {}", advice(&view));
         }
+    }
+}
+
+#[test]
+fn member_that_peers_call_active_is_frozen_if_its_leader_receives_nothing() {
+    for (silent_ticks, step) in [(0, "its peers still hear from it"), (500, "it is frozen")] {
+        let mut view = cluster(Some(&etcd::ENGINE));
+        view.real_us += 30_000_000;
+        change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = silent_ticks);
+        disconnect(&mut view, 0, ConnectFailure::NoAnswer);
+        view.nodes[0].connection.as_mut().unwrap().indirect.peers = Some(PeerContact::Within(5_000_000));
+        assert!(advice(&view).contains(step), "{}", advice(&view));
     }
 }
 
