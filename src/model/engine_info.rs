@@ -125,10 +125,12 @@ impl EngineInfo {
     }
 
     /// Adds `flags` to each suggested raft-tui command that connects, so that it acts on the same
-    /// cluster when it is pasted.
+    /// cluster when it is pasted. A recovery gets `survivor_flags` instead, because the members that
+    /// the user named may be the ones that were lost.
     #[cfg(feature = "console")]
-    pub(crate) fn add_connection(&mut self, flags: &str) {
-        for Procedure { steps, command, .. } in &mut self.procedures {
+    pub(crate) fn add_connection(&mut self, flags: &str, survivor_flags: &str) {
+        for Procedure { repair, steps, command, .. } in &mut self.procedures {
+            let flags = if *repair == Repair::Recover { survivor_flags } else { flags };
             for text in command.iter_mut().chain([steps]) {
                 let mut parts = Vec::new();
                 for part in text.split('`') {
@@ -154,7 +156,7 @@ mod tests {
         let steps = "`raft-tui ctl reclaim`, or `raft-tui snapshot inspect FILE`";
         let procedures = vec![Procedure::new(Repair::Reclaim, steps, Some("raft-tui ctl transfer {node}"))];
         let mut info = EngineInfo { name: String::new(), procedures };
-        info.add_connection("--context a");
+        info.add_connection("--context a", "--endpoints b");
         let steps = "`raft-tui ctl reclaim --context a`, or `raft-tui snapshot inspect FILE`";
         assert_eq!(
             info.procedures,

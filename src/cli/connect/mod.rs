@@ -264,6 +264,19 @@ impl ClusterTarget {
         crate::util::text::shell_words(&self.arguments())
     }
 
+    /// Returns flags that point another command at one member of an external engine. They contain
+    /// the placeholder `{address}`, except in Kubernetes, where the pods are listed afresh.
+    fn member_flags(&self) -> Result<String, TargetError> {
+        match engine_args::parse_endpoints(&route::endpoints(&self.cluster))? {
+            Some((scheme, _)) if self.cluster.kube.is_none() => {
+                // The first two arguments are `--endpoints` and its value.
+                let others = crate::util::text::shell_words(&self.arguments()[2..]);
+                Ok(format!("--endpoints {scheme}{{address}} {others}").trim_end().to_owned())
+            }
+            _ => Ok(self.connection_flags()),
+        }
+    }
+
     /// Returns the access level for a cluster of an external engine. No raft-tui token limits
     /// access to such a cluster, so it is read-only unless the user passes `--access`.
     pub(super) fn engine_access(&self, choice: TokenChoice) -> Result<Access, NotAllowed> {
@@ -325,7 +338,7 @@ impl ClusterTarget {
         {
             let mut spec = engine.attach_spec(EngineOptions { access: Some(access), ..options });
             if let Some(engine) = &mut spec.engine {
-                engine.info.add_connection(&self.connection_flags());
+                engine.info.add_connection(&self.connection_flags(), &self.member_flags()?);
             }
             return Ok(AttachSpec {
                 past_file: self.past_file(),
