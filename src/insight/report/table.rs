@@ -229,8 +229,12 @@ fn pending_upgrade_note(view: &ClusterView) -> Option<String> {
 
 fn fault(fault: &ActiveFault) -> String {
     let by = fault.injected_by.as_ref().map_or_else(String::new, |by| format!(", by {}", safe(by)));
-    let left = fault.remaining_us.map_or_else(String::new, |left| format!(", {} left", duration(left)));
-    format!("fault {}: {}, since {}{by}{left}", fault.number, safe(&fault.text), clock(fault.since_us))
+    // A fault with a time limit may be older than this console, which then does not know its start.
+    let time = match fault.remaining_us {
+        Some(left_us) => format!("{} left", duration(left_us)),
+        None => format!("since {}", clock(fault.since_us)),
+    };
+    format!("fault {}: {}{by}, {time}", fault.number, safe(&fault.text))
 }
 
 /// Lists the nodes that accept injected faults. Returns `None` if the cluster forbids faults. Also

@@ -598,7 +598,7 @@ fn text_and_json_status_show_stale_paused_and_unreachable_nodes() {
         assert!(said.contains(text), "{text} is missing:\n{said}");
     }
     let said = status(LineFormat::Text, views::drill());
-    assert!(said.contains("fault 1: delay n3>n2 80ms, since 00:31.790, by alice, 41s left"), "{said}");
+    assert!(said.contains("fault 1: delay n3>n2 80ms, by alice, 41s left"), "{said}");
     assert!(said.contains("armed: drill for 9m58s more"), "{said}");
     let never = status(LineFormat::Text, views::never_reached());
     let row = never.lines().find(|line| line.contains("= n5")).unwrap_or_default();
