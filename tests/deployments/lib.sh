@@ -9,10 +9,13 @@
 wait_for() {
   local deadline=$((SECONDS + ${WAIT_SECONDS:-120})) output=wait-$BASHPID.out
   until "$@" >"$output" 2>&1; do
-    [ $SECONDS -lt $deadline ] || { echo "timed out: $*: $(cat "$output")" >&2; return 1; }
+    [ $SECONDS -lt $deadline ] || { echo "timed out: $*: $(cat "$output")" >&2; blame_server >&2; return 1; }
     sleep 0.5
   done
 }
+
+# An engine's file may redefine this, to start a row again if a known bug in the server explains a timeout.
+blame_server() { :; }
 
 not() { ! "$@"; }
 

@@ -85,6 +85,15 @@ remove_peer() { user=system api SERVER.REMOVE '{"peer_id":"'"$(grep -oPm 1 'remo
 # messages MEMBER: prints how many messages it holds.
 messages() { monitor "$1" jsz | jq .messages; }
 
+# On NATS 2.10, a restarted server occasionally stays behind the metadata leader for good.
+blame_server() {
+  local n
+  prints 'v2\.10\.' nats-server -v || return 0
+  for n in $(seq "$MEMBERS"); do
+    if prints 'not current with the meta leader' monitor "$n" healthz; then echo "the premise does not hold: m$n is stuck"; fi
+  done
+}
+
 all_joined() { all_ready && monitor "$(leader)" jsz | jq -e ".meta_cluster.replicas | length == $MEMBERS - 1"; }
 
 # NATS 2.10 sometimes leaves a server out of a new metadata group. This function then stops and wipes all servers, and fails.

@@ -107,8 +107,14 @@ fn run_rows(filters: &[&str]) {
     if let Some(name) = sandbox::name() {
         return run_row(&Row::named(&name));
     }
-    let names = rows().into_iter().map(|row| row.name);
-    let names: Vec<_> = names.filter(|name| filters.iter().any(|filter| name.contains(filter))).collect();
+    let server = env::var("SERVER").unwrap_or_default();
+    let mut names = Vec::new();
+    for row in rows() {
+        let is_selected = filters.iter().any(|filter| row.name.contains(filter));
+        if is_selected && !row.situation.except.contains(&server) {
+            names.push(row.name);
+        }
+    }
     assert!(!names.is_empty(), "no row matches {filters:?}");
     let missed = Mutex::new(Vec::new());
     let Some(failed) = sandbox::run_all(&names, |name, output| {

@@ -18,12 +18,11 @@ use super::table::TABLES;
 use crate::support::command::{CommandOutput, finish};
 use crate::support::nodes::PROGRAM;
 use crate::support::require::{Need, require, require_server};
-use crate::support::wait::retry;
 
 /// The environment variable that tells the child process what to run.
 const NAME_VARIABLE: &str = "RAFT_TUI_TEST_ROW";
 
-/// What a child prints if the servers did not behave as its test assumes.
+/// What a child or its scripts print if the servers did not behave as the test assumes.
 const PREMISE_FAILED: &str = "the premise does not hold";
 const SETUP_ATTEMPTS: usize = 5;
 
@@ -51,10 +50,7 @@ pub fn assume(premise: &str) {
 }
 
 pub fn wait_until_healthy() {
-    retry(|| {
-        let check = script("console check --expect $MEMBERS");
-        if check.code == 0 { Ok(()) } else { Err(format!("not healthy: {}", check.text)) }
-    });
+    must("wait_for console check --expect $MEMBERS");
 }
 
 #[derive(Parser)]

@@ -30,6 +30,7 @@ const CAUSES: [&str; 13] = [
 #[serde(default, deny_unknown_fields)]
 pub struct Situation {
     on: Vec<String>,
+    pub except: Vec<String>,
     pub setup: String,
     pub fault: String,
     pub effect: String,
