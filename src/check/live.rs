@@ -348,19 +348,16 @@ impl LiveChecker {
             self.record_check(SafetyRule::LogMatching, id, result);
         }
         for (entry, chain) in report.log_hashes.iter().filter(|(entry, _)| entry.index <= status.commit) {
-            let reported = (entry.term, *chain);
-            let known = self.committed.record(entry.index, reported, id, PartialEq::eq).map(|(known, _)| *known);
-            let result = rules::check_same_commit(id, entry.index, reported, known.unwrap_or(reported));
+            let other = self.committed.record(entry.index, (entry.term, *chain), id, PartialEq::eq);
+            let result = other.map_or(Ok(()), |(_, other)| commits_differ(id, *other, entry.index));
             self.record_check(SafetyRule::StateMachineSafety, id, result);
         }
         let earlier = self.committed.range(status.first_index..=status.commit.max(status.first_index)).rev();
-        let differing = earlier.take(COMPARED_MAX).find_map(|(index, ((term, chain), _))| {
-            let term_in_log =
-                term_at(status, *index).filter(|term_in_log| term_in_log != term && *index <= status.commit)?;
-            rules::check_same_commit(id, *index, (term_in_log, *chain), (*term, *chain)).err()
+        let differing = earlier.take(COMPARED_MAX).find(|(index, ((term, _), _))| {
+            **index <= status.commit && term_at(status, **index).is_some_and(|term_in_log| term_in_log != *term)
         });
-        if let Some(violation) = differing {
-            self.record_check(SafetyRule::StateMachineSafety, id, Err(violation));
+        if let Some((&index, &(_, other))) = differing {
+            self.record_check(SafetyRule::StateMachineSafety, id, commits_differ(id, other, index));
         }
         if status.applied > Index::ZERO && status.halted.is_none() {
             let other = self.digests.record(status.applied, status.digest, id, Digest::eq);
@@ -550,6 +547,13 @@ const fn no_data_reason(rule: SafetyRule) -> &'static str {
 
 fn halted(node: NodeId, evidence: &str) -> CheckResult {
     violation(Property::Evidence, || format!("{node} halted: {evidence}"))
+}
+
+/// Names both nodes, because the order of their reports does not show which one is wrong.
+fn commits_differ(one: NodeId, other: NodeId, index: Index) -> CheckResult {
+    violation(Property::StateMachineSafety, || {
+        format!("{one} and {other} committed different entries at index {index} (§5.4.3)")
+    })
 }
 
 fn states_differ(one: NodeId, other: NodeId, after: Index) -> CheckResult {

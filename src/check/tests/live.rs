@@ -143,6 +143,16 @@ fn live_checker_detects_violation_of_each_safety_rule() {
 }
 
 #[test]
+fn conflicting_commits_name_both_nodes_whichever_reports_first() {
+    for reports in [[node(1), other_log(2)], [other_log(2), node(1)]] {
+        let view = Fixture::with_reports(&reports).view();
+        let line = view.violations().find(|line| line.rule == SafetyRule::StateMachineSafety);
+        let verdict = line.expect("the commits should conflict").verdict.to_string();
+        assert!(verdict.contains("n1") && verdict.contains("n2") && verdict.contains("index 131"), "{verdict}");
+    }
+}
+
+#[test]
 fn live_checker_detects_two_votes_in_one_term() {
     let mut fixture = Fixture::with_reports(&[node(1), node(2), node(3)]);
     let kind = EventKind::VoteCounted { from: NodeId(3), granted: true, pre: false, have: 2, need: 2 };
