@@ -302,9 +302,10 @@ mod helpers {
         let mut cluster = TestSession::new((session, guard));
         cluster.request_ok("break violation").await;
         let view = cluster.until("the clock is stopped", |view| view.stopped).await;
-        let reported = view.safety.violations().next().map(|rule| rule.verdict.to_string());
+        // The console's own checker may list the same conflict under another rule.
+        let reported: Vec<_> = view.safety.violations().map(|rule| rule.verdict.to_string()).collect();
         println!("seed {seed} at {at_us} us: {violation}; on the screen at {} us: {reported:?}", view.now_us);
         assert!(view.now_us.abs_diff(at_us) < 20_000, "{} {at_us}", view.now_us);
-        assert!(reported.is_some_and(|reported| reported.contains(&violation)), "{violation}: {:#?}", view.safety);
+        assert!(reported.iter().any(|reported| reported.contains(&violation)), "{violation}: {:#?}", view.safety);
     }
 }
