@@ -224,7 +224,7 @@ incidents! {
     }
     follower_crash_loop_is_diagnosed(5, incident) {
         let restart = |incident: &mut Incident| incident.restart("A", |flags| flags);
-        incident.repeat_until(restart, "{A}", WARNING, &["{A} has restarted", "read the log of {A}"]);
+        incident.repeat_until(restart, "{A}", WARNING, &["{A} has restarted", "what {A} logged"]);
     }
     every_leader_frozen_briefly_is_diagnosed(5, incident) {
         let depose = |incident: &mut Incident| {
@@ -233,7 +233,7 @@ incidents! {
             incident.lan.until("another leader", |lan| lan.leader().is_some_and(|next| next != leader));
             incident.signal("-CONT", leader);
         };
-        incident.repeat_until(depose, "elections", WARNING, &["leadership moved", "pauses"]);
+        incident.repeat_until(depose, "elections", WARNING, &["leadership moved", "what the members logged"]);
     }
     follower_out_of_file_descriptors_is_diagnosed(5, incident) {
         let host = incident.host("A");
