@@ -26,10 +26,10 @@ arm drill 30m one script for all
 submit SET a 1
 submit via one SET a 2
 read a
-read local via two a
 read via nobody a
 wait applied one 1
 wait converged
+read local via two a
 status
 why
 why one
