@@ -17,6 +17,8 @@ use crate::support::require::{Need, require};
 use crate::support::shell::Shell;
 use crate::support::wait::{retry_async, until};
 
+const NEEDS: &[Need] = &[Need::UserNamespaces, Need::Program("fallocate")];
+
 /// A file system in memory, mounted in the namespace of a child process that ends with its input.
 struct Volume {
     holder: Child,
@@ -35,15 +37,16 @@ impl Volume {
     }
 
     /// Creates a file that takes all of the free space but `left` bytes.
+    ///
+    /// This process must not open the file. A child that another test starts would inherit it until
+    /// its `exec`, and removing the file would free no space in that time.
     fn fill_with(&self, name: &str, left: u64) -> TestResult {
-        let file = std::fs::File::create(self.path.join(name))?;
-        let space = rustix::fs::fstatvfs(&file)?;
-        Ok(rustix::fs::fallocate(
-            &file,
-            rustix::fs::FallocateFlags::empty(),
-            0,
-            space.f_bavail * space.f_frsize - left,
-        )?)
+        let space = rustix::fs::statvfs(&self.path)?;
+        let length = space.f_bavail * space.f_frsize - left;
+        let mut command = clean_command("fallocate");
+        let status = command.args(["--length", &length.to_string()]).arg(self.path.join(name)).status()?;
+        assert!(status.success(), "fallocate should create {name}");
+        Ok(())
     }
 }
 
@@ -80,7 +83,7 @@ async fn list(client: &Client) -> TestResult<Vec<(Bytes, Bytes)>> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs user namespaces"]
 async fn cluster_fills_its_volumes_and_resumes_after_half_of_the_keys_are_deleted() -> TestResult {
-    if !require(&[Need::UserNamespaces]) {
+    if !require(NEEDS) {
         return Ok(());
     }
     let volumes = ["size=400m"; 3].map(Volume::new);
@@ -121,7 +124,7 @@ async fn cluster_fills_its_volumes_and_resumes_after_half_of_the_keys_are_delete
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs user namespaces"]
 async fn server_outlasts_a_full_volume_and_starts_despite_its_leftovers() -> TestResult {
-    if require(&[Need::UserNamespaces]) {
+    if require(NEEDS) {
         for form in Form::BOTH {
             Box::pin(outlast_a_full_volume(form)).await?;
         }
@@ -181,7 +184,7 @@ fn free_addresses() -> Vec<String> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs user namespaces"]
 async fn emptied_store_resumes_on_the_smallest_volume_that_the_manual_allows() -> TestResult {
-    if !require(&[Need::UserNamespaces]) {
+    if !require(NEEDS) {
         return Ok(());
     }
     let volume = Volume::new("size=512m");
@@ -208,7 +211,7 @@ async fn emptied_store_resumes_on_the_smallest_volume_that_the_manual_allows() -
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs user namespaces"]
 async fn volume_without_inodes_counts_as_full() -> TestResult {
-    if !require(&[Need::UserNamespaces]) {
+    if !require(NEEDS) {
         return Ok(());
     }
     let volume = Volume::new("size=2g,nr_inodes=300");
@@ -233,7 +236,7 @@ async fn volume_without_inodes_counts_as_full() -> TestResult {
 #[test]
 #[ignore = "needs user namespaces"]
 fn start_that_has_no_room_for_a_copy_of_the_journal_gives_the_space_back() -> TestResult {
-    if !require(&[Need::UserNamespaces]) {
+    if !require(NEEDS) {
         return Ok(());
     }
     let volume = Volume::new("size=100m");
