@@ -1499,3 +1499,24 @@ const _: () = { fn f<>(a0: impl std::convert::Into<bytes::Bytes>) -> raft_tui::m
 const _: () = { fn f<'s>(a0: &'s raft_tui::machine::kv::KvPage) -> bytes::Bytes { <raft_tui::machine::kv::KvPage>::encode(a0) } };
 const _: () = { fn f() where raft_tui::machine::kv::KvPage: Send + Sync + Unpin + std::clone::Clone + std::cmp::Eq + std::cmp::PartialEq + std::fmt::Debug {} };
 const _: () = { fn f<'s>(a0: &'s dyn raft_tui::storage::Snapshots) -> std::option::Option<u64> { <dyn raft_tui::storage::Snapshots as raft_tui::storage::Snapshots>::free_bytes(a0) } };
+
+// Since 0.6.0.
+const _: () = { fn f(value: &raft_tui::ErrorKind) { match value {
+    raft_tui::ErrorKind::TimedOut {  } => { }
+    raft_tui::ErrorKind::NoLeader {  } => { }
+    raft_tui::ErrorKind::NotLeader {  } => { }
+    raft_tui::ErrorKind::Unreachable {  } => { }
+    raft_tui::ErrorKind::NotReady {  } => { }
+    raft_tui::ErrorKind::AccessDenied {  } => { }
+    raft_tui::ErrorKind::NotMember {  } => { }
+    raft_tui::ErrorKind::Removed {  } => { }
+    raft_tui::ErrorKind::Halted {  } => { }
+    raft_tui::ErrorKind::Stopped {  } => { }
+    raft_tui::ErrorKind::InvalidInput {  } => { }
+    raft_tui::ErrorKind::Storage {  } => { }
+    raft_tui::ErrorKind::AddressUnavailable {  } => { }
+    raft_tui::ErrorKind::Other {  } => { }
+    raft_tui::ErrorKind::NoSpace {  } => { }
+    raft_tui::ErrorKind::OtherCluster {  } => { }
+    _ => { }
+} } };

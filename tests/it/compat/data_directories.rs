@@ -198,6 +198,16 @@ fn data_from_0_5_0_opens_in_node_processes() {
 }
 
 #[test]
+fn data_from_0_6_0_opens_in_one_process() {
+    assert_opens_in_process("7e6cfe02", 6);
+}
+
+#[test]
+fn data_from_0_6_0_opens_in_node_processes() {
+    assert_opens_as_processes("7e6cfe02", 4);
+}
+
+#[test]
 fn logs_wrongly_quarantined_by_0_1_1_are_restored() {
     assert_opens_in_process(QUARANTINED, 2);
     assert_opens_as_processes(QUARANTINED, 2);
