@@ -186,6 +186,7 @@ fn tls_file_load_errors_name_the_problem() {
     assert!(load_error(&file(&dir, "none.pem"), &cert, &key).to_string().contains("none.pem"));
     assert!(load_error(&ca, &cert, &file(&dir, "n2.key")).to_string().contains("its matching key"));
     assert!(matches!(load_error(&key, &cert, &key), TlsError::Pem { wanted: "certificate", .. }));
+    fs::set_permissions(&ca, fs::Permissions::from_mode(0o644)).unwrap();
     assert!(matches!(load_error(&ca, &cert, &ca), TlsError::InsecureKey { .. }));
     fs::set_permissions(&key, fs::Permissions::from_mode(0o644)).unwrap();
     let error = load_error(&ca, &cert, &key);
