@@ -14,7 +14,6 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::storage::contract::model::identity;
 use crate::support::node_dirs::{load_all, options, populated_node_dir, temp_root, tree};
-use crate::util::sweep::sample;
 
 const STATE: &[u8] = b"what a machine wrote";
 
@@ -161,7 +160,7 @@ fn partially_created_data_dir_cannot_be_opened() {
     let root = temp_root();
     let whole = root.path().join("whole");
     create_node_dir(&whole, &identity(), initial(), options()).unwrap();
-    for placed in sample(3, 0..4) {
+    for placed in 0..4 {
         let dir = root.path().join(format!("crashed-{placed}"));
         crate::support::node_dirs::copy(&whole, &dir.join("founding.tmp"));
         for part in ["snap", "db", "mark", "fence"].iter().take(placed) {

@@ -31,7 +31,7 @@ fn store_with_truncated_journal_keeps_log_prefix_and_reports_data_loss() {
 
 #[test]
 fn store_with_zeroed_journal_sector_keeps_log_prefix_and_reports_data_loss() {
-    for (cut, kept) in sample(4, [(8, 8), (9, 8), (0, 0), (19, 18)]) {
+    for (cut, kept) in [(8, 8), (9, 8), (0, 0), (19, 18)] {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
         let at = find(&journal_bytes(&dir), &log.entries[cut].command) as u64;
@@ -66,7 +66,7 @@ fn torn_unsynced_journal_tail_loses_no_acknowledged_entries() {
     put(&mut store, &[next.append(3, 40, 600)]);
     let bytes = journal_bytes(&dir);
     assert!(bytes.len() > used + 24_000);
-    for (name, torn) in sample(3, [("page", 4096..8192), ("sector", 9000..9512), ("end", 20_000..24_000)]) {
+    for (name, torn) in [("page", 4096..8192), ("sector", 9000..9512), ("end", 20_000..24_000)] {
         let copied = root.path().join(name);
         copy(&crashed, &copied);
         let mut after = bytes.clone();
@@ -117,7 +117,7 @@ fn truncating_unacknowledged_journal_tail_keeps_acknowledged_entries() {
 
 #[test]
 fn store_with_deleted_keyspace_opens_with_empty_log_and_reports_data_loss() {
-    for keyspace in sample(2, ["1", "2"]) {
+    for keyspace in ["1", "2"] {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
         fs::remove_dir_all(dir.join("db/keyspaces").join(keyspace)).unwrap();
@@ -127,7 +127,7 @@ fn store_with_deleted_keyspace_opens_with_empty_log_and_reports_data_loss() {
 
 #[test]
 fn store_with_missing_or_empty_database_reports_data_loss() {
-    for emptied in sample(2, [false, true]) {
+    for emptied in [false, true] {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
         fs::remove_dir_all(dir.join("db")).unwrap();
@@ -178,7 +178,7 @@ fn store_reports_data_loss_if_log_differs_from_what_it_acknowledged() {
 
 #[test]
 fn store_reports_data_loss_if_last_acked_index_is_unreadable() {
-    for missing in sample(2, [false, true]) {
+    for missing in [false, true] {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
         if missing {
@@ -236,7 +236,7 @@ fn body(dir: &Path) -> PathBuf {
 
 #[test]
 fn corrupt_snapshot_is_not_loaded() {
-    for (form, missing) in sample(2, [(Form::File, false), (Form::File, true), (Form::Database, false)]) {
+    for (form, missing) in [(Form::File, false), (Form::File, true), (Form::Database, false)] {
         let root = temp_root();
         let (dir, log) = with_snapshot(root.path(), form, 10);
         if missing {

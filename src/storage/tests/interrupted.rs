@@ -165,7 +165,7 @@ fn interrupted_write_leaves_log_intact() {
 /// deleted one.
 #[test]
 fn store_recovers_same_state_after_interrupted_open() {
-    for form in sample(2, Form::BOTH) {
+    for form in Form::BOTH {
         check_interrupted_open(form);
     }
 }
