@@ -4,11 +4,14 @@
 //! Entries are verified by their hash chain, and all other records by an xxh3-64 of the payload. A
 //! record that fails verification is never used.
 
+use std::path::Path;
+
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::StorageError;
 use super::log_shape::LogShape;
 use crate::raft::{
     Base, Configuration, Digest, Entry, EntryKind, HardState, Index, LOG_VERSION_SINCE, LogPosition, MEMBERS_SINCE,
@@ -60,6 +63,15 @@ impl Unreadable {
             Self::Damaged(reason) => Self::Damaged(format!("{what} is {reason}")),
             Self::Newer(reason) => Self::Newer(format!("{what} is {reason}")),
             failed @ Self::Failed(_) => failed,
+        }
+    }
+
+    /// Returns the reason if the database at `path` is damaged, and an error if the cause is another.
+    pub(super) fn into_damage(self, path: &Path) -> Result<String, StorageError> {
+        match self {
+            Self::Damaged(why) => Ok(why),
+            Self::Newer(why) => Err(StorageError::NewerData { path: path.to_owned(), why }),
+            Self::Failed(why) => Err(StorageError::Database { doing: "loading the log", why }),
         }
     }
 }
@@ -136,7 +148,25 @@ impl StoredSnapshot {
     }
 }
 
-/// The store that a database belongs to.
+/// The record beside a snapshot file. With it, the snapshot can be verified without the database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct SnapshotFileRecord {
+    pub(super) owner: Owner,
+    pub(super) meta: SnapshotMeta,
+}
+
+impl SnapshotFileRecord {
+    pub(super) fn to_bytes(&self) -> Result<Vec<u8>, String> {
+        encode_record(&(self.owner, Bytes::from(snapshot_to_bytes(&self.meta)?)))
+    }
+
+    pub(super) fn from_bytes(bytes: &[u8]) -> Result<Self, Unreadable> {
+        let (owner, meta): (Owner, Bytes) = decode_record(bytes)?;
+        Ok(Self { owner, meta: snapshot_from_bytes(&meta)? })
+    }
+}
+
+/// The store that a database or a snapshot file belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Owner {
     pub(super) cluster: u128,

@@ -7,6 +7,9 @@
 //! A snapshot takes effect once the database records it. A small body goes into that record, and its
 //! file is removed. Only the store's own thread may use the database, so readers get a copy in memory.
 //!
+//! A body that stays a file gets a record beside it, with its checksum, position and owner. Only `recover`
+//! reads that record, when the database has lost its own.
+//!
 //! A body with a bad checksum is never used.
 
 use std::io::{self, Read, Write};
@@ -17,9 +20,9 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::files::{FileHandle, Files, IoContext, read_full, rename_durably};
+use super::files::{FileHandle, Files, IoContext, read_full, rename_durably, write_atomic};
 use super::node_dir::remove_if_exists;
-use super::records::StoredSnapshot;
+use super::records::{Owner, SnapshotFileRecord, StoredSnapshot};
 use super::{Snapshots, StorageError};
 use crate::machine::Frozen;
 use crate::raft::{BodyHash, Digest, LogPosition, SnapshotMeta, SnapshotPiece};
@@ -97,7 +100,25 @@ impl SnapshotBodies {
 
     /// Returns the path of the snapshot that ends at `last`.
     pub(crate) fn path(&self, last: LogPosition) -> PathBuf {
-        self.dir.join(format!("{:020}-{:020}.snap", last.term.0, last.index.0))
+        self.path_of(last, FileKind::Body)
+    }
+
+    fn path_of(&self, last: LogPosition, kind: FileKind) -> PathBuf {
+        self.dir.join(format!("{:020}-{:020}.{}", last.term.0, last.index.0, kind.suffix()))
+    }
+
+    /// Durably writes the record beside a snapshot file, unless it is there already.
+    pub(super) fn write_record(&self, owner: Owner, meta: &SnapshotMeta) -> Result<(), StorageError> {
+        let path = self.path_of(meta.last, FileKind::Record);
+        let record = SnapshotFileRecord { owner, meta: meta.clone() };
+        let bytes = record.to_bytes().map_err(|why| StorageError::Database { doing: "encoding", why })?;
+        if let Ok(file) = self.files.open(&path) {
+            let mut found = vec![0; bytes.len() + 1];
+            if read_full(file.as_ref(), 0, &mut found).is_ok_and(|length| found[..length] == bytes) {
+                return Ok(());
+            }
+        }
+        write_atomic(self.files.as_ref(), &path, &bytes).map(drop)
     }
 
     /// Writes a piece of a snapshot from a leader. The Raft core ensures that pieces are in order.
@@ -277,14 +298,15 @@ impl SnapshotBodies {
     /// Renames a corrupt body, so that it is kept for inspection but not used.
     pub(super) fn put_aside(&self, meta: &SnapshotMeta) -> Result<(), StorageError> {
         let path = self.path(meta.last);
-        let aside = path.with_extension("snap.broken");
+        let aside = self.path_of(meta.last, FileKind::BrokenBody);
         match self.files.rename(&path, &aside) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             done => done.context("renaming", &path),
         }
     }
 
-    /// Moves the snapshots that are newer than `used` to the directory `to`, and returns their paths.
+    /// Moves the snapshots that are newer than `used` to the directory `to`, with their records.
+    /// Returns the new paths of the bodies.
     pub(super) fn move_newer(&self, used: Option<LogPosition>, to: &Path) -> Result<Vec<PathBuf>, StorageError> {
         let mut moved = Vec::new();
         for name in self.files.list(&self.dir).context("listing", &self.dir)? {
@@ -294,7 +316,9 @@ impl SnapshotBodies {
             self.files.create_dir(to).context("creating", to)?;
             let path = to.join(&name);
             rename_durably(self.files.as_ref(), &self.dir.join(&name), &path)?;
-            moved.push(path);
+            if is_body(&name) {
+                moved.push(path);
+            }
         }
         Ok(moved)
     }
@@ -306,7 +330,9 @@ impl SnapshotBodies {
         *lock(&self.in_memory) = body.map(|body| (meta.clone(), body));
         if is_in_database {
             *lock(&self.last_read) = None;
-            remove_if_exists(&self.path(meta.last), |path| self.files.remove(path))?;
+            for kind in [FileKind::Body, FileKind::Record] {
+                remove_if_exists(&self.path_of(meta.last, kind), |path| self.files.remove(path))?;
+            }
         }
         self.remove_older(&meta)
     }
@@ -355,7 +381,7 @@ impl SnapshotBodies {
                 self.files.remove(&path).context("removing", &path)?;
             }
         }
-        Ok(names.iter().any(|name| position_of(name).is_some()))
+        Ok(names.iter().any(|name| is_body(name)))
     }
 
     /// Opens a file, unless it is still open from the previous chunk.
@@ -372,9 +398,51 @@ impl SnapshotBodies {
     }
 }
 
+/// What the name of a snapshot's file says.
+pub(super) struct SnapshotFile {
+    /// The last entry that the snapshot covers.
+    pub(super) last: LogPosition,
+    pub(super) kind: FileKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum FileKind {
+    Body,
+    /// A body that failed verification.
+    BrokenBody,
+    /// A [`SnapshotFileRecord`]. Older releases ignore these files.
+    Record,
+}
+
+impl FileKind {
+    const fn suffix(self) -> &'static str {
+        match self {
+            Self::Body => "snap",
+            Self::BrokenBody => "snap.broken",
+            Self::Record => "snap.meta",
+        }
+    }
+}
+
+impl SnapshotFile {
+    pub(super) fn named(name: &str) -> Option<Self> {
+        let (position, suffix) = name.split_once('.')?;
+        let (term, index) = position.split_once('-')?;
+        let kind = [FileKind::Body, FileKind::BrokenBody, FileKind::Record]
+            .into_iter()
+            .find(|kind| kind.suffix() == suffix)?;
+        Some(Self { last: LogPosition::new(index.parse().ok()?, term.parse().ok()?), kind })
+    }
+}
+
+/// Returns the position in the name of a body or its record, which are moved and removed together.
 fn position_of(name: &str) -> Option<LogPosition> {
-    let (term, index) = name.strip_suffix(".snap")?.split_once('-')?;
-    Some(LogPosition::new(index.parse().ok()?, term.parse().ok()?))
+    let file = SnapshotFile::named(name)?;
+    if file.kind == FileKind::BrokenBody { None } else { Some(file.last) }
+}
+
+fn is_body(name: &str) -> bool {
+    SnapshotFile::named(name).is_some_and(|file| file.kind == FileKind::Body)
 }
 
 impl Snapshots for SnapshotBodies {

@@ -6,7 +6,7 @@
 //! A write proceeds in this order:
 //!
 //! 1. Write the term and vote to the `fence` file, if they changed.
-//! 2. Write any snapshot pieces.
+//! 2. Write any snapshot pieces, and the record beside a complete snapshot file.
 //! 3. If the log is being truncated, lower the last acknowledged position in the `mark` file.
 //! 4. Write and sync one database batch, which includes the body of a small snapshot.
 //! 5. Record the new end of the log in the `mark` file.
@@ -41,7 +41,7 @@ use super::files::{Files, OsFiles};
 use super::log_shape::{LogShape, plan};
 use super::mark::{Mark, MarkRecord};
 use super::node_dir::{Lock, NodeDir};
-use super::records::{Bounds, StoredSnapshot, check_transition};
+use super::records::{Bounds, Owner, StoredSnapshot, check_transition};
 use super::snapshots::SnapshotBodies;
 use super::{Identity, Loaded, Snapshots, Storage, StorageError};
 use crate::raft::{Base, Configuration, Epoch, FixedLimits, HardState, NodeId, Persist, SnapshotMeta};
@@ -96,6 +96,7 @@ pub struct FjallStorage {
     // Field order matters: the database must be dropped first, and the lock last.
     database: Option<Database>,
     node_dir: NodeDir,
+    owner: Owner,
     fence: Fence,
     mark: Mark,
     commit_bound: CommitBound,
@@ -206,6 +207,7 @@ impl FjallStorage {
     fn prepare_snapshot(&self, meta: SnapshotMeta) -> Result<StoredSnapshot, StorageError> {
         self.snapshots.complete(&meta)?;
         if self.only_files || meta.size_bytes > DATABASE_BODY_BYTES_MAX {
+            self.snapshots.write_record(self.owner, &meta)?;
             return Ok(StoredSnapshot { meta, body: None });
         }
         let body = self.snapshots.read_whole(&meta)?;
@@ -216,6 +218,7 @@ impl FjallStorage {
     fn move_body_to_file(&mut self) -> Result<(), StorageError> {
         let Some((meta, body)) = self.snapshots.in_memory() else { return Ok(()) };
         self.snapshots.write(meta.last, Box::new(move |file| file.write_all(&body)))?;
+        self.snapshots.write_record(self.owner, &meta)?;
         let snapshot = StoredSnapshot { meta, body: None };
         let bounds = Bounds::from_shape(&self.shape);
         self.commit(&Change::of_pointer(bounds, self.fence.record().hard_state, SnapshotPointer::Set(&snapshot)))?;

@@ -204,15 +204,11 @@ impl Opening {
         };
         let found = match contents {
             Ok(contents) => self.verify(contents)?,
-            Err(Unreadable::Newer(why)) => {
-                return Err(StorageError::NewerData { path: self.node_dir.database.clone(), why });
+            Err(unreadable) => {
+                let why = unreadable.into_damage(&self.node_dir.database)?;
+                let log = VerifiedLog { quarantine: Some(why), ..VerifiedLog::default() };
+                StoreContents { log, body: None, hard_state: self.fence.record().hard_state }
             }
-            Err(Unreadable::Failed(why)) => return Err(StorageError::Database { doing: "loading the log", why }),
-            Err(Unreadable::Damaged(why)) => StoreContents {
-                log: VerifiedLog { quarantine: Some(why), ..VerifiedLog::default() },
-                body: None,
-                hard_state: self.fence.record().hard_state,
-            },
         };
         self.fence.update(|record| record.hard_state = found.hard_state)?;
         Ok((database, found))
@@ -368,6 +364,13 @@ impl Opening {
         self.node_dir.remove_temp_files()?;
         let in_file = if body.is_some() { None } else { log.snapshot.as_ref() };
         self.snapshots.remove_others(in_file.map(|meta| meta.last), true)?;
+        if let Some(meta) = in_file {
+            // Releases up to 0.6.0 wrote no record. A node starts without one if the disk is full.
+            match self.snapshots.write_record(self.owner, meta) {
+                Err(error) if error.is_no_space() => {}
+                written => written?,
+            }
+        }
         let recovered = Recovered {
             epoch: self.fence.record().epoch,
             hard_state,
@@ -382,6 +385,7 @@ impl Opening {
             database: Some(database),
             commit_bound: CommitBound::open(self.files.as_ref(), &self.node_dir.commit_bound)?,
             node_dir: self.node_dir,
+            owner: self.owner,
             fence: self.fence,
             mark,
             snapshots: self.snapshots,

@@ -13,8 +13,13 @@ use crate::util::sweep::sweep;
 
 const LIMIT: usize = DATABASE_BODY_BYTES_MAX as usize;
 
+/// Counts the bodies that are files.
 fn count_files(dir: &Path) -> usize {
-    fs::read_dir(dir.join("snap")).unwrap().count()
+    let names: Vec<_> = fs::read_dir(dir.join("snap")).unwrap().map(|file| file.unwrap().path()).collect();
+    let bodies: Vec<_> = names.iter().filter(|path| path.extension().unwrap() == "snap").collect();
+    let has_records = bodies.iter().all(|body| names.contains(&body.with_added_extension("meta")));
+    assert!(has_records && names.len() == 2 * bodies.len(), "each body needs its record: {names:?}");
+    bodies.len()
 }
 
 /// Appends an entry, and writes the body of a snapshot that ends with it.

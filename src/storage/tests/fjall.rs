@@ -449,7 +449,7 @@ fn space_of_superseded_large_snapshot_is_freed() {
     write_body(&store, old.last, body);
     put(&mut store, &[log.take_snapshot(&old, 1)]);
     store.snapshots().read(&old, 0, 1).unwrap();
-    let file = File::open(fs::read_dir(dir.join("snap")).unwrap().next().unwrap().unwrap().path()).unwrap();
+    let file = File::open(dir.join(format!("snap/{:020}-{:020}.snap", 1, 1))).unwrap();
     assert_eq!(file.metadata().unwrap().len(), old.size_bytes);
 
     write_body(&store, new.last, body);

@@ -65,6 +65,28 @@ fn snapshot_is_kept_if_its_record_is_lost() {
     }
 }
 
+/// The state has outgrown the database since the snapshot that the cut journal still has.
+#[test]
+fn snapshot_is_kept_if_the_log_refers_to_an_older_one() {
+    let root = temp_root();
+    let (dir, mut log) = populated_node_dir(root.path());
+    let older = log.meta(5, b"small");
+    let mut store = open(&dir);
+    write_body(&store, older.last, b"small");
+    put(&mut store, &[log.take_snapshot(&older, 5)]);
+    let old_journal = journal_bytes(&dir);
+    let mut store = Form::File.apply(store).unwrap();
+    let newer = log.meta(15, BODY);
+    write_body(&store, newer.last, BODY);
+    put(&mut store, &[log.take_snapshot(&newer, 10), log.append(3, 2, 100)]);
+    drop(store);
+    fs::write(journal(&dir), old_journal).unwrap();
+    assert_eq!(load_all(&dir).recovered.snapshot, Some(older));
+    let kept = dir.join(format!("db.broken-1/{:020}-{:020}.snap", 3, 15));
+    assert!(kept.with_added_extension("meta").exists());
+    assert_eq!(files_with(&dir, BODY), [kept]);
+}
+
 #[test]
 fn snapshot_is_kept_if_the_repair_is_interrupted() {
     let root = temp_root();

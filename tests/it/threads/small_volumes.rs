@@ -148,8 +148,9 @@ async fn outlast_a_full_volume(form: Form) -> TestResult {
     until("the last snapshot", || {
         let status = shell.run(&format!("raft-tui status -o json --endpoints {}", addresses[1])).stdout;
         let node = serde_json::from_str::<serde_json::Value>(&status).unwrap_or_default()["nodes"][0].take();
+        // A snapshot file has a record beside it.
         let files = volume.path.join("data/snap").read_dir().map_or(0, Iterator::count);
-        node["applied"].is_u64() && node["snapshot"] == node["applied"] && files == usize::from(form == Form::File)
+        node["applied"].is_u64() && node["snapshot"] == node["applied"] && files == 2 * usize::from(form == Form::File)
     });
     volume.fill_with("other", 0)?;
     let check = format!("raft-tui check --expect 1 --endpoints {}", addresses[1]);
