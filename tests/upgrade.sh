@@ -1,15 +1,14 @@
 #!/usr/bin/env bash
 # Upgrades a cluster of an earlier release to this checkout, node by node, while clients write.
-# For the previous release, it also tests the rollback.
+# For 0.5.0 and 0.6.0, it also tests the rollback.
 #
-#   tests/upgrade.sh [COMMIT]      default: 49663cdf (release 0.5.0)
+#   tests/upgrade.sh [COMMIT]      default: 7e6cfe02 (release 0.6.0)
 #
 # The earlier release is built from the git history, into target/releases/.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-previous=49663cdf
-commit=${1:-$previous}
+commit=${1:-7e6cfe02}
 checkout=$PWD/target/releases/$commit
 if [ ! -x "$checkout/raft-tui" ]; then
   git rev-parse --quiet --verify "$commit^{commit}" >/dev/null || {
@@ -23,5 +22,8 @@ if [ ! -x "$checkout/raft-tui" ]; then
   cp target/releases/build/debug/raft-tui "$checkout/"
 fi
 tests=(compat::nightly::rolling_upgrade::)
-if [ "$commit" = "$previous" ]; then tests+=(compat::nightly::rollback::); fi
+case $commit in
+  49663cdf) tests+=(compat::nightly::rollback::releases_exchange_snapshots) ;;
+  7e6cfe02) tests+=(compat::nightly::rollback::node_with_a_snapshot_file) ;;
+esac
 RAFT_TUI_EARLIER=$checkout/raft-tui cargo test --profile full --all-features --locked --test it -- --ignored --nocapture "${tests[@]}"

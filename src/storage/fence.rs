@@ -185,9 +185,14 @@ impl Fence {
 /// is missing or unreadable.
 #[must_use]
 pub fn peek(files: &dyn Files, path: &Path) -> Option<FenceRecord> {
-    let (_, found) = Slots::open(files, path, FILE_FORMAT).ok()?;
+    read(files, path).ok()?
+}
+
+/// Like [`peek`], but returns `None` only if both slots are damaged.
+pub(crate) fn read(files: &dyn Files, path: &Path) -> Result<Option<FenceRecord>, StorageError> {
+    let (_, found) = Slots::open(files, path, FILE_FORMAT)?;
     let read = found.iter().filter_map(|slot| slot.as_ref().and_then(decode));
-    read.max_by_key(|(sequence, _)| *sequence).map(|(_, record)| record)
+    Ok(read.max_by_key(|(sequence, _)| *sequence).map(|(_, record)| record))
 }
 
 fn encode(record: &FenceRecord, path: &Path) -> Result<Vec<u8>, StorageError> {

@@ -5,9 +5,6 @@
 //! `fence` file, which holds the term and vote, is moved last. A directory without that file is
 //! rejected, so a partially created node never starts. A non-empty directory is never modified, and
 //! the initial state is verified as it is written.
-//!
-//! A surviving node's state is read from a copy of its directory, because opening a store repairs
-//! it and deletes unused files.
 
 use std::fs;
 use std::io::{self, Read};
@@ -15,14 +12,14 @@ use std::path::{Path, PathBuf};
 
 use super::files::{Files as _, IoContext, OsFiles};
 use super::fjall::{FjallOptions, FjallStorage};
-use super::node_dir::{Lock, NodeDir, holds_nothing, remove_if_exists};
+use super::node_dir::{holds_nothing, remove_if_exists};
 use super::{Identity, Storage, StorageError, fence};
 use crate::raft::{Entry, Epoch, HardState, Index, Persist, PersistSnapshot, SnapshotMeta, SyncPoint};
 use crate::util::durable;
 
 /// The temporary subdirectory in which a new store is built. A crash may leave it behind.
 pub(super) const STAGING_DIR: &str = "founding.tmp";
-/// The temporary subdirectory for a copy of the surviving node's store, when recovering a cluster
+/// The temporary subdirectory for copies of the surviving node's databases, when recovering a cluster
 /// from that node. A crash may leave it behind.
 const COPY_DIR: &str = "survivor.tmp";
 /// The files and directories of a new node, in the order in which they are moved into place.
@@ -103,32 +100,21 @@ pub(crate) fn create_node_dir(
     durable::sync_dir(parent).context("syncing", parent)
 }
 
-/// A temporary copy of a stopped node's directory. Dropping it deletes the copy and unlocks the
-/// original.
-pub(crate) struct NodeDirCopy {
+/// A temporary directory inside a future node directory. Dropping it deletes it.
+pub(crate) struct Scratch {
     path: PathBuf,
-    /// Whether the copy's parent directory was created just for the copy.
+    /// Whether the parent directory was created just for this one.
     created_parent: bool,
-    _lock: Lock,
 }
 
-impl NodeDirCopy {
-    /// Copies the store in `from` to a subdirectory of `to`. `to` must not hold any data (see
-    /// [`is_unused`]).
-    pub(crate) fn new(from: &Path, to: &Path) -> Result<Self, StorageError> {
-        let source = NodeDir::new(from);
-        let lock = source.lock()?;
+impl Scratch {
+    /// Creates an empty subdirectory of `to`, which must not hold any data (see [`is_unused`]).
+    pub(crate) fn new(to: &Path) -> Result<Self, StorageError> {
         let path = to.join(COPY_DIR);
         let created_parent = !to.exists();
         remove_if_exists(&path, |path| fs::remove_dir_all(path))?;
         OsFiles.create_dir(&path).context("creating", &path)?;
-        // Construct the guard now, so that the copy is deleted if a later step fails.
-        let copy = Self { path, created_parent, _lock: lock };
-        let parts = [&source.fence, &source.mark, &source.database, &source.snapshots, &source.journal_backup];
-        for part in parts.into_iter().filter(|part| part.exists()) {
-            copy_all(part, &copy.path.join(part.file_name().unwrap_or_default())).context("copying", part)?;
-        }
-        Ok(copy)
+        Ok(Self { path, created_parent })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -136,29 +122,16 @@ impl NodeDirCopy {
     }
 }
 
-impl Drop for NodeDirCopy {
+impl Drop for Scratch {
     fn drop(&mut self) {
         if let Err(error) = fs::remove_dir_all(&self.path) {
             tracing::warn!(%error, path = %self.path.display(), "cannot remove a temporary copy");
         }
         if self.created_parent {
-            // `remove_dir` only removes an empty directory. If a node has since been created there,
-            // the call fails harmlessly.
+            // This fails harmlessly if something else has been put there.
             let _ = fs::remove_dir(durable::parent(&self.path));
         }
     }
-}
-
-fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
-    if !from.is_dir() {
-        return fs::copy(from, to).map(drop);
-    }
-    fs::create_dir(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        copy_all(&entry.path(), &to.join(entry.file_name()))?;
-    }
-    Ok(())
 }
 
 fn write_initial_state(

@@ -40,6 +40,7 @@ pub(crate) mod older_copy;
 pub mod peer_stores;
 pub(crate) mod preloaded;
 mod records;
+pub(crate) mod remains;
 pub(crate) mod side_records;
 mod slots;
 #[doc(hidden)]
@@ -49,7 +50,9 @@ mod tests;
 mod verify;
 
 pub use checksum::{Checksum, checksum};
-pub(crate) use node_dir::{Lock as DirectoryLock, NO_INODES, lacks_inodes, lock_directory};
+pub(crate) use node_dir::{
+    Lock as DirectoryLock, NO_INODES, holds_a_store, lacks_inodes, lock_directory, lock_for_reading,
+};
 pub use node_dir::{holds_nothing, holds_nothing as is_empty_data_dir};
 
 use std::io::{self, Read};

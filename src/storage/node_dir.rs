@@ -3,6 +3,7 @@
 //! A directory that is in use or wasn't created by raft-tui is never modified. At most one
 //! store can be open in a directory, across all processes.
 
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -11,6 +12,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::StatVfs;
 
 use super::files::IoContext;
+use super::snapshots::SnapshotFile;
 use super::{StorageError, founding};
 use crate::util::durable;
 
@@ -48,6 +50,22 @@ pub(crate) struct Lock {
 /// Locks a node's directory without opening its store.
 pub(crate) fn lock_directory(path: &Path) -> Result<Lock, StorageError> {
     NodeDir::new(path).lock()
+}
+
+/// Locks a node's directory without writing to it. Returns `None` if it has no lock file, which a
+/// running node would have created.
+pub(crate) fn lock_for_reading(dir: &Path) -> Result<Option<Lock>, StorageError> {
+    let path = dir.join("lock");
+    match File::open(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        opened => NodeDir::new(dir).take_lock(opened.context("opening", &path)?, path).map(Some),
+    }
+}
+
+/// Returns whether a directory has any of the files that hold a store's data, however damaged.
+pub(crate) fn holds_a_store(path: &Path) -> bool {
+    let dir = NodeDir::new(path);
+    dir.fence.exists() || dir.sign_of_a_store().is_some()
 }
 
 impl NodeDir {
@@ -89,6 +107,10 @@ impl NodeDir {
             .custom_flags(rustix::fs::OFlags::NOFOLLOW.bits().cast_signed())
             .open(&path)
             .context("opening", &path)?;
+        self.take_lock(file, path)
+    }
+
+    fn take_lock(&self, file: File, path: PathBuf) -> Result<Lock, StorageError> {
         match durable::lock(&file) {
             Ok(()) => Ok(Lock { _file: file }),
             Err(TryLockError::WouldBlock) => Err(StorageError::Locked { path: self.path.clone() }),
@@ -127,6 +149,10 @@ impl NodeDir {
                     break;
                 }
             }
+        }
+        // A node also keeps logs and other files here, which must not make its directory look foreign.
+        if let Some(name) = self.sign_of_a_store() {
+            unexpected = Some(Ok(name.to_owned()));
         }
         match unexpected {
             None => Ok(()),
@@ -182,18 +208,31 @@ impl NodeDir {
         Ok(true)
     }
 
-    /// Returns the path of the highest-numbered database that was moved aside, if any.
-    pub(super) fn newest_database_aside(&self) -> Result<Option<PathBuf>, StorageError> {
-        let mut newest = None;
+    /// Returns the paths of the databases that were moved aside, oldest first.
+    pub(super) fn databases_aside(&self) -> Result<Vec<PathBuf>, StorageError> {
+        let mut numbered = BTreeMap::new();
         for found in fs::read_dir(&self.path).context("listing", &self.path)? {
             let found = found.context("listing", &self.path)?;
-            let number = found
-                .file_name()
-                .to_str()
-                .and_then(|name| name.strip_prefix(BROKEN_DATABASE_PREFIX)?.parse::<u32>().ok());
-            newest = newest.max(number.map(|number| (number, found.path())));
+            let name = found.file_name();
+            if let Some(number) = name.to_str().and_then(|name| name.strip_prefix(BROKEN_DATABASE_PREFIX))
+                && let Ok(number) = number.parse::<u32>()
+            {
+                numbered.insert(number, found.path());
+            }
         }
-        Ok(newest.map(|(_, path)| path))
+        Ok(numbered.into_values().collect())
+    }
+
+    /// Returns the name of a file that only a store has, even if the fence is lost.
+    fn sign_of_a_store(&self) -> Option<&'static str> {
+        if self.database.join("keyspaces").is_dir() {
+            return Some("db");
+        }
+        let mut snapshots = fs::read_dir(&self.snapshots).into_iter().flatten().flatten();
+        if snapshots.any(|file| SnapshotFile::named(&file.file_name().to_string_lossy()).is_some()) {
+            return Some("snap");
+        }
+        self.databases_aside().is_ok_and(|aside| !aside.is_empty()).then_some("db.broken-N")
     }
 
     /// Removes the temporary files that are only needed during recovery.

@@ -75,22 +75,7 @@ pub(crate) fn run(
     }
     let survivor = Survivor::open(data_dir, &to)?;
     let id = survivor.id();
-    let last = survivor.last();
-    writeln!(
-        err,
-        "{id}, one of the members {}, will continue alone with its log up to entry {last}.",
-        survivor.members()
-    )?;
-    writeln!(err, "- Acknowledged writes that {id} never received are lost.")?;
-    writeln!(err, "- Writes that were reported as failed or unknown may take effect.")?;
-    writeln!(err, "- Client sessions are kept: a retried command is not applied twice.")?;
-    writeln!(
-        err,
-        "- The other members cannot rejoin: add them as new nodes, with new IDs and empty data directories."
-    )?;
-    for warning in survivor.warnings() {
-        writeln!(err, "- Warning: {}", sanitize_str(&warning))?;
-    }
+    describe(&survivor, err)?;
     if !yes {
         write!(err, "Type {id} to continue: ")?;
         err.flush()?;
@@ -102,6 +87,23 @@ pub(crate) fn run(
     }
     survivor.create_cluster(name, None)?;
     finish(id)
+}
+
+/// Says what the recovery keeps and what it loses.
+fn describe(survivor: &Survivor, err: &mut dyn Write) -> std::io::Result<()> {
+    let id = survivor.id();
+    let last = survivor.last();
+    let members = survivor.members();
+    writeln!(err, "{id}, one of the members {members}, will continue alone with its log up to entry {last}.")?;
+    writeln!(err, "- It keeps {}.", sanitize_str(&survivor.kept()))?;
+    writeln!(err, "- Acknowledged writes that {id} never received are lost.")?;
+    writeln!(err, "- Writes that were reported as failed or unknown may take effect.")?;
+    writeln!(err, "- Client sessions are kept: a retried command is not applied twice.")?;
+    writeln!(err, "- Other members cannot rejoin: add them as new nodes, with new IDs and empty data directories.")?;
+    for warning in survivor.warnings() {
+        writeln!(err, "- Warning: {}", sanitize_str(&warning))?;
+    }
+    Ok(())
 }
 
 fn print_result(id: NodeId, name: Option<&str>, to: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {

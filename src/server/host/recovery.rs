@@ -16,16 +16,17 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use super::{HaltReason, HostError, external_store, preflight};
-use crate::raft::{Configuration, Entry, EntryKind, Epoch, HardState, LogPosition, NodeId, Recovered, SnapshotMeta};
+use crate::raft::{Configuration, Entry, EntryKind, HardState, LogPosition, NodeId, SnapshotMeta};
 use crate::server::StorageFactory;
 pub use crate::storage::backup::Backup;
-use crate::storage::fence::FenceRecord;
-use crate::storage::fjall::{FjallOptions, FjallStorage};
-use crate::storage::founding::{InitialState, NodeDirCopy, create_node_dir, is_created_from, is_unused};
+use crate::storage::fjall::FjallOptions;
+use crate::storage::founding::{InitialState, Scratch, create_node_dir, is_created_from, is_unused};
 use crate::storage::older_copy::{self, Age};
+use crate::storage::remains::{self, KeptSnapshot, NoRemains, Remains};
 use crate::storage::side_records;
-use crate::storage::{Identity, Loaded, Storage, StorageError};
+use crate::storage::{DirectoryLock, Identity, Loaded, Storage, holds_a_store, lock_for_reading};
 use crate::transport::cluster_id;
+use crate::util::units::counted;
 use crate::util::{codec, random};
 
 /// The settings for restoring a node from a backup.
@@ -106,36 +107,23 @@ fn check_free(path: &Path) -> Result<(), HostError> {
 /// A stopped node whose cluster has permanently lost its majority. The node's data directory is not
 /// modified, and stays locked until this value is dropped.
 pub(crate) struct Survivor {
-    data_dir: PathBuf,
-    source: Source,
-    recovered: Recovered,
-    store: Box<dyn Storage>,
-    was_removed: bool,
-    /// A temporary copy of the data directory, which `store` reads from. This field must come last,
-    /// so that `store` is closed before the copy is deleted.
-    _copy: Option<NodeDirCopy>,
+    from: PathBuf,
+    to: PathBuf,
+    remains: Remains,
+    _lock: Option<DirectoryLock>,
+    /// The embedding program's store, from which the snapshot is read.
+    _store: Option<Box<dyn Storage>>,
 }
 
-/// Identifies the data from which a cluster is recovered.
-struct Source {
-    identity: Identity,
-    store: u128,
-    epoch: Epoch,
+/// Describes the present contents of `data_dir`, and the name of the cluster that is recovered from it.
+fn origin(data_dir: &Path, name: Option<&str>) -> String {
+    let cluster = preflight::fence_record(data_dir).map_or(0, |record| record.cluster);
+    format!("files {:032x}, in a cluster like {:032x}\n", remains::fingerprint(data_dir).0, renamed(cluster, name))
 }
 
-impl Source {
-    fn of(FenceRecord { cluster, node, configuration, store, epoch, .. }: FenceRecord) -> Self {
-        Self { identity: Identity { cluster, node, configuration }, store, epoch }
-    }
-
-    /// Returns the cluster ID. If `name` is given, the part of the ID that encodes the name is replaced.
-    fn renamed(&self, name: Option<&str>) -> u128 {
-        name.map_or(self.identity.cluster, |name| cluster_id::with_name(self.identity.cluster, name))
-    }
-
-    fn origin(&self, name: Option<&str>) -> String {
-        format!("store {:032x} after start {}, in a cluster like {:032x}\n", self.store, self.epoch, self.renamed(name))
-    }
+/// Returns the cluster ID. If `name` is given, the part of the ID that encodes the name is replaced.
+fn renamed(cluster: u128, name: Option<&str>) -> u128 {
+    name.map_or(cluster, |name| cluster_id::with_name(cluster, name))
 }
 
 fn no_node_data(data_dir: &Path) -> HostError {
@@ -147,15 +135,39 @@ fn no_node_data(data_dir: &Path) -> HostError {
     HostError::DataDir { path: data_dir.to_owned(), reason: reason.into() }
 }
 
+fn no_state(data_dir: &Path, warnings: &[String]) -> HostError {
+    let path = data_dir.display();
+    let reasons = warnings.join("; ");
+    let message = format!("cannot read any state from {path}: {reasons}; try another node, or restore a backup");
+    HostError::Halted { message, reason: HaltReason::Corrupt }
+}
+
+fn explain(error: NoRemains, data_dir: &Path) -> HostError {
+    match error {
+        NoRemains::NoOwner(warnings) => no_state(data_dir, &warnings),
+        NoRemains::Contradiction { one, other, why } => {
+            let message = format!(
+                "{} and {} do not belong together: {why}. Move what was copied here from elsewhere out of {}, \
+                 and run the command again; nothing was changed",
+                one.display(),
+                other.display(),
+                data_dir.display()
+            );
+            HostError::Halted { message, reason: HaltReason::WrongStore }
+        }
+        NoRemains::Failed(error) => error.into(),
+    }
+}
+
 /// Checks whether this recovery has already been done, and if so returns the recovered node's ID.
 ///
 /// It counts as done if the directory `to` was created from the current contents of `data_dir`, and
 /// no node has run in `to` since.
 pub(crate) fn recovered_before(data_dir: &Path, to: &Path, name: Option<&str>) -> Option<NodeId> {
-    preflight::fence_record(data_dir)
-        .map(Source::of)
-        .filter(|source| is_created_from(to, &source.origin(name)))
-        .map(|source| source.identity.node)
+    if !is_created_from(to, &origin(data_dir, name)) {
+        return None;
+    }
+    preflight::fence_record(to).map(|record| record.node)
 }
 
 /// Returns whether the node in the data directory belongs to a cluster with this name. The
@@ -169,13 +181,14 @@ impl Survivor {
     /// new directory `to`.
     pub(crate) fn open(data_dir: &Path, to: &Path) -> Result<Self, HostError> {
         preflight::check_data_dir(data_dir)?;
-        let source = preflight::fence_record(data_dir).map(Source::of).ok_or_else(|| no_node_data(data_dir))?;
+        let lock = lock_for_reading(data_dir)?;
+        if !holds_a_store(data_dir) {
+            return Err(no_node_data(data_dir));
+        }
         check_free(to)?;
-        let copy = NodeDirCopy::new(data_dir, to)?;
-        let mut store = Box::new(FjallStorage::open(copy.path(), &source.identity, FjallOptions::default())?);
-        let recovered = store.load()?.recovered;
-        let was_removed = super::was_removed(data_dir);
-        Self { data_dir: to.to_owned(), source, recovered, store, was_removed, _copy: Some(copy) }.checked(data_dir)
+        let scratch = Scratch::new(to)?;
+        let remains = Remains::read(data_dir, scratch.path()).map_err(|error| explain(error, data_dir))?;
+        Self { from: data_dir.to_owned(), to: to.to_owned(), remains, _lock: lock, _store: None }.checked()
     }
 
     /// Like [`Self::open`], for a store that the embedding program supplies. Only its epoch changes.
@@ -183,52 +196,67 @@ impl Survivor {
         let identity = external_store::identity(data_dir).ok_or_else(|| no_node_data(data_dir))?;
         check_free(to)?;
         let mut store = Box::new(external_store::open_own(factory, data_dir, &identity)?);
-        let Loaded { mut recovered, store: id, .. } = store.load()?;
+        let Loaded { recovered, store: id, .. } = store.load()?;
         let recorded = match older_copy::classify(&recovered, data_dir)? {
             Age::Current => std::fs::read_to_string(data_dir.join(side_records::QUARANTINE_FILE)).ok(),
             Age::Older(_) => Some("the store is an older copy".to_owned()),
             Age::Returned => None,
         };
-        recovered.quarantine = side_records::data_loss(&recovered, data_dir)?.or(recorded).or(recovered.quarantine);
-        let source = Source { identity, store: id, epoch: recovered.epoch };
-        let was_removed = super::was_removed(data_dir);
-        Self { data_dir: to.to_owned(), source, recovered, store, was_removed, _copy: None }.checked(data_dir)
+        let damage = side_records::data_loss(&recovered, data_dir)?.or(recorded).or(recovered.quarantine);
+        let mut entries = recovered.entries;
+        let mut snapshot = None;
+        if let Some(meta) = recovered.snapshot {
+            entries.retain(|entry| entry.index > meta.last.index);
+            snapshot = Some(KeptSnapshot { body: store.snapshots().open(&meta)?, meta, path: data_dir.to_owned() });
+        }
+        let warnings = damage.iter().map(|reason| remains::quarantine_warning(reason)).collect();
+        let term = recovered.hard_state.current_term;
+        let remains = Remains { identity, store: id, term, snapshot, entries, warnings };
+        Self { from: data_dir.to_owned(), to: to.to_owned(), remains, _lock: None, _store: Some(store) }.checked()
     }
 
-    fn checked(self, data_dir: &Path) -> Result<Self, HostError> {
-        match &self.recovered.quarantine {
-            Some(message) if self.last() == LogPosition::ZERO => {
-                let path = data_dir.display();
-                let message =
-                    format!("cannot read any state from {path}: {message}; try another node, or restore a backup");
-                Err(HostError::Halted { message, reason: HaltReason::Corrupt })
-            }
-            _ => Ok(self),
+    fn checked(self) -> Result<Self, HostError> {
+        if self.last() == LogPosition::ZERO && !self.remains.warnings.is_empty() {
+            return Err(no_state(&self.from, &self.remains.warnings));
         }
+        Ok(self)
     }
 
     pub(crate) const fn id(&self) -> NodeId {
-        self.source.identity.node
+        self.remains.identity.node
     }
 
     /// Returns the newest cluster configuration in the surviving node's data.
     pub(crate) fn members(&self) -> Configuration {
-        self.recovered.configuration(&self.source.identity.configuration)
+        let Remains { identity, snapshot, entries, .. } = &self.remains;
+        let first = snapshot.as_ref().map_or(&identity.configuration, |snapshot| &snapshot.meta.configuration);
+        entries.iter().rev().find_map(Configuration::of).unwrap_or_else(|| first.clone())
     }
 
     /// Returns the position of the surviving node's last log entry, or of its snapshot if that is
     /// newer.
     pub(crate) fn last(&self) -> LogPosition {
-        let snapshot = self.recovered.snapshot.as_ref().map(|meta| meta.last);
-        let entry = self.recovered.entries.last().map(Entry::position);
-        entry.max(snapshot).unwrap_or_default()
+        self.remains.last()
+    }
+
+    /// Describes what the new cluster will start with.
+    pub(crate) fn kept(&self) -> String {
+        let entries = counted(self.remains.entries.len(), "entry", "entries");
+        match &self.remains.snapshot {
+            Some(KeptSnapshot { meta, path, .. }) => {
+                format!("the snapshot up to entry {} in {}, and {entries} after it", meta.last, path.display())
+            }
+            None => format!("{entries}, from the start of the log"),
+        }
     }
 
     /// Returns a warning for each reason why the survivor may be missing writes.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let removed = || "it was removed from its cluster, and is missing all later writes".to_owned();
-        let damaged = |reason: &String| format!("its log was damaged ({reason}), and only a part of it is left");
-        self.recovered.quarantine.iter().map(damaged).chain(self.was_removed.then(removed)).collect()
+        let mut warnings = self.remains.warnings.clone();
+        if super::was_removed(&self.from) {
+            warnings.push("it was removed from its cluster, and is missing all later writes".to_owned());
+        }
+        warnings
     }
 
     /// Creates a data directory with the surviving node's state. The node becomes the only member
@@ -241,49 +269,31 @@ impl Survivor {
             let message = format!("{id} has never been a member of its cluster, so there is nothing to recover");
             return Err(HostError::Members(message));
         }
-        // Locals are dropped in reverse order. Bind `_copy` first, so that the temporary copy of
-        // the data directory outlives `store`.
-        let Self { _copy, data_dir, source, recovered, store, was_removed: _ } = self;
-        let Recovered { hard_state, snapshot, mut entries, .. } = recovered;
-        let covered = snapshot.as_ref().map(|meta| (meta.last.index, meta.chain, meta.proposed_at_us));
-        entries.retain(|entry| covered.is_none_or(|(index, ..)| entry.index > index));
-        let (chain, proposed_at_us) = match (entries.last(), covered) {
+        let Remains { identity, store, term, snapshot, mut entries, .. } = self.remains;
+        let (chain, proposed_at_us) = match (entries.last(), &snapshot) {
             (Some(entry), _) => (entry.chain, entry.proposed_at_us),
-            (None, Some((_, chain, proposed_at_us))) => (chain, proposed_at_us),
+            (None, Some(snapshot)) => (snapshot.meta.chain, snapshot.meta.proposed_at_us),
             (None, None) => Default::default(),
         };
         let index = last.index.next();
-        let term = hard_state.current_term.max(last.term).next();
+        let term = term.max(last.term).next();
         let configuration =
             codec::encode(&members.only(id).at(index)).map_err(|error| HostError::Members(error.to_string()))?;
         let position = LogPosition { index, term };
-        entries.push(Entry::chained(
-            chain,
-            position,
-            EntryKind::Configuration,
-            proposed_at_us,
-            Bytes::from(configuration),
-        ));
+        let entry =
+            Entry::chained(chain, position, EntryKind::Configuration, proposed_at_us, Bytes::from(configuration));
 
         // A user's store cannot be deleted after an interrupted attempt, so the next must arrive at the same ID.
-        let unique = if storage.is_some() {
-            source.store ^ entries.last().map_or(0, |entry| entry.chain.0)
-        } else {
-            random::id()
-        };
+        let unique = if storage.is_some() { store ^ entry.chain.0 } else { random::id() };
+        entries.push(entry);
         let identity = Identity {
-            cluster: cluster_id::successor(source.renamed(name), unique),
+            cluster: cluster_id::successor(renamed(identity.cluster, name), unique),
             node: id,
             configuration: Configuration::new([id]),
         };
-        let with_body = |meta: SnapshotMeta| Ok::<_, StorageError>((meta.clone(), store.snapshots().open(&meta)?));
-        let snapshot = snapshot.map(with_body).transpose()?;
+        let snapshot = snapshot.map(|snapshot| (snapshot.meta, snapshot.body));
         let hard_state = HardState { current_term: term, voted_for: None };
-        create(
-            storage,
-            &data_dir,
-            &identity,
-            InitialState { origin: source.origin(name), hard_state, snapshot, entries },
-        )
+        let initial = InitialState { origin: origin(&self.from, name), hard_state, snapshot, entries };
+        create(storage, &self.to, &identity, initial)
     }
 }

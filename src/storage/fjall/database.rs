@@ -55,6 +55,11 @@ fn unreadable(error: EngineError) -> Unreadable {
     }
 }
 
+/// Runs a read, and reports a panic in fjall as corruption.
+fn catching_panics<T>(read: impl FnOnce() -> Result<T, Unreadable>) -> Result<T, Unreadable> {
+    catch_unwind(AssertUnwindSafe(read)).unwrap_or_else(|_| Err("reading the database panicked".into()))
+}
+
 /// An open database.
 pub(super) struct Database(Box<dyn KeyValues>);
 
@@ -133,57 +138,100 @@ impl Database {
     }
 
     fn meta<T>(&self, key: &str, read: impl Fn(&[u8]) -> Result<T, Unreadable>) -> Result<Option<T>, Unreadable> {
-        let value = self.0.meta(key).map_err(|error| unreadable(error).with_subject(&format!("`{key}`")))?;
+        let value =
+            catching_panics(|| self.0.meta(key).map_err(|error| unreadable(error).with_subject(&format!("`{key}`"))))?;
         value.map(|bytes| read(&bytes).map_err(|reason| reason.with_subject(&format!("`{key}`")))).transpose()
     }
 
-    fn read(&self) -> Result<Contents, Unreadable> {
-        let missing = |key: &str| format!("the database has lost its record `{key}`");
-        let owner = self.meta("owner", decode_record)?.ok_or_else(|| missing("owner"))?;
-        let bounds: Bounds = self.meta("bounds", decode_record)?.ok_or_else(|| missing("bounds"))?;
-        let hard_state = self.meta("hard", decode_record)?.ok_or_else(|| missing("hard"))?;
-        let snapshot =
-            self.meta(
-                "snap",
-                |bytes| if bytes.is_empty() { Ok(None) } else { StoredSnapshot::from_bytes(bytes).map(Some) },
-            )?;
-        let mut entries = Vec::new();
-        let mut unreadable = None;
-        let first = bounds.base.position.index.next();
-        let last = bounds.last.index;
-        if first <= last {
-            self.0.log(lowest_segment_key(first).0, last.0, &mut |found| {
-                let joined = found.map_err(self::unreadable).and_then(|(key, value)| {
-                    let key = <[u8; 8]>::try_from(key).map_err(|_| "the log has a key that is not a valid index")?;
-                    let key = Index(u64::from_be_bytes(key));
-                    append_segment(&mut entries, key, segment_from_bytes(key, value)?, first..=last);
-                    Ok(())
-                });
-                joined.map_err(|reason| unreadable = Some(reason)).is_ok()
-            });
-        }
-        let unreadable = match unreadable {
-            Some(other @ (Unreadable::Newer(_) | Unreadable::Failed(_))) => return Err(other),
-            Some(Unreadable::Damaged(reason)) => Some(reason),
-            None => None,
-        };
-        Ok(Contents { owner, bounds, hard_state, snapshot: snapshot.flatten(), entries, unreadable })
+    pub(super) fn owner(&self) -> Result<Option<Owner>, Unreadable> {
+        self.meta("owner", decode_record)
     }
 
-    /// Reads the whole database. A panic in fjall is reported as corruption.
+    pub(super) fn bounds(&self) -> Result<Option<Bounds>, Unreadable> {
+        self.meta("bounds", decode_record)
+    }
+
+    pub(super) fn hard_state(&self) -> Result<Option<HardState>, Unreadable> {
+        self.meta("hard", decode_record)
+    }
+
+    pub(super) fn snapshot(&self) -> Result<Option<StoredSnapshot>, Unreadable> {
+        let read = |bytes: &[u8]| if bytes.is_empty() { Ok(None) } else { StoredSnapshot::from_bytes(bytes).map(Some) };
+        Ok(self.meta("snap", read)?.flatten())
+    }
+
+    /// Reads the whole database.
     pub(super) fn read_all(&self) -> Result<Contents, Unreadable> {
-        catch_unwind(AssertUnwindSafe(|| self.read())).unwrap_or_else(|_| Err("reading the database panicked".into()))
+        let missing = |key: &str| format!("the database has lost its record `{key}`");
+        let owner = self.owner()?.ok_or_else(|| missing("owner"))?;
+        let bounds = self.bounds()?.ok_or_else(|| missing("bounds"))?;
+        let hard_state = self.hard_state()?.ok_or_else(|| missing("hard"))?;
+        let snapshot = self.snapshot()?;
+        let first = bounds.base.position.index.next();
+        let mut entries = Vec::new();
+        let unreadable = match self.scan(lowest_segment_key(first), first..=bounds.last.index, &mut entries) {
+            Ok(()) => None,
+            Err(Unreadable::Damaged(reason)) => Some(reason),
+            Err(other @ (Unreadable::Newer(_) | Unreadable::Failed(_))) => return Err(other),
+        };
+        Ok(Contents { owner, bounds, hard_state, snapshot, entries, unreadable })
+    }
+
+    /// Appends the `wanted` entries to `entries`, up to the first unreadable one. Reads no earlier
+    /// segment than it must, so that damage there has no effect.
+    pub(super) fn read_entries(
+        &self,
+        wanted: RangeInclusive<Index>,
+        entries: &mut Vec<Entry>,
+    ) -> Result<(), Unreadable> {
+        let first = *wanted.start();
+        let mut keys = (lowest_segment_key(first).0..=first.0).rev().map(Index);
+        let first_key = keys.find(|key| self.has_segment(*key..=*key)).unwrap_or(first);
+        self.scan(first_key, wanted, entries)
+    }
+
+    /// Returns whether a readable segment starts at one of `keys`.
+    pub(super) fn has_segment(&self, keys: RangeInclusive<Index>) -> bool {
+        let mut found = false;
+        let scanned = catching_panics(|| {
+            self.0.log(keys.start().0, keys.end().0, &mut |segment| {
+                found = segment.is_ok();
+                false
+            });
+            Ok(())
+        });
+        scanned.is_ok() && found
+    }
+
+    /// Appends the `wanted` entries of the segments from `first_key` on to `entries`.
+    fn scan(
+        &self,
+        first_key: Index,
+        wanted: RangeInclusive<Index>,
+        entries: &mut Vec<Entry>,
+    ) -> Result<(), Unreadable> {
+        if wanted.is_empty() {
+            return Ok(());
+        }
+        catching_panics(|| {
+            let mut result = Ok(());
+            self.0.log(first_key.0, wanted.end().0, &mut |found| {
+                result = found.map_err(unreadable).and_then(|(key, value)| {
+                    let key = <[u8; 8]>::try_from(key).map_err(|_| "the log has a key that is not a valid index")?;
+                    let key = Index(u64::from_be_bytes(key));
+                    append_segment(entries, key, segment_from_bytes(key, value)?, wanted.clone());
+                    Ok(())
+                });
+                result.is_ok()
+            });
+            result
+        })
     }
 
     /// Returns whether the database uses the oldest on-disk format. That format has an empty
     /// placeholder at log key 0.
     pub(super) fn is_first_format(&self) -> bool {
-        let mut found = false;
-        self.0.log(0, 0, &mut |placeholder| {
-            found = placeholder.is_ok();
-            false
-        });
-        found
+        self.has_segment(Index::ZERO..=Index::ZERO)
     }
 
     /// Writes one batch and syncs it.
@@ -352,7 +400,7 @@ mod tests {
             let pointer = SnapshotPointer::Keep;
             let change = Change { puts: Vec::new(), removes: Vec::new(), bounds, hard_state, pointer };
             database.commit(&change).and_then(|()| database.discard_before(Index(first))).unwrap();
-            assert_eq!(database.read().unwrap().entries, log.entries[first as usize - 1..], "{first}");
+            assert_eq!(database.read_all().unwrap().entries, log.entries[first as usize - 1..], "{first}");
         }
     }
 

@@ -17,6 +17,7 @@
 //!
 //! Either every acknowledged write is recovered, or the node is quarantined.
 
+pub(super) mod copies;
 mod database;
 #[doc(hidden)]
 pub mod engine;

@@ -291,7 +291,7 @@ impl Opening {
         let (path, original) = if database.is_first_format() {
             (self.node_dir.database.clone(), database.read_all())
         } else {
-            let Some(path) = self.node_dir.newest_database_aside()? else { return Ok(()) };
+            let Some(path) = self.node_dir.databases_aside()?.pop() else { return Ok(()) };
             let Salvaged::Usable(aside) = salvage::open_without_truncating(&path)? else { return Ok(()) };
             (path, aside.read_all())
         };

@@ -9,6 +9,7 @@
 //! fjall itself cuts a journal at the first record that it cannot parse, although intact ones may
 //! follow. A copy of the original journal is therefore kept until the result is known.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -218,20 +219,22 @@ fn manifest_is_intact(keyspace: &Path) -> Result<bool, StorageError> {
     }
 }
 
-/// Returns the path of the highest-numbered journal, which is the one that was written last.
-fn active_journal(database: &Path) -> Result<Option<PathBuf>, StorageError> {
-    let mut newest = None;
+/// Returns the paths of a database's journals, in the order in which they were written.
+pub(super) fn journals(database: &Path) -> Result<Vec<PathBuf>, StorageError> {
+    let mut numbered = BTreeMap::new();
     for found in fs::read_dir(database).context("listing", database)? {
         let path = found.context("listing", database)?.path();
-        let number = path
-            .extension()
-            .filter(|extension| *extension == "jnl")
-            .and_then(|_| path.file_stem()?.to_str()?.parse::<u64>().ok());
+        let number = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".jnl")?.parse::<u64>().ok());
         if let Some(number) = number {
-            newest = newest.max(Some((number, path)));
+            numbered.insert(number, path);
         }
     }
-    Ok(newest.map(|(_, path)| path))
+    Ok(numbered.into_values().collect())
+}
+
+/// Returns the path of the journal that was written last.
+fn active_journal(database: &Path) -> Result<Option<PathBuf>, StorageError> {
+    Ok(journals(database)?.pop())
 }
 
 /// Evicts a file from the page cache. After a failed sync, the cache may hold data that never
@@ -251,7 +254,7 @@ fn evict_from_cache(path: &Path) -> Result<(), StorageError> {
 
 /// Copies a journal file without its trailing zeros. fjall preallocates journals to 64 MiB, so the
 /// zeros can be most of the file.
-fn copy_without_trailing_zeros(from: &Path, to: &Path) -> Result<(), StorageError> {
+pub(super) fn copy_without_trailing_zeros(from: &Path, to: &Path) -> Result<(), StorageError> {
     let mut source = File::open(from).context("opening", from)?;
     let mut target = File::create(to).context("creating", to)?;
     let zeros = vec![0; 64 << 10];
@@ -322,36 +325,51 @@ fn replace_by_prefix(from: &Path, to: &Path, length: u64) -> Result<(), StorageE
 /// before fjall opens the database. Known junk files are deleted. If any other file would make
 /// fjall fail, the node stops with an error that names the file.
 fn remove_stray_files(database: &Path) -> Result<(), StorageError> {
-    let is_number = |name: &str| name.parse::<u64>().is_ok();
-    let is_journal = |name: &str| Path::new(name).extension().is_some_and(|found| found.eq_ignore_ascii_case("jnl"));
-    remove_strays_in(database, |name, is_file| {
-        !is_journal(name) || (is_file && name.strip_suffix(".jnl").is_some_and(is_number))
-    })?;
-    for keyspace in remove_strays_in(&database.join("keyspaces"), |name, is_file| is_file || is_number(name))? {
-        remove_strays_in(&keyspace.join("tables"), |name, is_file| is_file && is_number(name))?;
+    for path in stray_files(database)? {
+        if path.is_dir() || !path.file_name().is_some_and(durable::is_junk_file) {
+            let why = format!("raft-tui did not write {}; move it elsewhere and start the node again", path.display());
+            return Err(StorageError::Foreign { path: durable::parent(&path).to_owned(), why });
+        }
+        remove_if_exists(&path, |path| fs::remove_file(path))?;
     }
     Ok(())
 }
 
-/// Deletes known junk files from `directory`, and fails on any other unexpected entry. Entries that
-/// pass `is_harmless(name, is_file)` are left alone. Returns the subdirectories.
-fn remove_strays_in(directory: &Path, is_harmless: impl Fn(&str, bool) -> bool) -> Result<Vec<PathBuf>, StorageError> {
+/// Returns the files and directories in a database that would make fjall fail.
+pub(super) fn stray_files(database: &Path) -> Result<Vec<PathBuf>, StorageError> {
+    let is_number = |name: &str| name.parse::<u64>().is_ok();
+    let is_journal = |name: &str| Path::new(name).extension().is_some_and(|found| found.eq_ignore_ascii_case("jnl"));
+    let mut strays = Vec::new();
+    find_strays_in(database, &mut strays, |name, is_file| {
+        !is_journal(name) || (is_file && name.strip_suffix(".jnl").is_some_and(is_number))
+    })?;
+    let keyspaces =
+        find_strays_in(&database.join("keyspaces"), &mut strays, |name, is_file| is_file || is_number(name))?;
+    for keyspace in keyspaces {
+        find_strays_in(&keyspace.join("tables"), &mut strays, |name, is_file| is_file && is_number(name))?;
+    }
+    Ok(strays)
+}
+
+/// Adds the entries of `directory` that fail `is_harmless(name, is_file)` to `strays`. Returns the
+/// other subdirectories.
+fn find_strays_in(
+    directory: &Path,
+    strays: &mut Vec<PathBuf>,
+    is_harmless: impl Fn(&str, bool) -> bool,
+) -> Result<Vec<PathBuf>, StorageError> {
     let mut subdirectories = Vec::new();
     if !directory.is_dir() {
         return Ok(subdirectories);
     }
     for entry in fs::read_dir(directory).context("listing", directory)? {
         let entry = entry.context("listing", directory)?;
-        let name = entry.file_name();
         let path = entry.path();
         let is_file = entry.file_type().context("reading", &path)?.is_file();
-        if name.to_str().is_some_and(|name| is_harmless(name, is_file)) {
-            subdirectories.extend((!is_file).then_some(path));
-        } else if is_file && durable::is_junk_file(&name) {
-            remove_if_exists(&path, |path| fs::remove_file(path))?;
-        } else {
-            let why = format!("raft-tui did not write {}; move it elsewhere and start the node again", path.display());
-            return Err(StorageError::Foreign { path: directory.to_owned(), why });
+        if !entry.file_name().to_str().is_some_and(|name| is_harmless(name, is_file)) {
+            strays.push(path);
+        } else if !is_file {
+            subdirectories.push(path);
         }
     }
     Ok(subdirectories)

@@ -11,5 +11,6 @@ mod interrupted;
 mod kept_data;
 mod peer_stores;
 mod recorded_files;
+mod remains;
 mod simulator;
 mod torture;

@@ -15,11 +15,11 @@ use raft_tui::storage::{Identity, Storage as _, fence};
 use serde_json::json;
 
 use super::{RELEASES, fixture};
-use crate::support::command::clean_command;
+use crate::support::command::{clean_command, finish};
 use crate::support::node_dirs::options;
-use crate::support::nodes::Nodes;
+use crate::support::nodes::{Nodes, PROGRAM};
 use crate::support::program::Program;
-use crate::support::sweep::sweep;
+use crate::support::sweep::{sample, sweep};
 
 /// The fixtures that release 0.1.0 wrote, and that release 0.1.1 then quarantined by mistake.
 const QUARANTINED: &str = "3286fd2-opened-by-8ee281b";
@@ -261,6 +261,38 @@ fn quarantine_stays_if_old_database_is_missing_truncated_or_foreign() {
         let (_, recovered) = open(&node);
         assert!(recovered.quarantine.is_some() && recovered.entries.is_empty(), "{recovered:?}");
     }
+}
+
+/// Recovers a node, starts the result, and checks that it has all the data.
+fn assert_recovers(node: &Path) {
+    let mut nodes = Nodes::prepare(1, &[]);
+    let mut recover = clean_command(PROGRAM);
+    recover.args(["recover", "--as-only-member", "--yes", "--data-dir"]).arg(node).arg("--to").arg(nodes.path("n1"));
+    let output = finish(&mut recover);
+    assert!(output.code == 0 && !output.text.contains("left behind"), "{output:?}");
+    nodes.start_all();
+    check_content(&mut nodes.console(), 0);
+}
+
+#[test]
+fn data_from_every_release_is_recovered_even_if_its_database_does_not_open() {
+    for release in sample(6, RELEASES.into_iter().rev().chain(["3286fd2"])) {
+        for archive in archives(release, "nodes-", 4) {
+            println!("{}", archive.display());
+            let data = unpacked(&archive);
+            let node = data.path().join("n1");
+            assert_recovers(&node);
+            fs::remove_file(node.join("fence")).expect("the file should be removed");
+            fs::write(node.join("db/keyspaces/1/current"), "").expect("the file should be writable");
+            assert_recovers(&node);
+        }
+    }
+}
+
+#[test]
+fn log_wrongly_quarantined_by_0_1_1_is_recovered() {
+    let (_data, node) = quarantined_node();
+    assert_recovers(&node);
 }
 
 #[test]

@@ -1,8 +1,8 @@
-//! Nodes return to release 0.5.0, which keeps every snapshot in a file. `tests/upgrade.sh` builds that
-//! release and runs this test.
+//! Nodes return to an earlier release. `tests/upgrade.sh` builds that release and runs its test.
 
 use std::path::{Path, PathBuf};
 
+use crate::support::command::{clean_command, finish};
 use crate::support::nodes::{Nodes, PROGRAM};
 use crate::support::wait::until;
 
@@ -31,6 +31,35 @@ fn start(nodes: &mut Nodes, id: u64, program: &Path, value: &str) {
     assert!(!nodes.path(&format!("n{id}/db.broken-1")).exists(), "{}", nodes.log(id));
 }
 
+/// Release 0.6.0 does not know the record beside a snapshot file, and leaves old ones behind.
+#[test]
+#[ignore = "needs the binary of an earlier release: run tests/upgrade.sh"]
+fn node_with_a_snapshot_file_rolls_back_and_is_upgraded_again() {
+    let earlier = PathBuf::from(std::env::var_os("RAFT_TUI_EARLIER").expect("RAFT_TUI_EARLIER should be set"));
+    let present = Path::new(PROGRAM);
+    let mut nodes = Nodes::start(1, &["--snapshot-entries", "20"]);
+    nodes.console().outgrow_the_database();
+    write(&nodes, "first");
+    assert!(nodes.terminate(1).success());
+    start(&mut nodes, 1, &earlier, "first");
+    write(&nodes, "second");
+    assert!(nodes.terminate(1).success());
+    start(&mut nodes, 1, present, "second");
+    assert!(nodes.terminate(1).success());
+
+    // The present release has described the file that the earlier one wrote.
+    std::fs::remove_dir_all(nodes.path("n1/db")).expect("the directory should be removed");
+    let mut recover = clean_command(PROGRAM);
+    let output = finish(recover.args(["recover", "--as-only-member", "--yes", "--data-dir"]).arg(nodes.path("n1")));
+    assert_eq!(output.code, 0, "{output:?}");
+    std::fs::remove_dir_all(nodes.path("n1")).expect("the directory should be removed");
+    std::fs::rename(nodes.path("n1.recovered"), nodes.path("n1")).expect("the rename should succeed");
+    nodes.use_program(&earlier);
+    nodes.restart(1);
+    assert_eq!(nodes.console().value("read k50"), "second");
+}
+
+/// Release 0.5.0 keeps every snapshot in a file.
 #[test]
 #[ignore = "needs the binary of an earlier release: run tests/upgrade.sh"]
 fn releases_exchange_snapshots_and_a_node_rolls_back_under_wire_version() {
