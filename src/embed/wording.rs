@@ -18,7 +18,18 @@ const ADVICE: &[(&str, &str)] = &[
 ];
 
 pub(super) fn for_library(text: &str) -> String {
-    flags_to_methods(&ADVICE.iter().fold(text.to_owned(), |text, (console, library)| text.replace(console, library)))
+    let text = recover_to_method(text);
+    flags_to_methods(&ADVICE.iter().fold(text, |text, (console, library)| text.replace(console, library)))
+}
+
+/// Replaces the command that recovers a data directory, whatever its path.
+fn recover_to_method(text: &str) -> String {
+    if let Some((before, command)) = text.split_once("run `raft-tui recover --data-dir ")
+        && let Some((_, after)) = command.rsplit_once(" --as-only-member`")
+    {
+        return format!("{before}call ServerBuilder::recover(){after}");
+    }
+    text.to_owned()
 }
 
 /// Replaces each command-line flag in `text` with its builder method, so that `--data-dir` becomes

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,7 +24,7 @@ pub use super::halt_reason::HaltReason;
 pub(crate) use super::handle::{ClientRequest, Handle, PendingRequest, PendingTransfer, Report, Responder};
 pub use super::handle::{Ended, Observed, Stop};
 use super::meters::Metrics;
-use super::startup::Opened;
+use super::startup::{Opened, Starting};
 use super::store_notes::StoreNotes;
 use super::ticker::Ticker;
 use super::tracer::{NodeSink, Tracer};
@@ -89,6 +90,8 @@ pub(crate) struct NodeSpec {
     pub client_timeout_ticks: u64,
     /// Opens the node's store, on the writer thread.
     pub open: OpenStore,
+    /// The node's data directory, for messages. `None` if the store is in memory.
+    pub data_dir: Option<PathBuf>,
     /// Creates an empty state machine. Called at startup, and whenever the node receives a
     /// snapshot.
     pub machine: MachineFactory,
@@ -145,16 +148,19 @@ async fn run_node<A: Responder>(
             };
         }
     };
-    let opened =
-        match Opened::wait_for(&mut disk_replies, &mut stop_request, &spec.options, spec.remembered, &spec.machine)
-            .await
-        {
-            Ok(opened) => opened,
-            Err(ended) => {
-                join(writer.crash()).await;
-                return ended;
-            }
-        };
+    let starting = Starting {
+        options: &spec.options,
+        remembered: spec.remembered,
+        machine: &spec.machine,
+        data_dir: spec.data_dir.as_deref(),
+    };
+    let opened = match starting.wait_for_store(&mut disk_replies, &mut stop_request).await {
+        Ok(opened) => opened,
+        Err(ended) => {
+            join(writer.crash()).await;
+            return ended;
+        }
+    };
     let Opened { recovered, remembered, store, notes, snapshots, state } = opened;
     let epoch = recovered.epoch;
     let id = spec.options.id;

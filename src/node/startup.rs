@@ -1,6 +1,7 @@
 //! Node startup: waits for the store to open, then rebuilds the state from the newest snapshot and
 //! verifies its digest.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot};
@@ -10,6 +11,7 @@ use super::writer::DiskReply;
 use crate::machine::ReplicatedState;
 use crate::raft::{Options, Recovered, Remembered, SnapshotMeta};
 use crate::storage::{Loaded, Snapshots, StorageError};
+use crate::util::text::absolute_shell_path;
 
 /// The contents of an opened store, with the state restored from its newest snapshot.
 pub(super) struct Opened {
@@ -21,22 +23,29 @@ pub(super) struct Opened {
     pub(super) state: ReplicatedState,
 }
 
-impl Opened {
+/// A node whose store is being opened.
+pub(super) struct Starting<'a> {
+    pub(super) options: &'a Options,
+    pub(super) remembered: Remembered,
+    pub(super) machine: &'a MachineFactory,
+    pub(super) data_dir: Option<&'a Path>,
+}
+
+impl Starting<'_> {
     /// Waits for the writer thread to open the store. On failure, returns why the node stopped.
-    pub(super) async fn wait_for(
+    pub(super) async fn wait_for_store(
+        &self,
         disk_replies: &mut mpsc::UnboundedReceiver<DiskReply>,
         stop_request: &mut oneshot::Receiver<Stop>,
-        options: &Options,
-        remembered: Remembered,
-        factory: &MachineFactory,
-    ) -> Result<Self, Ended> {
+    ) -> Result<Opened, Ended> {
+        let &Self { options, remembered, machine: factory, .. } = self;
         let reply = tokio::select! {
             _ = stop_request => return Err(Ended::Stopped),
             reply = disk_replies.recv() => reply,
         };
         let (loaded, snapshots, committed) = match reply {
             Some(DiskReply::Opened(loaded, snapshots, committed)) => (loaded, snapshots, committed),
-            Some(DiskReply::Failed(error)) => return Err(halted_by(&error)),
+            Some(DiskReply::Failed(error)) => return Err(self.cannot_open(&error)),
             Some(DiskReply::Persisted { .. }) | None => {
                 return Err(Ended::Halted {
                     message: "the writer thread exited".into(),
@@ -48,15 +57,8 @@ impl Opened {
         if let Some(why) = &recovered.quarantine {
             notes.push(why.clone());
             if recovered.configuration(&options.configuration).voters() == [options.id] && !remembered.has_met_peers {
-                return Err(Ended::Halted {
-                    message: format!(
-                        "the log of the only voter is damaged: {}. To continue without the damaged part, run \
-                         `raft-tui recover --data-dir DIR --as-only-member`, which leaves DIR unchanged. If that finds \
-                         too little, restore a backup",
-                        notes.join("; ")
-                    ),
-                    reason: HaltReason::Corrupt,
-                });
+                let problem = format!("the log of the only voter is damaged: {}", notes.join("; "));
+                return Err(Ended::Halted { message: self.with_way_out(problem, true), reason: HaltReason::Corrupt });
             }
         }
         let state = match &recovered.snapshot {
@@ -65,7 +67,7 @@ impl Opened {
                 .await
                 .map_err(|error| halted_by(&error))?,
         };
-        Ok(Self {
+        Ok(Opened {
             recovered,
             remembered: Remembered { committed, ..remembered },
             store,
@@ -73,6 +75,32 @@ impl Opened {
             snapshots,
             state,
         })
+    }
+
+    fn cannot_open(&self, error: &StorageError) -> Ended {
+        let (StorageError::Amnesia { .. } | StorageError::Corrupt { .. } | StorageError::Database { .. }) = error
+        else {
+            return halted_by(error);
+        };
+        let is_alone = self.options.configuration.members() == [self.options.id] && !self.remembered.has_met_peers;
+        let message = self.with_way_out(error.to_string(), is_alone);
+        Ended::Halted { message, reason: HaltReason::from_storage_error(error) }
+    }
+
+    /// Adds to the description of a damaged store what its operator can do.
+    fn with_way_out(&self, problem: String, is_alone: bool) -> String {
+        let Some(data_dir) = self.data_dir else { return problem };
+        let recover = format!(
+            "run `raft-tui recover --data-dir {} --as-only-member`, which leaves this directory unchanged",
+            absolute_shell_path(data_dir)
+        );
+        if is_alone {
+            return format!("{problem}. To get the data back, {recover}. If that finds too little, restore a backup");
+        }
+        format!(
+            "{problem}. If a majority of the voters still has its data, start this node with a new id and a new \
+             directory, and run `member replace`. Otherwise stop all nodes and {recover}"
+        )
     }
 }
 

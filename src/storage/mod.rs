@@ -343,10 +343,7 @@ pub enum StorageError {
         why: String,
     },
     /// The term and vote are lost, so the node must never vote again under its ID.
-    #[error(
-        "{path}: the vote of this node is lost ({why}); it must not vote again under its id: remove the \
-         node from the cluster, delete its data directory, and add a new node"
-    )]
+    #[error("{path}: the vote of this node is lost ({why}); it must not vote again under its id")]
     Amnesia {
         /// The file that stores the term and vote.
         path: PathBuf,

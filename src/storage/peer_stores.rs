@@ -29,6 +29,7 @@ use super::StorageError;
 use super::files::{Files, IoContext, OsFiles, read_full, write_atomic};
 use crate::raft::{Epoch, Incarnation, NodeId};
 use crate::util::sync::lock;
+use crate::util::text::absolute_shell_path;
 use crate::util::{codec, random};
 
 /// The name of the file within a node's directory.
@@ -203,9 +204,9 @@ fn decode_record(bytes: &[u8], path: &Path) -> Result<Record, StorageError> {
     let corrupt = |why: &str| StorageError::Corrupt {
         path: path.to_owned(),
         why: format!(
-            "{why}; restore it from a backup, or remove it while the node is stopped: the node then trusts \
-             whichever store each peer presents, so first make sure that no peer has lost its disk or is \
-             running twice"
+            "{why}. Make sure that no peer has lost its disk or is running twice, because without this file the \
+             node trusts whichever store each peer presents. Then run `rm {}`, and start the node again",
+            absolute_shell_path(path)
         ),
     };
     let Some((magic, rest)) = bytes.split_first_chunk::<8>() else { return Err(corrupt("it is too short")) };

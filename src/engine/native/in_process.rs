@@ -275,6 +275,7 @@ impl InProcessCluster {
             seed: self.spec.seed,
             client_timeout_ticks: self.spec.client_timeout_ticks,
             open,
+            data_dir: self.data_dir.as_ref().map(|data_dir| node_dir(&data_dir.path, id)),
             machine: Arc::clone(&self.spec.machine),
             clock: service.spec.clock.clone(),
             idle_timer: Timer::default(),

@@ -229,6 +229,7 @@ fn driver_spec(
             events.open_journal(id, &dir);
             Ok(Box::new(Faulty::new(store, faults, sleep)) as Box<dyn Storage>)
         }),
+        data_dir: Some(config.data_dir.clone()),
         machine: Arc::clone(&config.machine),
         clock: node.spec.clock.clone(),
         // Only demos display the newest log entries. Report them only in slow motion or while the

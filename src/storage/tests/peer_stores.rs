@@ -131,7 +131,7 @@ fn corrupt_peers_file_error_suggests_a_fix() {
         files.flip_bit(&path, offset);
         match open(&files).unwrap_err() {
             StorageError::Corrupt { why, .. } => {
-                assert!(why.contains("restore it from a backup, or remove it"), "{why}");
+                assert!(why.contains("Then run `rm "), "{why}");
             }
             StorageError::NewerFormat { .. } => assert!((8..12).contains(&offset), "{offset}"),
             error => panic!("{error}"),

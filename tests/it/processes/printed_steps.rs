@@ -73,10 +73,8 @@ fn only_voter_with_a_damaged_log_is_recovered() {
     let (code, error) = member.run_to_exit(&[]);
     assert_eq!(code, Some(65), "{error}");
     let command = error.split('`').find_map(|quoted| quoted.strip_prefix("raft-tui ")).expect(&error);
-    let mut recover = clean_command(PROGRAM);
     // Without a terminal, --yes stands for the confirmation.
-    recover.current_dir(root.path()).args(command.replace("DIR", "n1").split(' ')).arg("--yes");
-    let report = finish(&mut recover);
+    let report = finish(clean_command("sh").args(["-c", &format!("\"$0\" {command} --yes"), PROGRAM]));
     assert_eq!(report.code, 0, "{report:?}");
     let recovered = Member { dir: member.dir.with_extension("recovered"), ..member };
     let _process = recovered.start();
