@@ -5,6 +5,7 @@ mod attach;
 mod backup;
 mod certificates;
 mod child_processes;
+mod damaged_directories;
 mod dashboard;
 #[cfg(target_os = "linux")]
 mod deployments;
