@@ -537,3 +537,37 @@ impl Read for BodyReader {
         Ok(read)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::contract::model::Log;
+    use crate::storage::files::OsFiles;
+
+    /// Returns the bodies in `dir`, where the file of a snapshot has just been written.
+    fn with_new_file(dir: &Path) -> (SnapshotBodies, SnapshotMeta) {
+        let mut log = Log::default();
+        log.append(1, 1, 1);
+        let meta = log.meta(1, b"state");
+        let bodies = SnapshotBodies::new(Arc::new(OsFiles), dir.to_owned());
+        bodies.write(meta.last, Box::new(|file| file.write_all(b"state"))).unwrap();
+        (bodies, meta)
+    }
+
+    #[test]
+    fn new_file_replaces_a_copy_that_was_damaged_in_memory() {
+        let dir = tempfile::tempdir().unwrap();
+        let (bodies, meta) = with_new_file(dir.path());
+        *lock(&bodies.in_memory) = Some((meta.clone(), "stale".into()));
+        assert_eq!(bodies.read_whole(&meta).unwrap(), "state");
+    }
+
+    #[test]
+    fn file_is_closed_once_its_body_is_in_the_database() {
+        let dir = tempfile::tempdir().unwrap();
+        let (bodies, meta) = with_new_file(dir.path());
+        bodies.read(&meta, 0, 1).unwrap();
+        bodies.make_current(StoredSnapshot { meta, body: Some("state".into()) }).unwrap();
+        assert!(lock(&bodies.last_read).is_none());
+    }
+}

@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use crate::raft::SnapshotMeta;
-use crate::storage::contract::model::{Log, load, put, read_body};
+use crate::storage::contract::model::{Log, load, put, read_body, write_body};
 use crate::storage::fjall::{DATABASE_BODY_BYTES_MAX, FjallStorage};
 use crate::storage::{Storage, StorageError};
 use crate::support::node_dirs::{copy, find, journal, journal_bytes, open, overwrite, temp_root};
@@ -144,6 +144,39 @@ fn allowing_a_rollback_moves_the_body_to_a_file_and_keeps_later_ones_there() {
     store.allow_rollback().unwrap();
     let meta = take(&mut store, &mut log, b"second");
     assert_eq!((count_files(&dir), read_body(&store, &meta)), (1, b"second".to_vec()));
+}
+
+#[test]
+fn recording_a_snapshot_spares_a_newer_one_that_is_staged() {
+    let root = temp_root();
+    let mut log = Log::default();
+    let mut store = open(&root.path().join("node-1"));
+    let older = stage(&mut store, &mut log, b"older");
+    let newer = stage(&mut store, &mut log, b"newer");
+    put(&mut store, &[log.take_snapshot(&older, 1)]);
+    assert_eq!(read_body(&store, &newer), b"newer");
+}
+
+#[test]
+fn body_in_the_database_is_replaced_by_another_for_the_same_entry() {
+    let root = temp_root();
+    let dir = root.path().join("node-1");
+    let mut log = Log::default();
+    let mut store = open(&dir);
+    let first = stage(&mut store, &mut log, b"first");
+    put(&mut store, &[log.take_snapshot(&first, 0)]);
+    // The same snapshot can be recorded again, although it has no file any more.
+    put(&mut store, &[log.take_snapshot(&first, 0)]);
+    let second = log.meta(1, b"second");
+    assert!(matches!(store.snapshots().open(&second).err(), Some(StorageError::Corrupt { .. })));
+    write_body(&store, second.last, b"second");
+    assert_eq!((read_body(&store, &first), read_body(&store, &second)), (b"first".into(), b"second".into()));
+    put(&mut store, &[log.take_snapshot(&second, 0)]);
+    store.allow_rollback().unwrap();
+    drop(store);
+    put(&mut open(&dir), &[log.take_snapshot(&second, 0)]);
+    assert_eq!(count_files(&dir), 0);
+    assert_eq!(read_body(&open(&dir), &second), b"second");
 }
 
 fn allocated_bytes(dir: &Path) -> u64 {

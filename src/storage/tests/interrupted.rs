@@ -332,7 +332,7 @@ impl std::fmt::Debug for GatedFiles {
 }
 
 impl GatedFiles {
-    fn new(gate: impl Fn(&Path) -> io::Result<()> + Send + Sync + 'static) -> Self {
+    pub(super) fn new(gate: impl Fn(&Path) -> io::Result<()> + Send + Sync + 'static) -> Self {
         Self { gate: Arc::new(gate) }
     }
 

@@ -1,17 +1,19 @@
-//! Tests that opening a damaged store deletes nothing that could still be of use.
+//! Tests that opening a damaged store deletes nothing that could still be of use, and that leftovers
+//! are deleted.
 
 use std::fs;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::interrupted::GatedFiles;
-use crate::storage::contract::model::{Log, identity, put, write_body};
+use crate::storage::StorageError;
+use crate::storage::contract::model::{Log, identity, put, read_body, write_body};
 use crate::storage::fjall::{FjallOptions, FjallStorage};
 use crate::support::node_dirs::{
     Form, copy, find, find_in, journal, journal_bytes, load_all, open, options, overwrite, populated_node_dir,
-    temp_root, tree,
+    temp_root, tree, try_open,
 };
-use crate::util::sweep::sample;
 
 const BODY: &[u8] = b"the only copy of the state";
 
@@ -87,12 +89,67 @@ fn snapshot_is_kept_if_the_log_refers_to_an_older_one() {
     assert_eq!(files_with(&dir, BODY), [kept]);
 }
 
+fn snapshot_file(dir: &Path) -> PathBuf {
+    dir.join(format!("snap/{:020}-{:020}.snap", 3, 15))
+}
+
+#[test]
+fn snapshot_that_a_damaged_log_still_refers_to_stays_in_place() {
+    let root = temp_root();
+    let (dir, log) = with_snapshot_file(root.path());
+    fs::remove_file(dir.join("mark")).unwrap();
+    assert_eq!(read_body(&open(&dir), log.snapshot.as_ref().unwrap()), BODY);
+    assert!(load_all(&dir).recovered.quarantine.is_some());
+    assert_eq!(files_with(&dir, BODY), [snapshot_file(&dir)]);
+}
+
+#[test]
+fn snapshot_that_cannot_be_opened_for_another_reason_than_damage_stays_in_use() {
+    let root = temp_root();
+    let (dir, log) = with_snapshot_file(root.path());
+    let moved = root.path().join("moved");
+    fs::rename(snapshot_file(&dir), &moved).unwrap();
+    std::os::unix::fs::symlink(&moved, snapshot_file(&dir)).unwrap();
+    assert!(matches!(try_open(&dir), Err(StorageError::Io { .. })));
+    fs::rename(&moved, snapshot_file(&dir)).unwrap();
+    log.assert_is(&load_all(&dir).recovered);
+}
+
+#[test]
+fn store_opens_without_room_for_the_record_of_its_snapshot() {
+    let root = temp_root();
+    let (dir, log) = with_snapshot_file(root.path());
+    fs::remove_file(snapshot_file(&dir).with_added_extension("meta")).unwrap();
+    let snapshots = dir.join("snap");
+    let files =
+        GatedFiles::new(
+            move |path| {
+                if path.parent() == Some(&snapshots) { Err(ErrorKind::StorageFull.into()) } else { Ok(()) }
+            },
+        );
+    let store = FjallStorage::open(&dir, &identity(), FjallOptions { files: Arc::new(files), ..options() }).unwrap();
+    assert_eq!(read_body(&store, log.snapshot.as_ref().unwrap()), BODY);
+}
+
+/// The leftover may be what has filled the disk.
+#[test]
+fn intact_store_deletes_its_leftovers_before_it_checks_the_free_space() {
+    let root = temp_root();
+    let (dir, _) = populated_node_dir(root.path());
+    for leftover in ["snap/3-18.snap", "snap/3-18.0.tmp", "journal.aside"] {
+        fs::write(dir.join(leftover), BODY).unwrap();
+        let opened = FjallStorage::open(&dir, &identity(), FjallOptions { min_free_bytes: u64::MAX, ..options() });
+        assert!(matches!(opened, Err(StorageError::NoSpace { .. })), "{opened:?}");
+        assert!(files_with(&dir, BODY).is_empty() && !dir.join(leftover).exists(), "{leftover}");
+    }
+}
+
 #[test]
 fn snapshot_is_kept_if_the_repair_is_interrupted() {
     let root = temp_root();
     let (template, _) = with_snapshot_file(root.path());
     damage_manifests(&template);
-    for operations in sample(5, 0..) {
+    for operations in 0.. {
         let dir = root.path().join(operations.to_string());
         copy(&template, &dir);
         let files = Arc::new(GatedFiles::failing_after(operations));
@@ -112,7 +169,7 @@ fn entries_behind_a_damaged_record_are_kept() {
     let root = temp_root();
     let (template, log) = populated_node_dir(root.path());
     overwrite(&journal(&template), find(&journal_bytes(&template), &log.entry(5).command) as u64, &[0; 2_000]);
-    for operations in sample(5, 0..) {
+    for operations in 0.. {
         let dir = root.path().join(operations.to_string());
         copy(&template, &dir);
         let files = Arc::new(GatedFiles::failing_after(operations));
