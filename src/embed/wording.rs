@@ -95,6 +95,12 @@ mod tests {
     }
 
     #[test]
+    fn command_that_recovers_becomes_a_method() {
+        let advice = "Otherwise run `raft-tui recover --data-dir '/a --b' --as-only-member`, which helps";
+        assert_eq!(super::for_library(advice), "Otherwise call ServerBuilder::recover(), which helps");
+    }
+
+    #[test]
     fn errors_name_builder_methods_instead_of_cli_flags() {
         let flags = "give --tls-ca, --tls-cert, --tls-key and --token-file, or listen on 127.0.0.1";
         assert_eq!(flags_to_methods(flags), "give tls() and token_file(), or listen on 127.0.0.1");

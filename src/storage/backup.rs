@@ -167,9 +167,7 @@ impl Backup {
         let mut header = [0; HEADER_BYTES as usize];
         let read = file.take(HEADER_BYTES).read(&mut header).context("reading", path)?;
         if read < header.len() || header[..8] != MAGIC {
-            return Err(corrupt(
-                "it has no backup header; is it the right file? For a node's snapshot, run `raft-tui recover` on its data directory",
-            ));
+            return Err(corrupt("it has no backup header; is it the right file?"));
         }
         let oldest_reader = u32::from_le_bytes([header[12], header[13], header[14], header[15]]);
         let truncated = || corrupt("it is truncated, or its trailer is corrupt; use another copy");

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::StatVfs;
 
 use super::files::IoContext;
-use super::snapshots::SnapshotFile;
+use super::snapshots::is_snapshot_file;
 use super::{StorageError, founding};
 use crate::util::durable;
 
@@ -229,7 +229,7 @@ impl NodeDir {
             return Some("db");
         }
         let mut snapshots = fs::read_dir(&self.snapshots).into_iter().flatten().flatten();
-        if snapshots.any(|file| SnapshotFile::named(&file.file_name().to_string_lossy()).is_some()) {
+        if snapshots.any(|file| is_snapshot_file(&file.path())) {
             return Some("snap");
         }
         self.databases_aside().is_ok_and(|aside| !aside.is_empty()).then_some("db.broken-N")

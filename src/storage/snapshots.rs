@@ -435,6 +435,11 @@ impl SnapshotFile {
     }
 }
 
+/// Returns whether `path` is named like one of the files of a node's snapshot.
+pub(crate) fn is_snapshot_file(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| SnapshotFile::named(&name.to_string_lossy()).is_some())
+}
+
 /// Returns the position in the name of a body or its record, which are moved and removed together.
 fn position_of(name: &str) -> Option<LogPosition> {
     let file = SnapshotFile::named(name)?;

@@ -6,6 +6,7 @@
 use std::io::{BufRead, Read as _, Write};
 use std::path::{Path, PathBuf};
 
+use anyhow::Context as _;
 use clap::Args;
 
 use super::ownership::OwnerChange;
@@ -16,6 +17,7 @@ use crate::cli::errors::{NotAllowed, UsageError};
 use crate::cli::paths::resolved;
 use crate::raft::NodeId;
 use crate::server::host::recovery::{self, Survivor};
+use crate::util::durable;
 use crate::util::text::sanitize_str;
 
 /// The examples at the end of `--help`.
@@ -72,6 +74,10 @@ pub(crate) fn run(
     };
     if let Some(id) = recovery::recovered_before(data_dir, &to, name) {
         return finish(id);
+    }
+    if !to.exists() {
+        durable::check_directory(&to)
+            .with_context(|| format!("{} cannot be created; choose another directory with --to", to.display()))?;
     }
     let survivor = Survivor::open(data_dir, &to)?;
     let id = survivor.id();

@@ -24,7 +24,8 @@ use crate::storage::founding::{InitialState, Scratch, create_node_dir, is_create
 use crate::storage::older_copy::{self, Age};
 use crate::storage::remains::{self, KeptSnapshot, NoRemains, Remains};
 use crate::storage::side_records;
-use crate::storage::{DirectoryLock, Identity, Loaded, Storage, holds_a_store, lock_for_reading};
+use crate::storage::snapshots::is_snapshot_file;
+use crate::storage::{DirectoryLock, Identity, Loaded, Storage, StorageError, holds_a_store, lock_for_reading};
 use crate::transport::cluster_id;
 use crate::util::units::counted;
 use crate::util::{codec, random};
@@ -45,7 +46,14 @@ pub(crate) struct RestoreOptions {
 
 /// Opens a backup file and verifies its entire contents.
 pub(crate) fn read_backup(file: &Path) -> Result<Backup, HostError> {
-    Ok(Backup::open(file)?)
+    let opened = Backup::open(file);
+    if matches!(opened, Err(StorageError::Corrupt { .. })) && is_snapshot_file(file) {
+        let file = file.display();
+        let message =
+            format!("{file} is a node's snapshot, not a backup: run `raft-tui recover` on that node's data directory");
+        return Err(HostError::Halted { message, reason: HaltReason::Corrupt });
+    }
+    Ok(opened?)
 }
 
 /// Creates a data directory from a backup. Does nothing if an earlier call has already created the

@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use crate::raft::{Configuration, Digest, HardState, LogPosition, NodeId, SnapshotMeta, Term};
-use crate::server::host::recovery::Survivor;
+use crate::server::host::recovery::{Survivor, read_backup};
 use crate::storage::backup::{Backup, BackupLabel, BackupWriter};
 use crate::storage::fjall::FjallStorage;
 use crate::storage::founding::{InitialState, create_node_dir, is_unused};
@@ -151,6 +151,15 @@ fn recovery_keeps_old_data_dir_intact_and_fails_without_database() {
     let message = Survivor::open(&dir, &to).err().unwrap().to_string();
     assert!(message.contains("restore a backup"), "{message}");
     assert!(!to.exists());
+}
+
+#[test]
+fn snapshot_of_a_node_is_not_called_a_damaged_backup() {
+    let root = tempfile::tempdir().unwrap();
+    let file = root.path().join("3-15.snap");
+    fs::write(&file, STATE).unwrap();
+    let message = read_backup(&file).err().unwrap().to_string();
+    assert!(message.contains("run `raft-tui recover`") && !message.contains("damaged"), "{message}");
 }
 
 /// If creating a data directory is interrupted at any step, no node can start in it, but the

@@ -14,7 +14,7 @@ use crate::storage::StorageError;
 use crate::storage::files::IoContext as _;
 use crate::storage::node_dir::NodeDir;
 use crate::storage::records::{Bounds, Owner, StoredSnapshot, Unreadable, decode_record};
-use crate::storage::snapshots::SnapshotFile;
+use crate::storage::snapshots::is_snapshot_file;
 use crate::util::durable;
 
 const NO_LIMIT: Index = Index(u64::MAX);
@@ -142,7 +142,7 @@ fn copy_directory(from: &Path, to: &Path) -> Result<(), StorageError> {
         let name = entry.file_name();
         let source = entry.path();
         let target = to.join(&name);
-        if name == "journal.aside" || SnapshotFile::named(&name.to_string_lossy()).is_some() {
+        if name == "journal.aside" || is_snapshot_file(&source) {
             continue;
         }
         if source.is_dir() {
