@@ -52,7 +52,7 @@ pub enum SnapshotCommand {
     ///
     /// For an etcd snapshot, prints bytes, keys and revisions by key prefix. Values are never printed.
     Inspect {
-        /// Backup file
+        /// Backup file; `-` for standard input
         #[arg(value_name = "FILE")]
         file: PathBuf,
         /// Group etcd keys by this many path segments [default: 2, or 3 for Kubernetes custom resources]
@@ -93,7 +93,7 @@ pub struct SaveArguments {
 
 #[derive(Clone, Debug, Args)]
 pub struct RestoreArguments {
-    /// Backup file
+    /// Backup file; `-` for standard input
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
 
