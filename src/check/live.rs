@@ -15,6 +15,7 @@ use std::fmt;
 use super::history::{EncodedCall, HistoryEvent};
 use super::linearizability::window::{ClientWindow, OpenOperation};
 use super::rules::{self, Agreement, CommitTerms, Elections, LastStatus};
+use super::runs::Runs;
 use super::{CheckResult, Property, Violation, violation};
 use crate::model::node_view::term_at;
 pub use crate::model::{RuleView, SafetyRule, SafetyVerdict, SafetyView};
@@ -130,6 +131,7 @@ pub(crate) struct LiveChecker {
     /// The epoch and time of each node's last report before the cluster was recreated. Used to
     /// ignore those reports if they are delivered again.
     previous_reports: BTreeMap<NodeId, (Epoch, u64)>,
+    runs: Runs,
     window: Option<ClientWindow>,
     rule_states: BTreeMap<SafetyRule, RuleState>,
     now_us: u64,
@@ -152,6 +154,7 @@ impl Default for LiveChecker {
             missed_at_us: None,
             generation: 0,
             previous_reports: BTreeMap::new(),
+            runs: Runs::default(),
             window: None,
             rule_states: SafetyRule::ALL.map(|rule| (rule, RuleState::default())).into(),
             now_us: 0,
@@ -172,6 +175,25 @@ impl LiveChecker {
             let Violation { evidence, .. } = *violation;
             state.violated = Some(SafetyVerdict::Violated { evidence, node: node.into(), at_us: self.now_us });
         }
+    }
+
+    /// Records a new connection to `address`. The reports that it brings go to [`Self::follow_run`].
+    pub(crate) fn connected(&mut self, address: &str) {
+        self.runs.reconnected(address);
+    }
+
+    /// Compares a report with the earlier ones from the same address. Call this before
+    /// [`Self::report`], for a node whose data an operator may replace.
+    pub(crate) fn follow_run(&mut self, address: &str, report: &SafetyReport<'_>) {
+        let is_replaced = self.runs.record(address, report.status, report.at_us);
+        if is_replaced && self.nodes.contains_key(&report.status.id) {
+            self.reset();
+        }
+    }
+
+    /// Returns the evidence that the cluster's history has gone backward, if there is any.
+    pub(crate) fn rollback(&self) -> Option<&str> {
+        self.runs.rollback()
     }
 
     /// Checks a node's status report. A report that is not newer than the previous one is ignored,
@@ -263,9 +285,10 @@ impl LiveChecker {
     /// Discards all facts about the cluster, because it was recreated under the same name.
     fn reset(&mut self) {
         let old = std::mem::take(self);
-        let Self { nodes, missed, missed_at_us, window, rule_states, now_us, generation, .. } = old;
+        let Self { nodes, missed, missed_at_us, window, rule_states, now_us, generation, runs, .. } = old;
         let window = window.map(|_| ClientWindow::default());
-        let previous_reports = nodes.into_iter().map(|(node, known)| (node, (known.epoch, known.at_us))).collect();
+        let mut previous_reports = old.previous_reports;
+        previous_reports.extend(nodes.into_iter().map(|(node, known)| (node, (known.epoch, known.at_us))));
         *self = Self {
             missed,
             missed_at_us,
@@ -273,6 +296,7 @@ impl LiveChecker {
             rule_states,
             now_us,
             previous_reports,
+            runs,
             generation: generation + 1,
             ..Self::default()
         };

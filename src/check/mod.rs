@@ -18,6 +18,7 @@ mod model;
 #[doc(hidden)]
 pub mod revisions;
 mod rules;
+mod runs;
 #[cfg(test)]
 mod tests;
 pub mod trace;

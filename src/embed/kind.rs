@@ -68,8 +68,9 @@ pub enum ErrorKind {
     /// The disks are too full for the command. It works again once data is deleted or space is added.
     #[error("no space")]
     NoSpace,
-    /// Another cluster answers at most of the client's addresses, as after a restore, and its own at none.
-    /// The client never follows it: connect a new one.
+    /// Another cluster has taken the place of the client's, as after a restore: it answers at most of the
+    /// addresses and the old one at none, or an answer shows that the history has gone backward. The client
+    /// never follows it: connect a new one.
     #[error("another cluster")]
     OtherCluster,
 }

@@ -168,11 +168,17 @@ impl RefusalCode {
 impl RefusalCode {
     /// Returns the code for a failed client request, or `None` if the request succeeded.
     pub(crate) const fn from_outcome(outcome: &ClientOutcome) -> Option<Self> {
+        use ClientOutcome::{NotApplied, ReadFailed, Unknown};
         match outcome {
             ClientOutcome::Applied { .. } | ClientOutcome::Value { .. } => None,
-            ClientOutcome::Unknown { .. } | ClientOutcome::SessionExpired => Some(Self::Unknown),
-            ClientOutcome::NotApplied { reason: FailureReason::Coded(Self::NoSpace, _) } => Some(Self::NoSpace),
-            ClientOutcome::NotApplied { .. } | ClientOutcome::ReadFailed { .. } => Some(Self::NotApplied),
+            NotApplied { reason } | ReadFailed { reason } | Unknown { reason }
+                if matches!(reason, FailureReason::Coded(Self::OtherCluster, _)) =>
+            {
+                Some(Self::OtherCluster)
+            }
+            Unknown { .. } | ClientOutcome::SessionExpired => Some(Self::Unknown),
+            NotApplied { reason: FailureReason::Coded(Self::NoSpace, _) } => Some(Self::NoSpace),
+            NotApplied { .. } | ReadFailed { .. } => Some(Self::NotApplied),
             ClientOutcome::NotLeader { .. } => Some(Self::NotLeader),
             ClientOutcome::Busy { .. } => Some(Self::Busy),
         }

@@ -10,6 +10,7 @@ use tokio::time::{self, Instant};
 use super::ClusterError;
 use super::hub::backups::Backups;
 use super::hub::clients::Clients;
+use super::hub::rollback::Audit;
 use super::router::{Channels, Router};
 use crate::insight;
 use crate::machine::{CommandSet, default_commands};
@@ -267,6 +268,11 @@ impl Session {
                 return std::future::pending().await;
             }
         }
+    }
+
+    /// Keeps the session working even if the cluster's history goes backward, until the result is dropped.
+    pub(crate) fn audit(&self) -> Option<Audit> {
+        self.clients.as_ref().map(Clients::audit)
     }
 
     pub(crate) fn is_closed(&self) -> bool {

@@ -52,6 +52,15 @@ impl Fixture {
         self.checker.report(&SafetyReport { status: &report.status, log_hashes, acknowledged, at_us: self.at_us });
     }
 
+    /// Delivers a report as an attached session does, over a new connection to `address`.
+    fn receive_from(&mut self, address: &str, report: &NativeReport, at_us: u64) {
+        let report =
+            SafetyReport { status: &report.status, log_hashes: &report.facts.hashes, acknowledged: None, at_us };
+        self.checker.connected(address);
+        self.checker.follow_run(address, &report);
+        self.checker.report(&report);
+    }
+
     fn with_reports(reports: &[NativeReport]) -> Self {
         let mut fixture = Self::new();
         for report in reports {
@@ -221,6 +230,60 @@ fn live_checker_resets_when_cluster_is_recreated() {
     let reply = KvReply::Stored.encode();
     fixture.checker.ended(late, &OperationEnd::Wrote { entry: LogPosition::new(3, 1), reply: &reply }, None);
     assert_eq!((fixture.violated(), fixture.checker.highest_returned()), (Vec::new(), Index::ZERO));
+}
+
+/// Returns a report whose log ends with one committed entry at `index`, in the node's current `term`.
+fn committed_up_to(mut report: NativeReport, index: u64, term: u64) -> NativeReport {
+    let status = &mut report.status;
+    status.hard_state.current_term = Term(term);
+    status.terms.retain(|run| run.first < Index(index) && run.term < Term(term));
+    status.terms.extend(views::term_runs(&[(index, term)]));
+    status.last = LogPosition::new(index, term);
+    status.durable = Index(index);
+    status.commit = Index(index);
+    status.applied = Index(index);
+    report.facts.hashes = vec![(status.last, Digest(u128::from(index)))];
+    report
+}
+
+#[test]
+fn restarted_leader_must_pass_both_the_index_and_the_term_that_it_had_committed() {
+    for (index, term, is_rollback) in [(132, 8, false), (131, 8, true), (132, 7, true)] {
+        let mut fixture = Fixture::new();
+        fixture.receive_from("a", &node(1), 9);
+        let mut restarted = committed_up_to(leader(1, term), index, term);
+        restarted.status.epoch = Epoch(2);
+        restarted.status.commit = Index(96);
+        fixture.receive_from("a", &restarted, 1);
+        assert_eq!(fixture.checker.rollback(), None, "no majority follows it yet");
+        restarted.status.commit = Index(index);
+        fixture.receive_from("a", &restarted, 2);
+        assert_eq!(fixture.checker.rollback().is_some(), is_rollback, "{index}@{term}");
+    }
+}
+
+#[test]
+fn older_copy_that_catches_up_and_late_report_from_another_address_are_no_rollback() {
+    let mut fixture = Fixture::new();
+    fixture.receive_from("a", &node(1), 9_000_000);
+    fixture.receive_from("a", &committed_up_to(node(1), 110, 6), 1);
+    fixture.receive_from("a", &committed_up_to(leader(1, 8), 132, 8), 8_000_000);
+    fixture.receive_from("b", &committed_up_to(leader(1, 8), 132, 8), 2);
+    assert_eq!(fixture.checker.rollback(), None);
+}
+
+#[test]
+fn last_report_of_a_lost_node_is_ignored_while_the_others_are_restored_in_turn() {
+    let mut fixture = Fixture::new();
+    for (address, number) in [("a", 1), ("b", 2), ("c", 3)] {
+        fixture.receive_from(address, &node(number), 9);
+    }
+    fixture.receive_from("a", &committed_up_to(node(1), 110, 6), 1);
+    fixture.receive_from("b", &node(2), 10);
+    fixture.receive_from("b", &committed_up_to(leader(2, 8), 111, 8), 1);
+    fixture.receive_from("c", &node(3), 9);
+    fixture.receive_from("b", &committed_up_to(leader(2, 8), 111, 8), 2);
+    assert_eq!((fixture.violated(), fixture.checker.rollback().is_some()), (Vec::new(), true));
 }
 
 #[test]

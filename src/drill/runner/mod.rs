@@ -168,6 +168,8 @@ pub(crate) async fn run(
     log: &mut (dyn FnMut(&str) + Send),
     interrupt: Interrupt,
 ) -> DrillReport {
+    // Lost writes are a drill's verdict, so it must be able to read what is left.
+    let _audit = session.audit();
     let events = session.subscribe();
     let started = Instant::now();
     let (drill, notes) = adapt(drill, &session, settings).await;

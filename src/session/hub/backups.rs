@@ -143,6 +143,9 @@ async fn begin(clients: &Clients, spec: &BackupSpec<'_>) -> Result<(NodeId, Arc<
         None => Refused::new(RefusalCode::NoLeader, "no leader was found in time; check the nodes with `status`"),
     };
     loop {
+        if let Some(refused) = clients.rollback().refusal() {
+            return Err(refused);
+        }
         let node = spec.via.or_else(|| clients.leader());
         if let Some((node, handle)) = node.and_then(|node| Some((node, clients.node(node)?))) {
             let left = deadline.saturating_duration_since(clock.now());

@@ -53,6 +53,7 @@ impl Hub {
                     Some(request) => self.on_request(request).await,
                     None => self.shutdown(0).await,
                 },
+                () = self.rollback.proven() => self.publish(),
                 _ = select_all(wakeups) => {}
             }
         }

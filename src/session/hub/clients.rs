@@ -19,6 +19,7 @@ use tokio::time::Instant;
 
 use super::availability;
 use super::other_clusters::Witnesses;
+use super::rollback::{Audit, Rollback};
 use super::safety::{self, SharedChecker};
 use super::sessions::{Assignment, ClientSessions, Sequence};
 use crate::check::history::EncodedCall;
@@ -87,6 +88,7 @@ struct Shared {
     view: watch::Receiver<Arc<ClusterView>>,
     /// Checks that the results seen by a console are consistent. An application has no use for it.
     checker: Option<SharedChecker>,
+    rollback: Arc<Rollback>,
 }
 
 /// The deadline of a client request. An explicit timeout is measured in real time, and the default
@@ -150,6 +152,7 @@ impl Clients {
         timeout_ticks: Ticks,
         view: watch::Receiver<Arc<ClusterView>>,
         checker: Option<SharedChecker>,
+        rollback: Arc<Rollback>,
     ) -> Self {
         let timeout_us = timeout_ticks * crate::raft::TICK_US;
         Self {
@@ -162,6 +165,7 @@ impl Clients {
                 translates: AtomicBool::new(false),
                 view,
                 checker,
+                rollback,
             }),
         }
     }
@@ -191,6 +195,14 @@ impl Clients {
         lock(&self.shared.nodes).handles.values().all(|node| node.capabilities().backups)
     }
 
+    pub(super) fn rollback(&self) -> &Rollback {
+        &self.shared.rollback
+    }
+
+    pub(in crate::session) fn audit(&self) -> Audit {
+        self.shared.rollback.audit()
+    }
+
     pub(super) fn clock(&self) -> &dyn SessionClock {
         &*self.shared.clock
     }
@@ -212,9 +224,9 @@ impl Clients {
     /// node, without a client session. Dropping the future records an unknown outcome.
     pub(super) async fn submit(&self, command: Bytes, via: Option<NodeId>, timeout: Option<Duration>) -> Answer {
         let in_flight = InFlightWrite::begin(self, &EncodedCall::Command(command.clone()));
-        let answer =
+        let mut answer =
             self.with_translation(command, via, timeout, |command, timer| self.submit_once(command, via, timer)).await;
-        in_flight.end(&answer);
+        in_flight.end(&mut answer);
         answer
     }
 
@@ -326,8 +338,8 @@ impl Clients {
         // A local read may be stale, so it is not checked for linearizability.
         let is_checked = level != ReadLevel::Local;
         let invoked = if is_checked { self.record_call(&EncodedCall::Query(query.clone())) } else { None };
-        let answer = self.with_translation(query, via, timeout, read).await;
-        self.record_result(invoked, &answer);
+        let mut answer = self.with_translation(query, via, timeout, read).await;
+        self.record_result(invoked, &mut answer);
         if matches!(answer, Answer::Client { outcome: ClientOutcome::Value { .. }, .. }) {
             lock(&self.shared.stats).reads += 1;
         }
@@ -337,7 +349,10 @@ impl Clients {
     /// Asks the leader to change the membership, provided that the current configuration is still
     /// the one at index `decided_on`.
     pub(super) async fn change_members(&self, changes: Vec<MemberChange>, decided_on: Index) -> Answer {
-        self.send_with_retries(&ControlRequest::ChangeMembers { changes, decided_on }, None, self.begin(None)).await
+        let request = ControlRequest::ChangeMembers { changes, decided_on };
+        let mut answer = self.send_with_retries(&request, None, self.begin(None)).await;
+        self.rollback().withhold(&mut answer);
+        answer
     }
 
     /// Assigns a sequence number to a command, opening a client session if necessary. Returns
@@ -363,7 +378,10 @@ impl Clients {
             if !matches!(sessions.assign(self.now_us()), Assignment::NotOpen) {
                 continue;
             }
-            match self.send_with_retries(&ControlRequest::InSession(SessionRequest::Open), None, timer).await {
+            let mut answer =
+                self.send_with_retries(&ControlRequest::InSession(SessionRequest::Open), None, timer).await;
+            self.rollback().withhold(&mut answer);
+            match answer {
                 Answer::Client { outcome: ClientOutcome::Applied { position, .. }, .. } => {
                     sessions.opened(position.index, self.now_us());
                 }
@@ -386,10 +404,12 @@ impl Clients {
         Some(lock(self.shared.checker.as_ref()?).invoked(call))
     }
 
-    fn record_result(&self, invoked: Option<Invocation>, answer: &Answer) {
+    /// The checker sees the result as the node gave it, even if the caller must not.
+    fn record_result(&self, invoked: Option<Invocation>, answer: &mut Answer) {
         if let (Some(checker), Some(invoked)) = (&self.shared.checker, invoked) {
             safety::record_result(checker, invoked, answer);
         }
+        self.rollback().withhold(answer);
     }
 
     /// Makes the idle connections ping. One of them may lead to the new leader, and be dead unnoticed.
@@ -420,7 +440,12 @@ impl Clients {
         let mut state = RequestState::new(request);
         let mut views = None;
         let answer = |outcome, node| Answer::Client { outcome, node, elapsed_us: self.now_us() - timer.at_us };
+        let floor = self.rollback().floor();
         loop {
+            if let Some(reason) = self.rollback().reason() {
+                state.last_error = reason;
+                return answer(state.give_up(), last);
+            }
             let leads = self.leader();
             let node =
                 via.or_else(|| hint.take()).or_else(|| leads.filter(|leader| !is_local || last != Some(*leader)));
@@ -440,7 +465,10 @@ impl Clients {
                     {
                         state.last_error = timed_out(format!("{node} did not respond in time"));
                     }
-                    Next::Answer(outcome) => return answer(outcome, Some(node)),
+                    Next::Answer(outcome) => {
+                        self.rollback().check(request, floor, &outcome);
+                        return answer(outcome, Some(node));
+                    }
                     Next::Retry { cause, .. } if via.is_some() && !state.is_read => {
                         return answer(ClientOutcome::NotApplied { reason: cause }, Some(node));
                     }
@@ -621,11 +649,11 @@ impl<'a> InFlightWrite<'a> {
         Self { clients, invoked: clients.record_call(call), has_ended: false }
     }
 
-    fn end(mut self, answer: &Answer) {
+    fn end(mut self, answer: &mut Answer) {
         self.count(answer);
     }
 
-    fn count(&mut self, answer: &Answer) {
+    fn count(&mut self, answer: &mut Answer) {
         if std::mem::replace(&mut self.has_ended, true) {
             return;
         }
@@ -649,7 +677,7 @@ impl<'a> InFlightWrite<'a> {
 impl Drop for InFlightWrite<'_> {
     fn drop(&mut self) {
         let outcome = ClientOutcome::Unknown { reason: "the request was canceled before a response arrived".into() };
-        self.count(&Answer::Client { outcome, node: None, elapsed_us: 0 });
+        self.count(&mut Answer::Client { outcome, node: None, elapsed_us: 0 });
     }
 }
 

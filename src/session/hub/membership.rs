@@ -266,6 +266,10 @@ impl Step {
                 }
                 other => return Err(failure(narrate::describe_answer(&other), maybe_applied)),
             };
+            if reason.code() == Some(RefusalCode::OtherCluster) {
+                let code = if maybe_applied { RefusalCode::TimedOut } else { RefusalCode::OtherCluster };
+                return Err(Refused::new(code, reason.to_string()));
+            }
             let is_in_progress = reason == FailureReason::ChangeInProgress;
             let reason = reason.to_string();
             // The leader may report that a change is already in progress. If we are promoting a

@@ -33,6 +33,7 @@ mod operations;
 mod other_clusters;
 mod pending;
 mod requests;
+pub(crate) mod rollback;
 mod rules;
 mod safety;
 mod sessions;
@@ -75,6 +76,7 @@ use load::Load;
 use nodes::{Nodes, Taken};
 use pending::PendingOperations;
 use requests::Continuations;
+use rollback::Rollback;
 use safety::SafetyMonitor;
 use signals::Signals;
 use steering::NodeClocks;
@@ -161,6 +163,7 @@ pub(crate) struct Hub {
     alarms: AlarmLog,
     signals: Signals,
     safety: SafetyMonitor,
+    rollback: Arc<Rollback>,
     events: EventStream,
     publisher: Publisher,
     started: Instant,
@@ -186,6 +189,7 @@ impl Hub {
         };
         let publisher = Publisher::new(started);
         let safety = SafetyMonitor::default();
+        let rollback = Arc::new(Rollback::new(launcher.info().hosting == Hosting::Attached));
         let nodes = Nodes::new(launcher.dial(), detail, &addresses, started);
         Self {
             capabilities: nodes.all().iter().fold(launcher.capabilities(), |all, node| node.handle.restrict(all)),
@@ -195,6 +199,7 @@ impl Hub {
                 config.client_timeout_ticks,
                 publisher.subscribe(),
                 if config.is_client { None } else { Some(Arc::clone(safety.checker())) },
+                Arc::clone(&rollback),
             ),
             signals: Signals::new(&config, clock.unix_us()),
             fault_duration: config.fault_duration,
@@ -213,6 +218,7 @@ impl Hub {
             journals,
             alarms: AlarmLog::default(),
             safety,
+            rollback,
             events: EventStream::new(),
             publisher,
             started,
@@ -347,6 +353,9 @@ impl Hub {
 
     fn poll(&mut self) {
         self.nodes.poll(self.clock.now());
+        if self.rollback.is_possible() && !self.config.is_client {
+            self.safety.follow_runs(&self.nodes, &self.rollback);
+        }
         self.safety.record_reports(&self.nodes, self.clock.cluster_now().0);
         // A node handles requests in order, so arm a newly connected one before anything can use it.
         self.renew_arming();

@@ -74,6 +74,12 @@ impl Hub {
         if let Supported::No(reason) = policy::support_for(operation, &self.capabilities) {
             return Err(Refused::new(RefusalCode::Unsupported, reason));
         }
+        let needed = policy::required_for(operation).armed_for();
+        if needed > Access::Viewer
+            && let Some(refused) = self.rollback.refusal()
+        {
+            return Err(refused);
+        }
         // Arming protects a console's user from accidents. An application's writes are its purpose.
         if self.config.is_client
             && self.config.access >= Access::Operator
@@ -81,7 +87,6 @@ impl Hub {
         {
             return Ok(());
         }
-        let needed = policy::required_for(operation).armed_for();
         if self.mode().allows(needed) {
             return Ok(());
         }

@@ -3,11 +3,12 @@
 //! The checker uses the regular reports, so it works in the same way for in-process, child and
 //! remote nodes. A missing report reduces the coverage, unless the node is known not to be running.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use super::Hub;
 use super::nodes::Nodes;
+use super::rollback::Rollback;
 use crate::check::live::{Invocation, LiveChecker, OperationEnd, PolledPosition, ReportCoverage, SafetyReport};
 use crate::model::{
     Alarm, AlarmKind, Answer, ClusterEvent, ClusterEventKind, ClusterView, NodeView, RunState, STALE_US, SafetyRule,
@@ -15,6 +16,7 @@ use crate::model::{
 };
 use crate::node::ClientOutcome;
 use crate::raft::{Index, LogPosition, NodeId};
+use crate::session::member::{MemberIdentity, MemberState};
 use crate::util::sync::lock;
 use crate::util::units::seconds;
 
@@ -27,11 +29,36 @@ pub(super) struct SafetyMonitor {
     checker: SharedChecker,
     /// The rules whose violation has already been emitted as an event.
     announced: BTreeSet<SafetyRule>,
+    /// The latest handshake at each address. Each connection has its own.
+    handshakes: BTreeMap<String, Arc<MemberIdentity>>,
 }
 
 impl SafetyMonitor {
     pub(super) const fn checker(&self) -> &SharedChecker {
         &self.checker
+    }
+
+    /// Lets the checker look for a rollback in the latest reports. This must precede
+    /// [`Self::record_reports`], which would take a restored node for a faulty one.
+    pub(super) fn follow_runs(&mut self, nodes: &Nodes, rollback: &Rollback) {
+        let mut checker = lock(&self.checker);
+        let witnesses = nodes.witnesses();
+        for node in nodes.all() {
+            let Some(identity) = &node.snapshot.identity else { continue };
+            if !self.handshakes.get(&node.address).is_some_and(|known| Arc::ptr_eq(known, identity)) {
+                self.handshakes.insert(node.address.clone(), Arc::clone(identity));
+                checker.connected(&node.address);
+            }
+            // A stray node that has founded a cluster of its own has not replaced this one.
+            if let Some(report) = node.snapshot.state.as_deref().and_then(safety_report)
+                && !witnesses.overrule(&node.snapshot)
+            {
+                checker.follow_run(&node.address, &report);
+            }
+        }
+        if let Some(evidence) = checker.rollback() {
+            rollback.prove(evidence);
+        }
     }
 
     /// Passes each node's latest report to the checker, including the final reports of stopped
@@ -62,13 +89,8 @@ impl SafetyMonitor {
                     checker.record_halt(alarm.about, evidence);
                 }
             }
-            if let Some(own) = &state.native {
-                checker.report(&SafetyReport {
-                    status: &own.status,
-                    log_hashes: &own.facts.hashes,
-                    acknowledged: own.facts.acknowledged,
-                    at_us: state.now_us,
-                });
+            if let Some(report) = safety_report(state) {
+                checker.report(&report);
             }
         }
     }
@@ -79,6 +101,16 @@ impl SafetyMonitor {
             lock(&self.checker).event(*node, event);
         }
     }
+}
+
+fn safety_report(state: &MemberState) -> Option<SafetyReport<'_>> {
+    let own = state.native.as_ref()?;
+    Some(SafetyReport {
+        status: &own.status,
+        log_hashes: &own.facts.hashes,
+        acknowledged: own.facts.acknowledged,
+        at_us: state.now_us,
+    })
 }
 
 /// Passes the result of a client operation to the checker.

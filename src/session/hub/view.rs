@@ -193,6 +193,11 @@ impl Hub {
         mark_halted(&mut view.nodes, &view.alarms);
         self.add_safety(&mut view);
         divergence::update_safety(&mut view, &states);
+        // A lockout hides all other findings, and must not pass a safety violation off as a restore.
+        let shows_violation = !self.config.is_client && view.safety.violations().next().is_some();
+        if !shows_violation && let Some(lockout) = self.rollback.lockout() {
+            view.session.lockout = Some(lockout);
+        }
         view
     }
 

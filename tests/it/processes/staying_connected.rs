@@ -89,6 +89,24 @@ impl Programs {
     }
 }
 
+fn snapshot(nodes: &Nodes, line: &str) {
+    let output = finish(clean_command(PROGRAM).current_dir(nodes.path("")).arg("snapshot").args(line.split(' ')));
+    assert_eq!(output.code, 0, "{output:?}");
+}
+
+fn save_backup(nodes: &Nodes) {
+    snapshot(nodes, &format!("save backup --endpoints {} --token-file tokens", nodes.endpoints()));
+}
+
+/// Stops the nodes, and replaces their data with the backup.
+fn restore_backup(nodes: &mut Nodes) {
+    for id in 1..=3 {
+        nodes.kill(id);
+        std::fs::remove_dir_all(nodes.path(&format!("n{id}"))).expect("the directory should be removed");
+        snapshot(nodes, &format!("restore backup --id {id} --members 1,2,3 --data-dir n{id}"));
+    }
+}
+
 fn replace_secret(nodes: &Nodes, name: &str, text: &str) {
     write_secret(&nodes.path("new"), text);
     std::fs::rename(nodes.path("new"), nodes.path(name)).expect("the file should be replaced");
@@ -133,16 +151,8 @@ fn programs_outlast_restarts_and_a_replacement_and_a_rotation_but_not_a_revocati
 fn programs_never_follow_a_restored_cluster_and_give_up_once_it_has_a_majority() {
     let mut nodes = Nodes::start(3, FAILOVER);
     let mut programs = Programs::connect(&nodes);
-    let snapshot = |nodes: &Nodes, line: &str| {
-        let output = finish(clean_command(PROGRAM).current_dir(nodes.path("")).arg("snapshot").args(line.split(' ')));
-        assert_eq!(output.code, 0, "{output:?}");
-    };
-    snapshot(&nodes, &format!("save backup --endpoints {} --token-file tokens", nodes.endpoints()));
-    for id in 1..=3 {
-        nodes.kill(id);
-        std::fs::remove_dir_all(nodes.path(&format!("n{id}"))).unwrap();
-        snapshot(&nodes, &format!("restore backup --id {id} --members 1,2,3 --data-dir n{id}"));
-    }
+    save_backup(&nodes);
+    restore_backup(&mut nodes);
     let watch_log = nodes.path("watch.log");
     let watched = || std::fs::read_to_string(&watch_log).unwrap();
     eventually!(watched().contains("no node reports"), "{}", watched());
@@ -168,6 +178,39 @@ fn programs_never_follow_a_restored_cluster_and_give_up_once_it_has_a_majority()
     assert!(!programs.dashboard.screen().contains("stop n"), "{}", programs.dashboard.screen());
     let keys = nodes.console().value("read LIST");
     assert!(keys.contains("first") && !keys.contains("late"), "{keys}");
+}
+
+#[test]
+#[ignore = "real time"]
+fn programs_give_up_when_the_same_backup_is_restored_again() {
+    let mut nodes = Nodes::start(3, FAILOVER);
+    nodes.console().request_ok("wait converged");
+    save_backup(&nodes);
+    restore_backup(&mut nodes);
+    nodes.start_all();
+    let mut programs = Programs::connect(&nodes);
+    for _ in 0..20 {
+        programs.assert_carry_on(&nodes, "often");
+    }
+    let mut load = nodes.command("load");
+    load.args(["--clients", "1", "--rate", "5/s", "--duration", "10m", "--mix", "set=1"]);
+    let mut load = ChildGuard(load.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    until("the load to write", || {
+        finish(nodes.command("read").args(["LIST", "-o", "json"])).stdout.matches("],[").count() >= 2
+    });
+
+    restore_backup(&mut nodes);
+    nodes.start_all();
+    let answer = until("an answer from the new cluster", || {
+        let answer = programs.client_writes("late");
+        assert!(!answer.contains(r#""e":"ok""#), "{answer}");
+        answer.contains(r#""code":"other_cluster""#).then_some(answer)
+    });
+    assert!(answer.contains(r#""e":"info""#), "{answer}");
+    programs.assert_give_up(ErrorKind::OtherCluster, 76);
+    assert_eq!(until("the load to end", || load.0.try_wait().unwrap()).code(), Some(76));
+    programs.dashboard.until_shown("attach again");
+    assert!(!programs.dashboard.screen().contains("VIOLATED"), "{}", programs.dashboard.screen());
 }
 
 #[test]

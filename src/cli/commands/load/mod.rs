@@ -12,7 +12,7 @@ mod tests;
 use std::io::{self, IsTerminal as _, Write};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
@@ -25,9 +25,9 @@ use crate::cli::Exit;
 use crate::cli::errors::UnreachableError;
 use crate::drill::workload::{Generator, Pacing, Workload};
 use crate::machine::{self, CommandSet};
-use crate::model::{Access, Condition, Operation, values};
-use crate::session::Session;
+use crate::model::{Access, Condition, Operation, RefusalCode, values};
 use crate::session::handle::is_reached;
+use crate::session::{ClusterError, Session};
 use crate::util::sync::lock;
 use crate::util::text::sanitize_str;
 use history_file::HistoryFile;
@@ -117,6 +117,8 @@ struct MixedWorkload {
     picker: Mutex<Picker>,
     tally: Mutex<Tally>,
     history: Option<Mutex<HistoryFile>>,
+    /// The error that says that another cluster has replaced this one. It ends the load.
+    replaced: OnceLock<String>,
     end: ShutdownSignal,
 }
 
@@ -143,12 +145,17 @@ impl Workload for MixedWorkload {
         if let Some((history, op)) = self.history.as_ref().zip(history_id) {
             lock(history).end(op, outcome);
         }
+        if let OperationOutcome::Fail { code, reason } | OperationOutcome::Info { code, reason } = outcome
+            && *code == RefusalCode::OtherCluster
+        {
+            self.replaced.get_or_init(|| reason.clone());
+        }
         lock(&self.picker).learn(picked, outcome);
         lock(&self.tally).add(is_read, outcome, started.elapsed());
     }
 
     fn is_stopped(&self) -> bool {
-        self.end.is_requested()
+        self.end.is_requested() || self.replaced.get().is_some()
     }
 
     async fn interrupted(&self) {
@@ -198,6 +205,7 @@ pub async fn run(
         picker: Mutex::new(Picker::new(arguments, history.is_some(), custom)),
         tally: Mutex::new(Tally::new()?),
         history: history.map(Mutex::new),
+        replaced: OnceLock::new(),
         end: end.clone(),
     });
     let pacing = match arguments.rate {
@@ -233,5 +241,8 @@ pub async fn run(
         tally.table(arguments.clients, elapsed, end.is_requested())
     };
     writeln!(out, "{text}")?;
+    if let Some(reason) = workload.replaced.get() {
+        return Err(ClusterError::UncertainCluster { reason: reason.clone() }.into());
+    }
     Ok(if tally.ok() > 0 { Exit::Success } else { Exit::Failed })
 }

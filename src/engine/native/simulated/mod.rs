@@ -71,6 +71,14 @@ pub(crate) fn start(spec: &Spec) -> Result<(Session, Guard), ClusterError> {
     Ok(serve(spec, Simulated::started(spec)))
 }
 
+/// Like [`start`], but also returns a way for other sessions to reach the nodes.
+#[cfg(test)]
+pub(super) fn start_with_dial(spec: &Spec) -> (Session, Dial) {
+    let simulated = Simulated::started(spec);
+    let dial = simulated.dial();
+    (serve(spec, simulated).0, dial)
+}
+
 /// Derives the session ID from the seed, to keep the run deterministic.
 fn session_id(spec: &Spec) -> u128 {
     u128::from(spec.seed) + 1

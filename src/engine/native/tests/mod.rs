@@ -2,4 +2,5 @@
 
 mod in_process;
 mod replay;
+mod rollback;
 mod simulated;
