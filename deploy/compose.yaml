@@ -14,8 +14,10 @@ x-node: &node
   restart: unless-stopped
 
 x-environment: &environment
-  RAFT_TUI_NODE_CLUSTER: prod
-  RAFT_TUI_NODE_PEERS: 1=raft1:7001,2=raft2:7001,3=raft3:7001
+  # A restore or a recovery sets these three in .env; see docs/operating/backup.md.
+  RAFT_TUI_NODE_CLUSTER: ${RAFT_CLUSTER:-prod}
+  RAFT_TUI_NODE_PEERS: ${RAFT_PEERS:-1=raft1:7001,2=raft2:7001,3=raft3:7001}
+  RAFT_TUI_NODE_ID_MAP: ${RAFT_IDS:-}
   # Only for the first start, so that nodes that lose their data cannot found a second cluster.
   RAFT_TUI_NODE_BOOTSTRAP_ONCE: ${RAFT_BOOTSTRAP:-false}
   RAFT_TUI_NODE_TOKEN_FILE: /etc/raft-tui/tokens

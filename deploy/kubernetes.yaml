@@ -69,6 +69,10 @@ spec:
             - name: RAFT_TUI_NODE_ID_MAP
               valueFrom:
                 configMapKeyRef: { name: raft-ids, key: map, optional: true }
+            # The data directory after a restore or a recovery. The image has the default.
+            - name: RAFT_TUI_NODE_DATA_DIR
+              valueFrom:
+                configMapKeyRef: { name: raft-data, key: dir, optional: true }
             - { name: RAFT_TUI_NODE_CLUSTER, value: prod }
             - { name: RAFT_TUI_NODE_PEERS, value: "1=raft-0.raft:7001,2=raft-1.raft:7001,3=raft-2.raft:7001" }
             # Exists only for the first start, so that pods that lose their volumes cannot found a second cluster.

@@ -35,7 +35,7 @@ gzip -9n "$prefix"/share/man/man1/*
 "$program" completions zsh >"$prefix/share/zsh/site-functions/_raft-tui"
 "$program" completions fish >"$prefix/share/fish/vendor_completions.d/raft-tui.fish"
 cp -R README.md CHANGELOG.md LICENSE-* docs examples/raft-fault "$prefix/share/doc/raft-tui/"
-cp deploy/{*.service,kubernetes.yaml} "$prefix/share/doc/raft-tui/deploy/"
+cp deploy/{*.service,kubernetes.yaml,maintenance-pod.yaml} "$prefix/share/doc/raft-tui/deploy/"
 chmod -R u=rwX,go=rX "$prefix"
 files=("$name.tar.gz")
 

@@ -1,6 +1,10 @@
 //! Tests the deployment files in `deploy/`. Each file's command line runs with the file's
 //! environment variables, in a network namespace. A shared hosts file replaces DNS.
 
+mod containers;
+mod pasting;
+mod systemd;
+
 use std::collections::BTreeMap;
 use std::os::unix::net::UnixDatagram;
 use std::process::Command;
@@ -13,9 +17,11 @@ use crate::support::require::{Need, require};
 use crate::support::shell::Shell;
 use crate::support::wait::{TIMEOUT, retry, until};
 
-const PAGE: &str = include_str!("../../../docs/operating/deploying.md");
-const UNIT: &str = include_str!("../../../deploy/raft-tui.service");
-const DOCKERFILE: &str = include_str!("../../../deploy/Dockerfile");
+const PAGE: &str = include_str!("../../../../docs/operating/deploying.md");
+const UNIT: &str = include_str!("../../../../deploy/raft-tui.service");
+const DOCKERFILE: &str = include_str!("../../../../deploy/Dockerfile");
+const COMPOSE: &str = include_str!("../../../../deploy/compose.yaml");
+const KUBERNETES: &str = include_str!("../../../../deploy/kubernetes.yaml");
 
 const BOOTSTRAP: &str = "RAFT_TUI_NODE_BOOTSTRAP_ONCE";
 
@@ -53,6 +59,45 @@ fn image() -> (String, Variables) {
     let variables =
         lines("ENV ").filter_map(|line| line.split_once('=')).map(|(name, value)| (name.into(), value.into()));
     (words.collect::<Vec<_>>().join(" "), variables.collect())
+}
+
+/// Returns the environment of a Compose service. `dotenv` is the content of `.env`.
+fn compose_variables(host: u64, dotenv: &str) -> Variables {
+    let compose = YamlLoader::load_from_str(COMPOSE).expect("the YAML should parse");
+    let environment = &compose[0]["services"][&*format!("raft{host}")]["environment"];
+    let given: BTreeMap<_, _> = dotenv.lines().filter_map(|line| line.split_once('=')).collect();
+    let mut all = image().1;
+    for (name, value) in [&environment["<<"], environment].into_iter().filter_map(Yaml::as_hash).flatten() {
+        let Some(mut value) = value.as_str() else { continue };
+        if let Some((variable, default)) = value.trim_start_matches("${").trim_end_matches('}').split_once(":-") {
+            value = given.get(variable).copied().filter(|given| !given.is_empty()).unwrap_or(default);
+        }
+        all.insert(text(name), value.to_owned());
+    }
+    all
+}
+
+/// Returns the environment of a node's pod. `config_map` looks up a config map's name and key.
+fn pod_variables(host: u64, config_map: impl Fn(&str, &str) -> Option<String>) -> Variables {
+    let documents = YamlLoader::load_from_str(KUBERNETES).expect("the YAML should parse");
+    let container = &documents[2]["spec"]["template"]["spec"]["containers"][0];
+    let mut all = image().1;
+    for variable in container["env"].as_vec().expect("the field should be an array") {
+        let value = match (variable["value"].as_str(), variable["valueFrom"]["fieldRef"]["fieldPath"].as_str()) {
+            (Some(value), _) => {
+                all.iter().fold(value.to_owned(), |value, (name, to)| value.replace(&format!("$({name})"), to))
+            }
+            (_, Some("metadata.name")) => format!("raft-{}", host - 1),
+            (_, Some("metadata.namespace")) => "default".to_owned(),
+            _ => {
+                let source = &variable["valueFrom"]["configMapKeyRef"];
+                let Some(value) = config_map(&text(&source["name"]), &text(&source["key"])) else { continue };
+                value
+            }
+        };
+        all.insert(text(&variable["name"]), value);
+    }
+    all
 }
 
 struct Deployment {
@@ -236,38 +281,29 @@ fn documented_steps_deploy_working_systemd_cluster() {
     cluster.assert_survives_failures(OPERATOR, &[("RAFT_TUI_NODE_ID", "4"), (BOOTSTRAP, "true")], "raft2:7001");
 }
 
+/// Forwards the port that Compose publishes for a service.
+fn map_port(cluster: &Deployment, host: u64) -> ChildGuard {
+    let compose = YamlLoader::load_from_str(COMPOSE).expect("the YAML should parse");
+    let mapping = text(&compose[0]["services"][&*format!("raft{host}")]["ports"][0]);
+    let [ip, outer, inner] = mapping.split(':').collect::<Vec<_>>()[..] else { panic!("{mapping}") };
+    let forward = format!(
+        "exec socat -T 30 TCP4-LISTEN:{outer},bind={ip},fork TCP4:raft{host}:{inner},connect-timeout=2 2>/dev/null"
+    );
+    ChildGuard(cluster.on(OPERATOR, &forward).spawn().expect("the process should start"))
+}
+
 #[test]
 #[ignore = "needs root, iproute2 and socat"]
 fn compose_cluster_works_through_mapped_ports() {
     if !require(&[Need::Program("socat")]) {
         return;
     }
-    let compose =
-        YamlLoader::load_from_str(include_str!("../../../deploy/compose.yaml")).expect("the YAML should parse");
-    let service = |host: u64| &compose[0]["services"][&*format!("raft{host}")];
-    let variables = |host| {
-        let environment = &service(host)["environment"];
-        let all = [&environment["<<"], environment]
-            .into_iter()
-            .filter_map(Yaml::as_hash)
-            .flatten()
-            .filter(|(name, _)| text(name) != "<<");
-        image()
-            .1
-            .into_iter()
-            .chain(all.map(|(name, value)| (text(name), text(value).replace("${RAFT_BOOTSTRAP:-false}", "true"))))
-            .collect()
-    };
+    let variables = |host| compose_variables(host, "RAFT_BOOTSTRAP=true");
     let Some(mut cluster) = Deployment::new(&image().0, variables) else { return };
     cluster.mount_secrets();
     let _mappings = [1, 2, 3].map(|host| {
-        let mapping = text(&service(host)["ports"][0]);
-        let [ip, outer, inner] = mapping.split(':').collect::<Vec<_>>()[..] else { panic!("{mapping}") };
         cluster.start(host);
-        let forward = format!(
-            "exec socat -T 30 TCP4-LISTEN:{outer},bind={ip},fork TCP4:raft{host}:{inner},connect-timeout=2 2>/dev/null"
-        );
-        ChildGuard(cluster.on(OPERATOR, &forward).spawn().expect("the process should start"))
+        map_port(&cluster, host)
     });
     cluster
         .shell
@@ -282,27 +318,9 @@ fn stateful_set_takes_ids_from_pod_names_and_probes_need_no_token() {
     if !require(&[Need::Program("curl")]) {
         return;
     }
-    let documents =
-        YamlLoader::load_from_str(include_str!("../../../deploy/kubernetes.yaml")).expect("the YAML should parse");
+    let documents = YamlLoader::load_from_str(KUBERNETES).expect("the YAML should parse");
     let container = &documents[2]["spec"]["template"]["spec"]["containers"][0];
-    let variables = |host: u64| {
-        let mut all = image().1;
-        for variable in container["env"].as_vec().expect("the field should be an array") {
-            let value = match (variable["value"].as_str(), variable["valueFrom"]["fieldRef"]["fieldPath"].as_str()) {
-                (Some(value), _) => {
-                    all.iter().fold(value.to_owned(), |value, (name, to)| value.replace(&format!("$({name})"), to))
-                }
-                (_, Some("metadata.name")) => format!("raft-{}", host - 1),
-                (_, Some("metadata.namespace")) => "default".to_owned(),
-                _ if variable["valueFrom"]["configMapKeyRef"]["name"].as_str() == Some("raft-bootstrap") => {
-                    "true".to_owned()
-                }
-                _ => continue,
-            };
-            all.insert(text(&variable["name"]), value);
-        }
-        all
-    };
+    let variables = |host| pod_variables(host, |name, _| (name == "raft-bootstrap").then(|| "true".to_owned()));
     let Some(mut cluster) = Deployment::new(&image().0, variables) else { return };
     cluster.mount_secrets();
     (1..=3).for_each(|host| cluster.start(host));
@@ -347,7 +365,7 @@ fn assert_rollout_waits_for_a_stopped_pod(cluster: &mut Deployment) {
 
 #[test]
 fn kubernetes_manifest_uses_on_delete_update_strategy() {
-    let documents = YamlLoader::load_from_str(include_str!("../../../deploy/kubernetes.yaml")).unwrap();
+    let documents = YamlLoader::load_from_str(KUBERNETES).unwrap();
     assert_eq!(text(&documents[2]["spec"]["updateStrategy"]["type"]), "OnDelete");
 }
 
@@ -355,8 +373,8 @@ fn kubernetes_manifest_uses_on_delete_update_strategy() {
 fn manifests_follow_the_sizing_rule() {
     assert!(PAGE.contains("3 times the state, plus 200 bytes per key and 512 MiB"));
     let needed_bytes = 3 * (100 << 20) + 200 * 1_000_000 + (512 << 20);
-    let kubernetes = YamlLoader::load_from_str(include_str!("../../../deploy/kubernetes.yaml")).unwrap();
-    let compose = YamlLoader::load_from_str(include_str!("../../../deploy/compose.yaml")).unwrap();
+    let kubernetes = YamlLoader::load_from_str(KUBERNETES).unwrap();
+    let compose = YamlLoader::load_from_str(COMPOSE).unwrap();
     let resources = &kubernetes[2]["spec"]["template"]["spec"]["containers"][0]["resources"];
     for amount in [&resources["requests"]["memory"], &resources["limits"]["memory"], &compose[0]["x-node"]["mem_limit"]]
     {
