@@ -89,7 +89,7 @@ impl Evidence<'_> {
         };
         let text = match (&diverged[..], &absent[..]) {
             ([], []) => "remove no member until you know which data is right. If all differ, restore every member \
-                         from one backup. To find out"
+                         from one backup, as \"Restore a backup\" in the guide describes. To find out"
                 .to_owned(),
             ([], [first, ..]) => format!(
                 "if you stopped {first} for damaged data, {}. Otherwise start all members, and remove no member until \
