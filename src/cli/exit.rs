@@ -44,7 +44,7 @@ pub enum Exit {
     AddressInUse = 69,
     /// A Raft safety property was violated, or the program panicked.
     Violation = 70,
-    /// The data directory is in use or cannot be created.
+    /// The data directory is in use, or cannot be created or written.
     DataDirUnavailable = 73,
     /// Reading or writing failed.
     Io = 74,

@@ -12,7 +12,7 @@ use futures_util::future::try_join_all;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::{HostError, preflight};
+use super::{HostError, permissions, preflight};
 use crate::raft::{Configuration, NodeId};
 use crate::server::NodeConfig;
 use crate::transport::cluster_id;
@@ -45,7 +45,7 @@ pub(super) async fn resolve_cluster(
         check_first_start(net, tls, config, cluster).await?;
     }
     crate::util::durable::create_dir_all(&config.data_dir)
-        .map_err(|error| preflight::cannot_create(&config.data_dir, &error))?;
+        .map_err(|error| permissions::cannot_create(&config.data_dir, &error))?;
     let cluster = match cluster {
         Some(cluster) => cluster,
         None => fetch_cluster_id(net, tls, config).await?,

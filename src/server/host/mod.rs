@@ -20,6 +20,7 @@ mod lease_promise;
 mod memory;
 #[cfg(feature = "metrics")]
 mod monitoring;
+mod permissions;
 mod preflight;
 pub mod recovery;
 pub(crate) mod service;
@@ -122,7 +123,7 @@ pub(crate) async fn start(config: NodeConfig) -> Result<Host, HostError> {
 /// Like [`start`], but uses the given network instead of TCP.
 pub(crate) async fn start_on(net: Arc<dyn Net>, config: NodeConfig) -> Result<Host, HostError> {
     let config = config.resolve_bootstrap_once();
-    preflight::check_members(&config)?;
+    preflight::check_settings(&config)?;
     let credentials = Credentials::load(&config)?;
     let tls = credentials.tls.clone();
     let (cluster, configuration) = bootstrap::resolve_cluster(&*net, tls.as_deref(), &config).await?;
@@ -461,6 +462,13 @@ async fn report_halt(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &
 /// learns the membership from the log.
 pub(crate) fn has_joined(data_dir: &Path) -> bool {
     preflight::identity(data_dir).is_some_and(|record| record.configuration.members().is_empty())
+}
+
+/// Returns whether the data directory has a node's files, or may have them, but does not show whose they
+/// are. A start then fails because of the directory, whatever the list of members says.
+pub(crate) fn is_unreadable(data_dir: &Path) -> bool {
+    let is_hidden = data_dir.join("fence").try_exists().is_err();
+    preflight::identity(data_dir).is_none() && (is_hidden || has_node_data(data_dir))
 }
 
 /// Returns whether the node in the data directory was removed from its cluster.

@@ -1,12 +1,13 @@
 //! The checks that run before a node starts, covering its members, listen addresses, data directory
 //! and cluster identity.
 
+use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::{fs, io};
 
-use super::{HostError, external_store};
+use super::{HostError, external_store, permissions};
 use crate::model::Pace;
 use crate::node::driver::HaltReason;
 use crate::raft::{Configuration, NodeId, Options, Ticks};
@@ -83,19 +84,25 @@ pub(super) fn common_settings(config: &NodeConfig, options: &Options, machine: &
     settings.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
-pub(super) fn check_members(config: &NodeConfig) -> Result<(), HostError> {
-    let invalid = |message: String| Err(HostError::Members(message));
+/// Fails if `--peers` leaves out this node. That is right for a node that was added later, which only
+/// its data can show, so the directory must be checked first.
+fn check_listed(config: &NodeConfig) -> Result<(), HostError> {
     if !config.peers.is_empty() && !config.peers.contains_key(&config.id) {
-        return invalid(format!(
+        return Err(HostError::Members(format!(
             "--peers does not include {}: list all members, including this node, as 1=host:port,2=…",
             config.id
-        ));
+        )));
     }
+    Ok(())
+}
+
+/// Checks the settings that are wrong whatever the data directory holds.
+pub(super) fn check_settings(config: &NodeConfig) -> Result<(), HostError> {
     if config.listen == config.control && !config.listen.ends_with(":0") {
-        return invalid(format!(
+        return Err(HostError::Members(format!(
             "peers and consoles cannot both use {}: use another port with --control",
             config.listen
-        ));
+        )));
     }
     check_member_count(config.peers.len())
 }
@@ -159,6 +166,10 @@ fn check_not_halted(data_dir: &Path) -> Result<(), HostError> {
 pub(super) fn resolve_cluster(config: &NodeConfig) -> Result<(Option<u128>, Configuration), HostError> {
     let path = &config.data_dir;
     check_data_dir(path)?;
+    let is_empty = holds_nothing(path);
+    if !is_empty {
+        permissions::check_writable(path)?;
+    }
     if let Ok(message) = fs::read_to_string(path.join(REMOVED)) {
         return Err(HostError::Halted { message: sanitize_str(&message), reason: HaltReason::Removed });
     }
@@ -181,20 +192,34 @@ pub(super) fn resolve_cluster(config: &NodeConfig) -> Result<(Option<u128>, Conf
         if config.cluster_id.is_none() && !cluster_id::has_name(record.cluster, &config.cluster) {
             return Err(HostError::OtherCluster { path: path.clone(), name: config.cluster.clone() });
         }
+        // The store refuses the directory of another node.
+        if record.node == config.id {
+            check_listed(config)?;
+        }
         return Ok((Some(config.cluster_id.unwrap_or(record.cluster)), record.configuration));
     }
     check_not_nested(path)?;
     // The file with the node's identity, term and vote is missing or unreadable. Continue as for a
     // new node. If the file is unreadable, opening the store will report that.
     let joins = !config.join.is_empty();
-    if !config.bootstrap && !joins && holds_nothing(path) {
+    if !config.bootstrap && !joins && is_empty {
         return Err(HostError::NotBootstrapped { path: path.clone() });
     }
-    durable::check_directory(path).map_err(|error| cannot_create(path, &error))?;
+    if path.exists() {
+        permissions::check_writable(path)?;
+    } else {
+        durable::check_directory(path).map_err(|error| permissions::cannot_create(path, &error))?;
+    }
+    // An external store may be new although the directory holds other files.
+    if is_empty || config.storage.is_some() {
+        check_listed(config)?;
+    }
     if joins {
         return Ok((config.cluster_id, Configuration::unknown()));
     }
-    let members = Configuration::new(config.peers.keys().copied());
+    let mut listed: BTreeSet<_> = config.peers.keys().copied().collect();
+    listed.insert(config.id);
+    let members = Configuration::new(listed);
     let cluster = config.cluster_id.unwrap_or_else(|| cluster_id::derive(&config.cluster, &members, config.chaos));
     Ok((Some(cluster), members))
 }
@@ -209,10 +234,6 @@ fn check_not_nested(path: &Path) -> Result<(), HostError> {
         return Err(dir_error(path, format!("is empty, but {parent} holds a node's data: set --data-dir to {parent}")));
     }
     Ok(())
-}
-
-pub(super) fn cannot_create(path: &Path, error: &io::Error) -> HostError {
-    dir_error(path, format!("cannot be created: {error}; choose another --data-dir"))
 }
 
 /// Rejects a monitoring port that other machines could read without TLS. Returns whether the port
@@ -230,7 +251,7 @@ pub(super) fn check_monitoring(address: &str, insecure: bool, has_tls: bool) -> 
 pub(crate) fn check(config: &NodeConfig) -> Result<(), HostError> {
     let config = &config.clone().resolve_bootstrap_once();
     let metrics = config.metrics.as_deref();
-    check_members(config)?;
+    check_settings(config)?;
     let insecure = check_exposure(config)?;
     config.token_file.as_deref().map(Tokens::read).transpose()?;
     if let Some(files) = &config.tls {
@@ -257,6 +278,8 @@ pub(crate) fn check(config: &NodeConfig) -> Result<(), HostError> {
             Err(dir_error(path, format!("belongs to {}, not {}: check --id and --data-dir", record.node, config.id)))
         }
         None if path.is_dir() && !holds_nothing(path) && !has_node_data(path) => {
+            // A directory that cannot be read only seems to hold other files.
+            permissions::check_writable(path)?;
             Err(dir_error(path, "contains other files: choose an empty directory with --data-dir".into()))
         }
         _ => resolve_cluster(config).map(drop),
@@ -281,7 +304,7 @@ pub(super) fn check_data_dir(path: &Path) -> Result<(), HostError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             return Err(dir_error(path, "is a dangling symbolic link: create its target directory".into()));
         }
-        Err(error) => return Err(dir_error(path, format!("cannot be read: {error}"))),
+        Err(error) => return Err(permissions::cannot_reach(path, &error)),
     };
     if !meta.is_dir() {
         return Err(dir_error(path, "is not a directory: choose another --data-dir".into()));

@@ -113,7 +113,9 @@ async fn invalid_settings_are_refused_with_builder_method_hints() {
     assert_refused(Server::builder().start().await.err(), "id()");
     assert_refused(Server::builder().id(1).start().await.err(), "peers()");
     let server = || Server::builder().id(1).data_dir("never-made");
-    assert_refused(server().peers([(2, "127.0.0.1:1")]).listen("127.0.0.1:1").start().await.err(), "peers()");
+    let unlisted = || server().peers([(2, "127.0.0.1:1")]).listen("127.0.0.1:1");
+    assert_refused(unlisted().start().await.err(), "bootstrap()");
+    assert_refused(unlisted().bootstrap(true).start().await.err(), "peers()");
     assert_refused(server().peers([(1, "127.0.0.1")]).start().await.err(), "HOST:PORT");
     assert_refused(server().peers([(1, "0.0.0.0:1")]).start().await.err(), "tls() and token_file()");
     assert!(Client::connect(["127.0.0.1:1"]).await.is_err());
