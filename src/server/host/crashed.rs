@@ -12,7 +12,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::service::HostedNode;
-use super::{ControlPort, Credentials, HaltReason, HostError, MonitoringConfig, close_services, preflight};
+use super::{ControlPort, Credentials, HaltReason, HostError, MonitoringConfig, close_services};
+use super::{disk_space, lease_promise, preflight};
 use crate::model::RunState;
 use crate::raft::Configuration;
 use crate::server::NodeConfig;
@@ -21,6 +22,7 @@ use crate::server::control::leases::SavedLeases;
 use crate::server::control::live_tokens::TokenFileWatcher;
 use crate::server::control::port::{ControlServer, NodeService as _};
 use crate::server::control::protocol::Member;
+use crate::storage::peer_stores::PeerStores;
 use crate::storage::{DirectoryLock, lock_directory};
 use crate::transport::net::Tcp;
 
@@ -57,7 +59,11 @@ pub(super) fn check_return(process: &dyn NodeProcess, members: Configuration) ->
     preflight::check_version(&data_dir, wire_version, &members).map_err(|error| error.to_string())?;
     let listed: Vec<_> = peers.into_keys().collect();
     preflight::check_listed_members(&data_dir, &listed, &identity.configuration, members)
-        .map_err(|error| error.to_string())
+        .map_err(|error| error.to_string())?;
+    lease_promise::read_promised_ms(&data_dir).map_err(|error| error.to_string())?;
+    PeerStores::open(&data_dir).map_err(|error| error.to_string())?;
+    let space = rustix::fs::statvfs(&data_dir).map_err(|error| format!("its free space is unknown: {error}"))?;
+    disk_space::check_room_to_start(&space)
 }
 
 /// Ends the process permanently, once the journal has had its time to note that this was requested.
@@ -146,5 +152,87 @@ impl CrashedHost {
         drop(self.token_file);
         close_services(self.server, self.audit_writer, self.node.events.clone()).await;
         leases
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use tempfile::TempDir;
+
+    use super::*;
+    use crate::raft::NodeId;
+    use crate::storage::Identity;
+    use crate::storage::fence::Fence;
+    use crate::storage::files::OsFiles;
+    use crate::transport::cluster_id;
+
+    /// A process whose next run would have these settings.
+    struct NextRun(NodeConfig);
+
+    impl NodeProcess for NextRun {
+        fn next_config(&self) -> Result<NodeConfig, String> {
+            Ok(self.0.clone())
+        }
+
+        fn replace(&self, _: Handover) -> io::Error {
+            io::ErrorKind::Unsupported.into()
+        }
+
+        fn belongs_to_console(&self) -> bool {
+            false
+        }
+    }
+
+    /// Returns the directory and the settings of a single node that would come back.
+    fn single_node() -> (TempDir, NodeConfig) {
+        let dir = tempfile::tempdir().unwrap();
+        let config = NodeConfig {
+            id: NodeId(1),
+            peers: [(NodeId(1), "127.0.0.1:1".to_owned())].into(),
+            listen: "127.0.0.1:0".to_owned(),
+            data_dir: dir.path().to_owned(),
+            bootstrap_once: true,
+            ..NodeConfig::default()
+        };
+        let configuration = Configuration::first(1);
+        let cluster = cluster_id::derive(&config.cluster, &configuration, false);
+        let identity = Identity { cluster, node: config.id, configuration };
+        Fence::create(&OsFiles, &dir.path().join("fence"), &identity, 1).unwrap();
+        assert_eq!(check_return(&NextRun(config.clone()), Configuration::first(1)), Ok(()));
+        (dir, config)
+    }
+
+    #[track_caller]
+    fn assert_refused(config: NodeConfig, reason: &str) {
+        let refusal = check_return(&NextRun(config), Configuration::first(1)).unwrap_err();
+        assert!(refusal.contains(reason), "{refusal}");
+    }
+
+    #[test]
+    fn crash_is_refused_if_the_settings_no_longer_fit_the_data() {
+        let (_dir, config) = single_node();
+        assert_refused(NodeConfig { cluster: "other".to_owned(), ..config.clone() }, "does not belong to cluster");
+        assert_refused(NodeConfig { wire_version: Some(0), ..config.clone() }, "requires peer protocol version");
+        let peers = [1, 2].map(|id| (NodeId(id), format!("127.0.0.1:{id}"))).into();
+        assert_refused(NodeConfig { peers, ..config }, "initial or current members");
+    }
+
+    #[test]
+    fn crash_is_refused_if_the_node_would_be_founded_again() {
+        let (dir, config) = single_node();
+        fs::remove_file(dir.path().join("fence")).unwrap();
+        assert_refused(config, "moved or damaged");
+    }
+
+    #[test]
+    fn crash_is_refused_if_a_file_that_only_a_start_reads_is_damaged() {
+        for name in ["lease", "peers"] {
+            let (dir, config) = single_node();
+            let path = dir.path().join(name);
+            fs::write(&path, "damaged").unwrap();
+            assert_refused(config, path.to_str().unwrap());
+        }
     }
 }

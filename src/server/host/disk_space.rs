@@ -13,9 +13,11 @@ use tokio::time::Instant;
 
 use crate::model::DiskSpace;
 use crate::raft::Index;
-use crate::storage::lacks_inodes;
+use crate::storage::fjall::MIN_FREE_BYTES;
+use crate::storage::{NO_INODES, lacks_inodes};
 use crate::util::durable::is_system_entry;
 use crate::util::sync::lock;
+use crate::util::units::size;
 
 /// The real time between two disk space measurements.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
@@ -105,6 +107,21 @@ fn allocated(directory: &Path) -> Option<u64> {
     Some(directory.read_dir().ok()?.flatten().filter_map(entry_size).sum())
 }
 
+/// Fails unless a start after a crash is sure to find room. It often succeeds with less, but how much it
+/// needs depends on the journals that it copies and replays.
+pub(super) fn check_room_to_start(space: &StatVfs) -> Result<(), String> {
+    if lacks_inodes(space) {
+        return Err(NO_INODES.to_owned());
+    }
+    if let Some(DiskSpace { free_bytes, .. }) = disk_space(space)
+        && free_bytes < MIN_FREE_BYTES
+    {
+        let (free, needed) = (size(free_bytes), size(MIN_FREE_BYTES));
+        return Err(format!("its disk is full: {free} are free, but a node needs {needed}"));
+    }
+    Ok(())
+}
+
 fn disk_space(space: &StatVfs) -> Option<DiskSpace> {
     if space.f_blocks == 0 {
         return None;
@@ -116,6 +133,26 @@ fn disk_space(space: &StatVfs) -> Option<DiskSpace> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn volume(total_mib: u64, free_mib: u64, free_inodes: u64) -> StatVfs {
+        let real = rustix::fs::statvfs("/").unwrap();
+        StatVfs {
+            f_frsize: 1 << 20,
+            f_blocks: total_mib,
+            f_bavail: free_mib,
+            f_files: 999,
+            f_favail: free_inodes,
+            ..real
+        }
+    }
+
+    #[test]
+    fn start_needs_bytes_and_inodes_where_the_file_system_counts_them() {
+        assert_eq!(check_room_to_start(&volume(512, 256, 32)), Ok(()));
+        assert_eq!(check_room_to_start(&volume(0, 0, 32)), Ok(()));
+        assert!(check_room_to_start(&volume(512, 255, 32)).unwrap_err().contains("255.0 MiB are free"));
+        assert_eq!(check_room_to_start(&volume(512, 256, 31)).unwrap_err(), NO_INODES);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn space_is_measured_again_when_the_disk_fills_or_has_room_again() {

@@ -34,14 +34,7 @@ pub(super) struct LeasePromise {
 impl LeasePromise {
     pub(super) fn read(data_dir: &Path, options: &Options, clock: &ClusterClock) -> Result<Self, HostError> {
         let path = data_dir.join(FILE);
-        let previous = match fs::read_to_string(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
-            read => read.and_then(|text| text.trim().parse().map_err(io::Error::other)),
-        };
-        let previous_ms = previous.map_err(|error| HostError::DataDir {
-            path: path.clone(),
-            reason: format!("cannot be read ({error}): wait for the previous election timeout to pass, then delete it"),
-        })?;
+        let previous_ms = read_promised_ms(data_dir)?;
         let tick = clock.to_real(ClusterDuration::TICK);
         let current_ms =
             if options.leases { (options.election_timeout_ticks * tick.as_micros() as u64).div_ceil(1_000) } else { 0 };
@@ -79,4 +72,17 @@ impl LeasePromise {
         let stored = durable::replace(&self.path, durable::PRIVATE, format!("{}\n", self.current_ms).as_bytes());
         stored.map_err(|source| StorageError::Io { doing: "writing", path: self.path.clone(), source })
     }
+}
+
+/// Returns what the last run of the node has promised.
+pub(super) fn read_promised_ms(data_dir: &Path) -> Result<u64, HostError> {
+    let path = data_dir.join(FILE);
+    let previous = match fs::read_to_string(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
+        read => read.and_then(|text| text.trim().parse().map_err(io::Error::other)),
+    };
+    previous.map_err(|error| HostError::DataDir {
+        path,
+        reason: format!("cannot be read ({error}): wait for the previous election timeout to pass, then delete it"),
+    })
 }

@@ -58,6 +58,7 @@ pub mod trace_checker;
 pub mod unplugged;
 #[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod views;
+pub mod volume;
 pub mod wait;
 #[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod wire;

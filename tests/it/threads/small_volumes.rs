@@ -1,60 +1,19 @@
 //! Tests servers on real file systems that fill.
 
-use std::io::{BufRead as _, BufReader};
-use std::path::PathBuf;
-use std::process::{Child, Stdio};
-
 use raft_tui::machine::Bytes;
 use raft_tui::machine::kv::{KvCommand, KvPage, KvReply, VALUE_MAX};
 use raft_tui::storage::contract::model::{Log, put};
 use raft_tui::{Client, ErrorKind, ServerBuilder, SubmitError};
 
 use super::embedded_server::{TestResult, builder, start};
-use crate::support::command::clean_command;
 use crate::support::node_dirs::{Form, copy, open, recover, try_open};
 use crate::support::ports::free_ports;
 use crate::support::require::{Need, require};
 use crate::support::shell::Shell;
+use crate::support::volume::Volume;
 use crate::support::wait::{retry_async, until};
 
 const NEEDS: &[Need] = &[Need::UserNamespaces, Need::Program("fallocate")];
-
-/// A file system in memory, mounted in the namespace of a child process that ends with its input.
-struct Volume {
-    holder: Child,
-    path: PathBuf,
-}
-
-impl Volume {
-    fn new(options: &str) -> Self {
-        let script = format!("mount -t tmpfs -o {options},mode=700 none /mnt && echo mounted && exec cat");
-        let mut command = clean_command("unshare");
-        command.args(["-rm", "sh", "-c", &script]).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut holder = command.spawn().expect("unshare should start");
-        let line = BufReader::new(holder.stdout.take().expect("it is piped")).lines().next();
-        assert!(line.is_some(), "the volume should be mounted");
-        Self { path: format!("/proc/{}/root/mnt", holder.id()).into(), holder }
-    }
-
-    /// Creates a file that takes all of the free space but `left` bytes.
-    ///
-    /// This process must not open the file. A child that another test starts would inherit it until
-    /// its `exec`, and removing the file would free no space in that time.
-    fn fill_with(&self, name: &str, left: u64) -> TestResult {
-        let space = rustix::fs::statvfs(&self.path)?;
-        let length = space.f_bavail * space.f_frsize - left;
-        let mut command = clean_command("fallocate");
-        let status = command.args(["--length", &length.to_string()]).arg(self.path.join(name)).status()?;
-        assert!(status.success(), "fallocate should create {name}");
-        Ok(())
-    }
-}
-
-impl Drop for Volume {
-    fn drop(&mut self) {
-        let _ = self.holder.wait();
-    }
-}
 
 fn entry(number: usize) -> (Bytes, Bytes) {
     (format!("k{number:05}").into(), vec![number as u8; VALUE_MAX].into())

@@ -130,7 +130,9 @@ fn serve(mut settings: Settings, arguments: &NodeArguments) -> anyhow::Result<Ex
         let consoles = host.control_address();
         let addresses = Addresses { peers, control: consoles, metrics: monitoring.as_ref().map(Monitoring::address) };
         let arguments = arguments.clone();
-        host.node().set_process(Arc::new(ThisRun { number, program, arguments, config, addresses, shutdown }));
+        let command_line = std::env::args_os().collect();
+        let this_run = ThisRun { number, program, command_line, arguments, config, addresses, shutdown };
+        host.node().set_process(Arc::new(this_run));
         let banner = format!("raft-tui node {id} of cluster {cluster}: peers on {peers}, consoles on {consoles}");
         print_stderr(&banner);
         tracing::info!("{banner}");

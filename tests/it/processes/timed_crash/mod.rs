@@ -126,6 +126,54 @@ fn node_that_might_not_come_back_refuses_and_keeps_running() {
     assert_eq!(nodes.wait_for_exit(1), Some(74));
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs util-linux and user namespaces"]
+fn node_with_a_full_disk_refuses_until_it_has_room() {
+    use crate::support::require::{Need, require};
+    use crate::support::volume::Volume;
+
+    if !require(&[Need::UserNamespaces, Need::Program("fallocate")]) {
+        return;
+    }
+    let volume = Volume::new("size=300m");
+    let mut nodes = Nodes::prepare(1, &["--bootstrap"]);
+    std::os::unix::fs::symlink(&volume.path, nodes.path("n1")).unwrap();
+    nodes.start_all();
+    let mut console = nodes.console();
+    volume.fill_with(".nfs0", 200 << 20).unwrap();
+    assert_refused(&mut console, "crash n1 for 1s", "a node needs 256.0 MiB");
+    std::fs::remove_file(volume.path.join(".nfs0")).unwrap();
+    console.request_all_ok(&["crash n1 for 10m", "restart n1", "wait leader"]);
+}
+
+#[test]
+#[ignore = "real time"]
+fn no_node_crashes_and_no_drill_begins_if_one_node_would_refuse() {
+    let nodes = Nodes::start(3, &[]);
+    let mut console = nodes.console();
+    console.request_ok("wait converged");
+    std::fs::write(nodes.path("n2/lease"), "damaged").unwrap();
+    assert_refused(&mut console, "crash all for 1s", "might not come back");
+
+    let mut drill = clean_command(PROGRAM);
+    drill.args(["drill", "run", "kill-leader", "--yes", "--endpoints", &nodes.endpoints(), "--token-file"]);
+    let output = finish(drill.arg(nodes.path("tokens")));
+    assert!(output.code == 77 && output.contains_all(&["could not restart n2"]), "{output:?}");
+    assert!(nodes.ids().into_iter().all(|id| !nodes.log(id).contains("audit: crash")));
+}
+
+#[test]
+#[ignore = "real time"]
+fn halted_node_exits_if_it_could_wait_but_not_start() {
+    let mut nodes = Nodes::start(1, FAILOVER);
+    let mut console = nodes.console();
+    std::fs::write(nodes.path("n1/lease"), "damaged").unwrap();
+    console.request_ok("fail-disk n1");
+    console.request("submit SET city Oslo");
+    assert_eq!(nodes.wait_for_exit(1), Some(74));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn embedded_server_refuses() {
     let nodes = Nodes::prepare(1, &[]);
