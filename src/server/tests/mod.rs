@@ -9,3 +9,4 @@ mod leases;
 mod policy;
 mod readers;
 mod state_parts;
+mod timed_crashes;

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::machine::sessions::SessionRequest;
 use crate::model::operation::Access;
 use crate::model::policy::ChaosFlags;
 use crate::node::{ClientOutcome, FailureReason};
 use crate::server::control::audit::Audit;
-use crate::server::control::protocol::{ControlReply, ControlRequest, FromConsole, FromNode, ReadLevel};
+use crate::server::control::protocol::{ControlReply, ControlRequest, FromConsole, FromNode, Purpose, ReadLevel};
 use crate::support::consoles::{Console, FakeNode, Greeting, ServerFixture};
 
 const PAGE_BYTES: usize = 1_000_000;
@@ -63,6 +64,17 @@ async fn replies_count_toward_the_budget_until_they_are_written() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn reply_that_fits_in_the_write_buffer_counts_until_it_is_written_too() {
+    let fixture = fixture();
+    let _stalled = ask_for_pages(&fixture, PAGES_MAX).await;
+    let mut first = connect(&fixture).await;
+    first.send(&FromConsole::Request { id: 1, if_unchanged: None, request: read(200_000) }).await;
+    sleep(MOMENT).await;
+    assert!(is_busy(&connect(&fixture).await.request(read(200_000)).await));
+    assert!(is_value(&first.wait_for_reply(1).await));
+}
+
+#[tokio::test(start_paused = true)]
 async fn commands_and_small_reads_go_on_while_large_reads_are_refused() {
     let fixture = fixture();
     let _stalled = ask_for_pages(&fixture, PAGES_MAX).await;
@@ -87,6 +99,25 @@ async fn commands_may_use_the_whole_budget_and_no_more() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn every_kind_of_request_is_refused_once_the_budget_is_used() {
+    let node = FakeNode { gate: Some(Arc::default()), ..FakeNode::default() };
+    let fixture = ServerFixture::with(node, ChaosFlags::default(), None, Audit::disabled());
+    let mut console = connect(&fixture).await;
+    // With what each request costs beside its contents, these take exactly 64 MiB.
+    for id in 101..=228 {
+        let request = ControlRequest::Submit { command: vec![0; (512 << 10) - 64].into() };
+        console.send(&FromConsole::Request { id, if_unchanged: None, request }).await;
+    }
+    for request in [read(1), ControlRequest::InSession(SessionRequest::Open), ControlRequest::ReadBackup { piece: 0 }] {
+        let reply = console.request(request).await;
+        assert!(is_busy(&reply), "{reply:?}");
+    }
+    let client = Greeting { purpose: Purpose::Client, ..Greeting::new(Access::Operator, None) };
+    let mut client = fixture.connect(client).await.unwrap();
+    assert!(is_busy(&client.request(ControlRequest::InSession(SessionRequest::Open)).await));
+}
+
+#[tokio::test(start_paused = true)]
 async fn retries_of_a_refused_read_do_not_reach_the_state_machine() {
     let fixture = fixture();
     let _stalled = ask_for_pages(&fixture, PAGES_MAX).await;
@@ -107,6 +138,24 @@ async fn readers_that_have_stopped_give_way_when_their_memory_is_needed() {
         sleep(MOMENT).await;
     }
     assert!((1..3).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn readers_that_have_stopped_amid_several_replies_give_way_too() {
+    let fixture = fixture();
+    let mut stalled = Vec::new();
+    for _ in 0..PAGES_MAX / 2 {
+        let mut console = connect(&fixture).await;
+        for id in 1..=2 {
+            console.send(&FromConsole::Request { id, if_unchanged: None, request: read(PAGE_BYTES) }).await;
+        }
+        stalled.push(console);
+    }
+    sleep(MOMENT).await;
+    let mut console = connect(&fixture).await;
+    assert!(is_busy(&console.request(read(PAGE_BYTES)).await));
+    sleep(Duration::from_millis(2_500)).await;
+    assert!(is_value(&console.request(read(PAGE_BYTES)).await));
 }
 
 #[tokio::test(start_paused = true)]

@@ -29,9 +29,14 @@ fn halted_child_reports_reason_and_can_restart() {
     let script = "\
         wait leader\n submit SET a 1\n wait converged\n fail-disk n2\n load 50/s 1s\n wait down n2\n restart n2\n\
         wait converged\n read a\n";
-    let (printed, status) = run_plain(&["--processes", "--pace", "real", "--nodes", "3"], script, dir.path());
+    let data = dir.path().join("data").display().to_string();
+    let arguments = ["--processes", "--pace", "real", "--nodes", "3", "--data-dir", &data];
+    let (printed, status) = run_plain(&arguments, script, dir.path());
     assert!(status.success(), "{printed}");
     assert!(printed.contains("n2 halted: "), "{printed}");
+    // The console restarts its own child, which therefore exits instead of waiting.
+    let log = std::fs::read_to_string(dir.path().join("data/n2.log")).expect("n2 should have a log");
+    assert!(log.contains("the node halted") && !log.contains("is down by an injected fault"), "{log}");
 }
 
 #[test]

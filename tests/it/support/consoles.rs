@@ -45,10 +45,12 @@ pub struct FakeNode {
     pub rules: Mutex<(Rules, Option<u64>)>,
     pub failed_disks: AtomicU64,
     pub crashes: AtomicU64,
-    /// If set, each command waits for the test to signal this `Notify` before it is answered.
+    /// If set, each command and each check before a timed crash waits for the test to signal this `Notify`.
     pub gate: Option<Arc<Notify>>,
     pub state_count: AtomicU64,
     pub reads: AtomicU64,
+    /// Why the node would not come back after a timed crash.
+    pub obstacle: Option<raft_tui::model::Refused>,
 }
 
 pub fn clean() -> Rules {
@@ -70,6 +72,7 @@ impl Default for FakeNode {
             gate: None,
             state_count: AtomicU64::new(0),
             reads: AtomicU64::new(0),
+            obstacle: None,
         }
     }
 }
@@ -197,7 +200,14 @@ impl NodeService for FakeNode {
     fn set_clock_stopped(&self, _: bool) {}
 
     fn check_return(&self) -> BoxFuture<'static, Result<(), raft_tui::model::Refused>> {
-        Box::pin(std::future::ready(Ok(())))
+        let checked = self.obstacle.clone().map_or(Ok(()), Err);
+        let gate = self.gate.clone();
+        Box::pin(async move {
+            if let Some(gate) = gate {
+                gate.notified().await;
+            }
+            checked
+        })
     }
 
     fn crash(&self) {
@@ -229,6 +239,7 @@ impl Listener for PipeListener {
 pub struct ServerFixture {
     pub node: Arc<FakeNode>,
     pub events: EventBus,
+    pub state: Arc<ServerState>,
     connections: mpsc::UnboundedSender<(Wire, SocketAddr)>,
 }
 
@@ -263,8 +274,9 @@ impl ServerFixture {
         let events = EventBus::default();
         let (connections, receiver) = mpsc::unbounded_channel();
         let spec = server(Arc::clone(&node), keys, tokens, audit, events.clone());
-        tokio::spawn(serve(Box::new(PipeListener { connections: receiver }), ServerState::new(spec)));
-        Self { node, events, connections }
+        let state = ServerState::new(spec);
+        tokio::spawn(serve(Box::new(PipeListener { connections: receiver }), Arc::clone(&state)));
+        Self { node, events, state, connections }
     }
 
     /// Opens a connection to the server that appears to come from `ip`.
@@ -326,12 +338,13 @@ pub struct Greeting {
     pub name: String,
     pub session: u128,
     pub token: Option<Token>,
+    pub purpose: Purpose,
 }
 
 impl Greeting {
     pub fn new(access: Access, token: Option<Token>) -> Self {
         let session = u128::from_le_bytes(random_bytes());
-        Self { versions: VERSIONS, access, name: "test".into(), session, token }
+        Self { versions: VERSIONS, access, name: "test".into(), session, token, purpose: Purpose::Console }
     }
 }
 
@@ -377,7 +390,7 @@ impl Console {
         nonce: [u8; 32],
         prove: impl FnOnce(&Claim) -> Vec<u8>,
     ) -> Result<Self, LoginError> {
-        let Greeting { versions, access, name, session, .. } = greeting;
+        let Greeting { versions, access, name, session, purpose, .. } = greeting;
         let (mut reader, mut writer) = frames(wire, HELLO_BYTES_MAX);
         reader.set_max_bytes(FRAME_BYTES_MAX);
         writer.send(&Hello { magic: MAGIC, versions, access, name, session, nonce }).await?;
@@ -388,7 +401,7 @@ impl Console {
         let hmac = prove(&Claim { console_nonce: nonce, node_nonce, session, access });
         writer.send(&Proof { hmac: hmac.clone() }).await?;
         if version >= CLIENTS_SINCE {
-            writer.send(&Purpose::Console).await?;
+            writer.send(&purpose).await?;
         }
         writer.set_max_bytes(FRAME_BYTES_MAX);
         match reader.next::<Admission>().await?.ok_or(LoginError::Closed)? {

@@ -406,3 +406,28 @@ impl Subscription {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt as _;
+
+    use super::super::budget::BYTES_MAX;
+    use super::*;
+    use crate::transport::frame::frames;
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_reader_is_not_disconnected_while_the_budget_is_tight() {
+        let (near, mut far) = tokio::io::duplex(1_000);
+        let (_reader, mut writer) = frames(Box::new(near), 1 << 20);
+        writer.feed(&vec![7_u8; 10_000]).await.unwrap();
+        tokio::spawn(async move {
+            while far.read_exact(&mut [0; 1_000]).await.is_ok() {
+                tokio::time::sleep(TIGHT_STALL_TIMEOUT / 3).await;
+            }
+        });
+        let budget = Budget::default();
+        let began = Instant::now();
+        flush(&mut writer, &mut vec![budget.charge(BYTES_MAX)], &budget).await.unwrap();
+        assert!(began.elapsed() > 2 * TIGHT_STALL_TIMEOUT);
+    }
+}

@@ -139,7 +139,72 @@ fn size(message: &FromNode) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::super::budget::BYTES_MAX;
     use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    /// Returns an outbox whose last read has had a value of this size.
+    fn after_reading(bytes: usize, budget: &Budget) -> Outbox {
+        let outbox = Outbox::new(budget.clone()).0;
+        assert!(outbox.admit_value(bytes, None));
+        outbox
+    }
+
+    #[test]
+    fn room_of_the_last_large_value_is_kept_for_a_read_until_it_ends() {
+        let outbox = after_reading(QUEUED_BYTES_MAX, &Budget::default());
+        outbox.begin();
+        let reserved = outbox.reserve_for_read();
+        assert!(!outbox.has_capacity());
+        outbox.end(reserved);
+        assert!(outbox.has_capacity());
+    }
+
+    #[test]
+    fn small_reads_keep_no_room_and_are_never_refused() {
+        let budget = Budget::default();
+        let outbox = after_reading(MIB, &budget);
+        let _others = budget.charge(BYTES_MAX);
+        assert!(outbox.reserve_for_read().is_none());
+        assert!(outbox.admit_value(SMALL_BYTES, None));
+        assert_eq!(outbox.reserve_for_read().map(|room| room.bytes()), Some(0));
+    }
+
+    #[test]
+    fn value_that_fits_its_reservation_is_admitted_whatever_is_queued() {
+        let outbox = after_reading(MIB, &Budget::default());
+        let reserved = outbox.reserve_for_read();
+        let _queued = outbox.charge(BYTES_MAX);
+        assert!(outbox.admit_value(MIB, reserved.as_ref()));
+        assert!(!outbox.admit_value(MIB + 1, reserved.as_ref()));
+    }
+
+    #[test]
+    fn reservation_is_not_counted_twice_for_a_value_that_outgrows_it() {
+        let budget = Budget::default();
+        let outbox = after_reading(QUEUED_BYTES_MAX, &budget);
+        let reserved = outbox.reserve_for_read();
+        let _others = budget.charge(43 * MIB);
+        assert!(outbox.admit_value(5 * MIB, reserved.as_ref()));
+        assert!(!outbox.admit_value(5 * MIB + 1, reserved.as_ref()));
+    }
+
+    #[test]
+    fn reader_is_woken_when_the_queue_falls_below_the_limit_that_stopped_it() {
+        for (others_bytes, limit) in [(0, QUEUED_BYTES_MAX), (BYTES_MAX, SMALL_BYTES)] {
+            let budget = Budget::default();
+            let _others = budget.charge(others_bytes);
+            let outbox = Outbox::new(budget).0;
+            let _rest = outbox.charge(limit - 1);
+            let last = outbox.charge(1);
+            assert!(!outbox.has_capacity() && outbox.drained().now_or_never().is_none());
+            outbox.release(&last);
+            assert!(outbox.has_capacity() && outbox.drained().now_or_never().is_some(), "{limit}");
+        }
+    }
 
     /// Reads that were admitted together, before the size of their replies was known, all arrive at once.
     #[test]
