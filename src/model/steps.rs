@@ -16,6 +16,9 @@ pub(crate) const RECLAIM: &str = "reclaim space with `raft-tui ctl reclaim --acc
     little, delete keys or raise --quota-backend-bytes. Unless Kubernetes compacts the history, also set \
     --auto-compaction-retention, or the database fills again";
 pub(crate) const REPLACE: &str = "replace it with a new member, starting with its removal";
+/// Follows a forced membership on an engine whose cluster keeps its identity.
+pub(crate) const KEEP_OUT: &str = "Empty the data directory of each lost server before it starts again: with their old \
+    data, the lost servers can elect a leader and undo the recovery";
 pub(crate) const COMPARE_DATA: &str = "run `raft-tui ctl defrag --dry-run`, which names a member whose hash differs, or compare the hashes while no client writes";
 pub(crate) const STORAGE_LIMIT: &str = "raise max_file_store or max_memory_store on {node} and restart it, one server at a time. Then set limits on the streams";
 

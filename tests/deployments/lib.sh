@@ -192,6 +192,9 @@ peers_json() {
   done | jq -s add >"$1"
 }
 
+# empty_as_printed MEMBER: keeps a lost member from undoing a recovery, if `why` has said how.
+empty_as_printed() { grep -qF 'Empty the data directory of each lost server' answer; wipe "$1"; }
+
 # Succeeds if the members form one cluster, which still has what `store before` wrote.
 has_kept_data() {
   local n

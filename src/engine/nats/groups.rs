@@ -16,7 +16,7 @@ use crate::engine::polled::directory::Directory;
 use crate::engine::polled::reading::{ListedMember, SourceError, SourceReading};
 use crate::engine::polled::snapshot;
 use crate::engine::polled::track::TrackerConfig;
-use crate::model::{Cause, ClusterView, EngineInfo};
+use crate::model::{Cause, ClusterView, EngineInfo, Repair};
 use crate::session::groups::{ReachedLimit, SurveyGroups, Unreplicated};
 use crate::transport::net::BoxFuture;
 use crate::util::text::safe;
@@ -100,7 +100,9 @@ pub(super) struct Survey {
     spec: TrackerConfig,
     directory: Directory,
     servers: Vec<Server>,
-    engine: Arc<EngineInfo>,
+    meta_engine: Arc<EngineInfo>,
+    /// The advice for streams and consumers, which a rescue of the metadata group does not help.
+    stream_engine: Arc<EngineInfo>,
     suspects: Suspects,
     surveys: u64,
 }
@@ -115,11 +117,15 @@ impl Survey {
             traffic: Traffic::default(),
             full: Full::default(),
         };
+        let meta_engine = super::ENGINE.info(options);
+        let mut stream_engine = meta_engine.clone();
+        stream_engine.procedures.retain(|procedure| procedure.repair != Repair::Recover);
         Self {
             spec: super::track_spec(options),
             directory: Directory::default(),
             servers: options.addresses.iter().map(server).collect(),
-            engine: Arc::new(super::ENGINE.info(options)),
+            meta_engine: Arc::new(meta_engine),
+            stream_engine: Arc::new(stream_engine),
             suspects: Suspects::default(),
             surveys: 0,
         }
@@ -197,7 +203,8 @@ impl SurveyGroups for Survey {
                 }
                 let view = snapshot::view(&self.spec, &mut self.directory, readings, absence);
                 let name = self.servers.iter().find_map(|server| server.names.get(group)).unwrap_or(group);
-                each(ClusterView { name: name.clone(), engine: Arc::clone(&self.engine), ..view });
+                let engine = if group == META { &self.meta_engine } else { &self.stream_engine };
+                each(ClusterView { name: name.clone(), engine: Arc::clone(engine), ..view });
                 tokio::task::coop::consume_budget().await;
             }
             Ok(())

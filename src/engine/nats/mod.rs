@@ -127,6 +127,15 @@ fn procedures(options: &EngineOptions) -> Vec<Procedure> {
             Cause::Dropped,
             "if {node} was retired, take it out of --endpoints. Otherwise start it",
         ));
+        procedures.push(Procedure::new(
+            Repair::Recover,
+            &format!(
+                "follow the procedure that the manual of NATS 2.15 calls meta rescue, and then remove the lost servers with \
+                 peer-remove; streams that had no other replica are lost. {}",
+                steps::KEEP_OUT
+            ),
+            None,
+        ));
     }
     procedures
 }

@@ -111,7 +111,8 @@ pub(super) fn procedures(product: &Product, options: &EngineOptions) -> Vec<Proc
         Procedure::new(
             Repair::Recover,
             &format!(
-                "stop the remaining servers, list them in {peers_file}, and start them again; {{node}} has the newest log"
+                "stop the remaining servers, list them in {peers_file}, and start them again; {{node}} has the newest log. {}",
+                steps::KEEP_OUT
             ),
             None,
         ),

@@ -19,6 +19,7 @@ use super::polled::pulse::Pulse;
 use super::polled::track::TrackerConfig;
 use super::telemetry::Telemetry;
 use super::{ClientVariables, EngineDescriptor, EngineOptions, polled};
+use crate::model::steps;
 use crate::model::{Cause, Procedure, Repair};
 use crate::session::member::Dial;
 use crate::util::text::absolute_shell_path;
@@ -114,7 +115,10 @@ fn procedures(options: &EngineOptions) -> Vec<Procedure> {
         ),
         Procedure::new(
             Repair::Recover,
-            "stop {node}, list only it in raft/peers.json (docs/guide/vault-nomad-consul.md has the format), and start and unseal it",
+            &format!(
+                "stop {{node}}, list only it in raft/peers.json (docs/guide/vault-nomad-consul.md has the format), and start and unseal it. {}",
+                steps::KEEP_OUT
+            ),
             None,
         ),
         Procedure::new(

@@ -303,7 +303,7 @@ impl Evidence<'_> {
             format!("fix the cause of each halt, and start {nodes}")
         } else if problems.iter().all(|(_, problem)| *problem == NodeProblem::Lost) {
             format!(
-                "start {nodes}, or check the network to them. A server that was renamed or replaced counts as a voter under its old name until that is removed"
+                "start {nodes}, or check the network to them. If servers were renamed or replaced, first go back to the old names, which count as voters until a leader removes them"
             )
         } else if problems.iter().any(times_out) {
             format!(
