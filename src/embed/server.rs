@@ -381,7 +381,7 @@ impl ServerBuilder {
             .with(self.election_timeout.map(micros), self.heartbeat.map(micros))
             .map_err(|message| NodeError::Settings(for_library(&message)))?;
         if peers.is_empty() {
-            if join.is_empty() && !self.data_dir.as_deref().is_some_and(host::has_joined) {
+            if join.is_empty() && self.data_dir.as_deref().is_none_or(host::needs_peers) {
                 return Err(missing("peers"));
             }
             if self.listen.is_none() {

@@ -5,9 +5,8 @@ use std::sync::{Arc, OnceLock};
 
 use super::data_dir::Ports;
 use crate::raft::NodeId;
-use crate::server::host::has_node_data;
 use crate::storage::fjall::node_dir;
-use crate::storage::{StorageError, lock_directory};
+use crate::storage::{StorageError, holds_a_store, lock_directory};
 use crate::util::input;
 
 /// The details that another console needs to attach to the cluster, displayed as a shell command.
@@ -64,7 +63,7 @@ pub(super) fn running_nodes(data_dir: &Path, ports: &Ports) -> Vec<NodeId> {
     let mut running = Vec::new();
     for node in (1..=ports.control.len() as u64).map(NodeId) {
         let path = node_dir(data_dir, node);
-        if has_node_data(&path) && matches!(lock_directory(&path), Err(StorageError::Locked { .. })) {
+        if holds_a_store(&path) && matches!(lock_directory(&path), Err(StorageError::Locked { .. })) {
             running.push(node);
         }
     }

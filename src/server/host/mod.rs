@@ -46,7 +46,7 @@ use crate::storage::faulty::Faulty;
 use crate::storage::fjall::FjallStorage;
 use crate::storage::peer_stores::PeerStores;
 use crate::storage::preloaded::Preloaded;
-use crate::storage::{Identity, Storage};
+use crate::storage::{Identity, Storage, holds_a_store};
 use crate::transport::clock::IDLE_SECOND_TIMEOUT_US;
 use crate::transport::net::{Net, Tcp};
 use crate::transport::tcp::{self, Peers, TcpSpec};
@@ -60,7 +60,7 @@ pub(crate) use error::HostError;
 use lease_promise::LeasePromise;
 #[cfg(feature = "metrics")]
 pub(crate) use monitoring::Monitoring;
-pub(crate) use preflight::{check, has_node_data};
+pub(crate) use preflight::check;
 use service::{Caller, HostedNode};
 
 /// The time that a leader gets to transfer leadership on shutdown.
@@ -464,11 +464,15 @@ pub(crate) fn has_joined(data_dir: &Path) -> bool {
     preflight::identity(data_dir).is_some_and(|record| record.configuration.members().is_empty())
 }
 
-/// Returns whether the data directory has a node's files, or may have them, but does not show whose they
-/// are. A start then fails because of the directory, whatever the list of members says.
-pub(crate) fn is_unreadable(data_dir: &Path) -> bool {
+/// Returns whether a node with this data directory must be given a list of peers.
+pub(crate) fn needs_peers(data_dir: &Path) -> bool {
+    if preflight::identity(data_dir).is_some() {
+        return !has_joined(data_dir);
+    }
+    // If a directory has a node's files, or may have them, but does not show whose they are, the
+    // start fails because of the directory. Asking for peers would hide that.
     let is_hidden = data_dir.join("fence").try_exists().is_err();
-    preflight::identity(data_dir).is_none() && (is_hidden || has_node_data(data_dir))
+    !is_hidden && !holds_a_store(data_dir)
 }
 
 /// Returns whether the node in the data directory was removed from its cluster.

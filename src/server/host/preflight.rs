@@ -15,7 +15,7 @@ use crate::server::NodeConfig;
 use crate::server::control::tokens::Tokens;
 use crate::storage::fence::{self, FenceRecord};
 use crate::storage::files::OsFiles;
-use crate::storage::{Identity, StorageError, holds_nothing};
+use crate::storage::{Identity, StorageError, holds_a_store, holds_nothing};
 use crate::transport::address::is_loopback;
 use crate::transport::cluster_id;
 use crate::util::durable;
@@ -175,7 +175,7 @@ pub(super) fn resolve_cluster(config: &NodeConfig) -> Result<(Option<u128>, Conf
     }
     check_not_halted(path)?;
     let is_external = path.join(external_store::FILE).exists();
-    let is_other_kind = if config.storage.is_some() { has_node_data(path) } else { is_external };
+    let is_other_kind = if config.storage.is_some() { holds_a_store(path) } else { is_external };
     if is_other_kind {
         return Err(dir_error(
             path,
@@ -277,18 +277,13 @@ pub(crate) fn check(config: &NodeConfig) -> Result<(), HostError> {
         Some(record) if record.node != config.id => {
             Err(dir_error(path, format!("belongs to {}, not {}: check --id and --data-dir", record.node, config.id)))
         }
-        None if path.is_dir() && !holds_nothing(path) && !has_node_data(path) => {
+        None if path.is_dir() && !holds_nothing(path) && !holds_a_store(path) => {
             // A directory that cannot be read only seems to hold other files.
             permissions::check_writable(path)?;
             Err(dir_error(path, "contains other files: choose an empty directory with --data-dir".into()))
         }
         _ => resolve_cluster(config).map(drop),
     }
-}
-
-/// Returns whether a directory contains a node's data, even if the data is damaged.
-pub(crate) fn has_node_data(data_dir: &Path) -> bool {
-    ["fence", "db/keyspaces"].iter().any(|name| data_dir.join(name).exists())
 }
 
 fn dir_error(path: &Path, message: String) -> HostError {

@@ -26,7 +26,7 @@ use super::NodeArguments;
 use crate::cli::errors::ConfigError;
 use crate::cli::parse::{address, list_parts, node_id, read_settings_file};
 use crate::raft::NodeId;
-use crate::server::host::has_node_data;
+use crate::storage::holds_a_store;
 use crate::util::settings::{describe_toml_error, resolve_path_unless};
 use crate::util::text::sanitize_str;
 
@@ -143,7 +143,7 @@ impl NodeFile {
             // A relative path is normally resolved against the settings file. The exception is a
             // path that already leads to node data or a file from the working directory. The node
             // must keep using what is there.
-            let is_in_use = if key == "data-dir" { has_node_data(written) } else { written.is_file() };
+            let is_in_use = if key == "data-dir" { holds_a_store(written) } else { written.is_file() };
             let resolved = resolve_path_unless(path, written, |_| is_in_use);
             config.warnings.extend(resolved.warning);
             *written = resolved.path;

@@ -380,7 +380,7 @@ impl Sources<'_> {
     fn peers_and_join(&self, data_dir: &Path) -> Result<(BTreeMap<NodeId, String>, Vec<String>), ConfigError> {
         let addresses = |text: &String| list_parts(text).map(parse::address).collect::<Result<Vec<_>, _>>();
         let join = self.parse("--join", |args| &args.join, addresses)?.unwrap_or_default();
-        let needs_peers = join.is_empty() && !host::has_joined(data_dir) && !host::is_unreadable(data_dir);
+        let needs_peers = join.is_empty() && host::needs_peers(data_dir);
         if !needs_peers && self.get(|args| &args.peers).is_none_or(|peers| peers.is_empty()) {
             return Ok((BTreeMap::new(), join));
         }
