@@ -4,11 +4,10 @@ use std::fmt::Write as _;
 
 use super::document::{Document, ListItem, Span, escape_html, plain, prose, spans};
 use super::measured::Measured;
-use super::verdict::DrillVerdict;
 use super::{DrillReport, ForecastResult, StepReport, SuiteReport, chart, text};
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
 use crate::model::OutagePhases;
-use crate::util::units::{counted, duration, grouped, or_dash};
+use crate::util::units::{duration, grouped, or_dash};
 
 /// The style sheet shared by drill reports and exported recordings.
 pub(crate) const STYLE: &str = include_str!("page.css");
@@ -45,7 +44,7 @@ fn stats(report: &DrillReport) -> String {
     let clients = &report.clients;
     if clients.requests() > 0 {
         let bad = format!("{} failed, {} unknown", clients.failed, clients.unknown);
-        stat(page, "Operations that succeeded", &grouped(clients.ok), &bad);
+        stat(page, "Checked requests that succeeded", &grouped(clients.ok), &bad);
     }
     let linearizability = match report.linearizable {
         Some(true) => "the history is linearizable",
@@ -186,23 +185,25 @@ fn drill(report: &DrillReport) -> Document {
 /// Renders the page for a suite.
 pub(crate) fn page(suite: &SuiteReport) -> String {
     let name = escape_html(&suite.name);
+    let verdict = text::leading_verdict(suite);
+    let tally = text::tally(suite);
     let mut page = format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
          <title>{}: {name}</title>\n<style>\n{STYLE}</style>\n</head>\n<body>\n<main>\n",
-        suite.verdict
+        verdict.map_or_else(|| tally.clone(), |verdict| verdict.to_string())
     );
     if suite.drills.len() != 1 || !suite.not_run.is_empty() || !suite.left_out.is_empty() {
-        let held = suite.drills.iter().filter(|drill| drill.verdict == DrillVerdict::Held).count();
-        let all = counted(suite.drills.len() + suite.not_run.len(), "drill", "drills");
+        page.push_str("<header class=\"head\">\n");
+        if let Some(verdict) = verdict {
+            let _ = writeln!(page, "{}", Span::Verdict(verdict).to_html());
+        }
+        let place = text::place_and_date(suite).map_or_else(String::new, |place| escape_html(&place) + ". ");
         let _ = writeln!(
             page,
-            "<header class=\"head\">\n{}\n<h1>Drills: {name}</h1>",
-            Span::Verdict(suite.verdict).to_html()
+            "<h1>{name}: {tally}</h1>\n<p>{place}Score {} of {}.</p>\n</header>\n<ul class=\"list\">",
+            suite.score, suite.score_max
         );
-        let score = suite.score;
-        let max = suite.score_max;
-        let _ = writeln!(page, "<p>{held} of {all} held. Score {score} of {max}.</p>\n</header>\n<ul class=\"list\">");
         for (number, report) in (1..).zip(&suite.drills) {
             let badge = Span::Verdict(report.verdict).to_html();
             let name = escape_html(&report.name);

@@ -54,7 +54,7 @@ fn summary(page: &mut Document, report: &DrillReport) {
                 report.longest_outage_us().describe(text::wait)
             )),
             literal(format!(
-                " {} of {} requests succeeded. Acknowledged writes lost: ",
+                " {} of the {} requests of the checked clients succeeded. Acknowledged writes lost: ",
                 clients.ok,
                 clients.requests()
             )),
@@ -145,7 +145,17 @@ pub(crate) fn page(suite: &SuiteReport) -> String {
     let mut page = Document::default();
     page.heading(1, spans!["Drills: ", plain(&suite.name)]);
     let score = format!(", score {} of {}, raft-tui {}", suite.score, suite.score_max, suite.program_version);
-    page.paragraph(spans![Span::Strong(spans![Span::Verdict(suite.verdict)]), literal(score)]);
+    let mut result = Vec::new();
+    result.extend(text::leading_verdict(suite).map(Span::Verdict));
+    let is_several = suite.drills.len() + suite.not_run.len() + suite.left_out.len() > 1;
+    if is_several {
+        let separator = if result.is_empty() { "" } else { ": " };
+        result.extend(spans![separator, literal(text::tally(suite))]);
+    }
+    page.paragraph(spans![Span::Strong(result), literal(score)]);
+    if is_several && let Some(place) = text::place_and_date(suite) {
+        page.paragraph(spans!["Cluster: ", plain(&place)]);
+    }
     if suite.drills.len() > 1 {
         let row = |drill: &DrillReport| {
             spans![plain(&drill.name), Span::Verdict(drill.verdict), plain(&text::overview(drill))]

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::drill::verify::ledger::ClientTotals;
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
-use crate::util::units::{counted, duration, grouped};
+use crate::util::units::{duration, grouped};
 
 pub(super) const NOT_VERIFIED: &str = "Fault not verified";
 
@@ -344,11 +344,41 @@ pub(crate) fn missing(suite: &SuiteReport) -> Vec<String> {
         .collect()
 }
 
+/// Counts the drills of a suite by their result, as in `17 held, 3 not run`.
+pub(super) fn tally(suite: &SuiteReport) -> String {
+    let mut counts: BTreeMap<DrillVerdict, usize> = BTreeMap::new();
+    for drill in &suite.drills {
+        *counts.entry(drill.verdict).or_default() += 1;
+    }
+    let not_run = counts.remove(&DrillVerdict::Refused).unwrap_or(0) + suite.not_run.len() + suite.left_out.len();
+    let mut parts: Vec<_> = counts.iter().map(|(verdict, count)| format!("{count} {}", verdict.name())).collect();
+    if not_run > 0 {
+        parts.push(format!("{not_run} not run"));
+    }
+    parts.join(", ")
+}
+
+/// Returns the verdict that heads a suite. A suite has none if every drill that the cluster allows has
+/// held, because `REFUSED` would make its best possible result look like a failure.
+pub(super) fn leading_verdict(suite: &SuiteReport) -> Option<DrillVerdict> {
+    let has_held = suite.drills.iter().any(|drill| drill.verdict == DrillVerdict::Held);
+    if suite.verdict == DrillVerdict::Refused && has_held { None } else { Some(suite.verdict) }
+}
+
+/// Says on which cluster a suite ran, and on which day unless it was simulated.
+pub(super) fn place_and_date(suite: &SuiteReport) -> Option<String> {
+    let first = suite.drills.iter().find(|drill| drill.nodes > 0)?;
+    match first.at.as_ref().and_then(|at| at.split_once('T')) {
+        Some((date, _)) => Some(format!("{}, {date}", cluster(first))),
+        None => Some(cluster(first)),
+    }
+}
+
 /// Renders the summary line of a suite.
 pub(crate) fn score(suite: &SuiteReport) -> String {
-    let held = suite.drills.iter().filter(|drill| drill.verdict == DrillVerdict::Held).count();
-    let all = counted(suite.drills.len() + suite.not_run.len(), "drill", "drills");
-    let score = format!("{held} of {all} held, score {} of {}", suite.score, suite.score_max);
-    let facts = [vec![score], missing(suite)].concat();
-    format!("{} {}: {}", suite.verdict, suite.name, facts.join("; "))
+    let verdict = leading_verdict(suite).map_or_else(String::new, |verdict| format!("{verdict} "));
+    let mut facts = vec![format!("{}, score {} of {}", tally(suite), suite.score, suite.score_max)];
+    facts.extend(place_and_date(suite));
+    facts.extend(missing(suite));
+    format!("{verdict}{}: {}", suite.name, facts.join("; "))
 }

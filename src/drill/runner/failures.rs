@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::sight::{all_silent_us, silent_us};
+use super::timeline::Noticed;
 use crate::drill::spec::election_timeout_us;
 use crate::drill::verify::evaluate::majority_leader;
 use crate::drill::verify::proof::{FaultClaim, Process};
@@ -146,11 +147,14 @@ impl FailureMonitor {
     }
 
     /// Describes the drill's first failure, once its symptom has lasted long enough.
-    pub(super) fn find_new(&mut self, view: &ClusterView, now_us: u64) -> Option<String> {
+    pub(super) fn find_new(&mut self, view: &ClusterView, now_us: u64) -> Option<Noticed> {
         if self.has_found_failure {
             return None;
         }
-        let failure = self.restart(view).or_else(|| self.lasting_symptom(view, now_us));
+        let failure = match self.restart(view) {
+            Some(text) => Some(Noticed { at_us: now_us, text }),
+            None => self.lasting_symptom(view, now_us),
+        };
         self.has_found_failure = failure.is_some();
         failure
     }
@@ -165,7 +169,7 @@ impl FailureMonitor {
         None
     }
 
-    fn lasting_symptom(&mut self, view: &ClusterView, now_us: u64) -> Option<String> {
+    fn lasting_symptom(&mut self, view: &ClusterView, now_us: u64) -> Option<Noticed> {
         let mut symptoms: Vec<_> = view.nodes.iter().filter_map(|node| self.node_symptom(view, node)).collect();
         symptoms.extend(self.cluster_symptom(view));
         self.failing_since_us.retain(|node, _| symptoms.iter().any(|symptom| symptom.node == *node));
@@ -178,7 +182,7 @@ impl FailureMonitor {
                     self.failing_since_us.remove(&symptom.node);
                 }
             } else if lasted_us >= symptom.grace_us {
-                return Some(symptom.text);
+                return Some(Noticed { at_us: now_us - lasted_us, text: symptom.text });
             }
         }
         None

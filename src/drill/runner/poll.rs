@@ -78,10 +78,14 @@ impl Runner<'_> {
         self.started.elapsed().as_micros() as u64
     }
 
-    /// Adds an event to the timeline, publishes the partial report, and prints the event.
+    /// Logs an event that has just happened.
     pub(super) fn log(&mut self, text: &str) {
-        let at_us = self.now_us();
-        self.timeline.push(at_us, text);
+        self.log_at(self.now_us(), text);
+    }
+
+    /// Adds an event to the timeline, publishes the partial report, and prints the event.
+    pub(super) fn log_at(&mut self, at_us: u64, text: &str) {
+        self.timeline.insert(at_us, text);
         if let Some(partial) = &self.settings.partial {
             let report = DrillReport {
                 verdict: DrillVerdict::Aborted,
@@ -190,7 +194,7 @@ impl Runner<'_> {
         self.timeline.record_view(self.now_us(), &view);
         self.safety.observe_view(&view);
         for event in self.sight.observe(&view, at_us) {
-            self.log(&event);
+            self.log_at(event.at_us, &event.text);
         }
         let is_in_contact = self.sight.lost_contact().is_none();
         if is_in_contact && let Some(change) = self.timeline.describe_leader_change(&view) {
@@ -226,7 +230,7 @@ impl Runner<'_> {
     fn read_probes(&mut self) {
         let changes: Vec<_> = self.probes.iter_mut().filter_map(RunningProbe::next_change).collect();
         for change in changes {
-            self.log(&change);
+            self.log_at(change.at_us, &change.text);
         }
         let now_us = self.now_us();
         let known = self.probes.iter().filter_map(|it| Some((it.name, it.is_ok(self.probes_valid_from_us, now_us)?)));
@@ -239,8 +243,9 @@ impl Runner<'_> {
         let checked_us = std::mem::replace(&mut self.checked_us, at_us);
         let failure = self.failures.find_new(view, at_us);
         if let Some(failure) = &failure {
-            self.log(failure);
+            self.log_at(failure.at_us, &failure.text);
         }
+        let failure = failure.map(|failure| failure.text);
         if self.abort.is_enabled()
             && let Some(violation) = self.safety.violation()
         {

@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::command::{self, CommandEnvironment, CommandResult};
+use super::timeline::Noticed;
 use crate::drill::report::measured::BlindSpot;
 use crate::drill::report::probe::{ProbeReport, ProbeRun};
 use crate::drill::spec::probe::{ApplicationProbe, ProbeName};
@@ -66,7 +67,7 @@ impl RunningProbe {
 
     /// Reads new results up to the first change, so that conditions see each one. Returns that
     /// change for the timeline.
-    pub(super) fn next_change(&mut self) -> Option<String> {
+    pub(super) fn next_change(&mut self) -> Option<Noticed> {
         loop {
             let (run, result) = self.results.try_recv().ok()?;
             if !matches!(result, CommandResult::CannotRun(_)) {
@@ -75,7 +76,7 @@ impl RunningProbe {
             let has_changed = self.last.as_ref().map(discriminant) != Some(discriminant(&result));
             let result = self.last.insert(result);
             if has_changed {
-                return Some(describe(self.name, result));
+                return Some(Noticed { at_us: run.ended_us, text: describe(self.name, result) });
             }
         }
     }

@@ -72,7 +72,11 @@ impl Runner<'_> {
                 if self.undo.has_failed {
                     self.log(&format!("`{faults}` shows no effect now, although its `undo` failed"));
                 } else {
-                    self.log(&format!("healed: {faults}"));
+                    // A link, disk or clock is healed by the undo, and the measurement only confirms that.
+                    // A member that was stopped is healed when it is back.
+                    let was_measured = run.claims.iter().any(FaultClaim::needs_heal_check);
+                    let at_us = if was_measured { self.undo.done_us } else { self.now_us() };
+                    self.log_at(at_us, &format!("healed: {faults}"));
                 }
             }
             Some(_) if self.undo.has_failed => {}

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use super::timeline::Noticed;
 use crate::drill::report::measured::BlindSpot;
 use crate::drill::spec::election_timeout_us;
 use crate::drill::verify::evaluate::majority_leader;
@@ -68,6 +69,10 @@ impl PauseDetector {
     }
 }
 
+fn beginning_of(spot: &BlindSpot) -> Noticed {
+    Noticed { at_us: spot.from_us, text: spot.reason.clone() }
+}
+
 pub(super) struct Sight {
     pauses: Arc<PauseDetector>,
     has_clients: bool,
@@ -87,16 +92,15 @@ impl Sight {
     }
 
     /// Updates the blind spots, and returns the events for the timeline.
-    pub(super) fn observe(&mut self, view: &ClusterView, now_us: u64) -> Vec<String> {
+    pub(super) fn observe(&mut self, view: &ClusterView, now_us: u64) -> Vec<Noticed> {
         self.pauses.tick();
         let pauses = std::mem::take(&mut *lock(&self.pauses.pauses));
-        let mut events: Vec<_> =
-            pauses.iter().filter(|pause| pause.is_long()).map(|pause| pause.reason.clone()).collect();
+        let mut events: Vec<_> = pauses.iter().filter(|pause| pause.is_long()).map(beginning_of).collect();
         self.ended.extend(pauses);
         match (self.lost_contact.take(), self.find_lost_contact(view, now_us)) {
             (Some(earlier), Some(_)) => self.lost_contact = Some(BlindSpot { to_us: now_us, ..earlier }),
             (Some(earlier), None) => {
-                events.push("the console is in contact again".to_owned());
+                events.push(Noticed { at_us: now_us, text: "the console is in contact again".to_owned() });
                 self.ended.push(BlindSpot { to_us: now_us, ..earlier });
             }
             // Just after a pause, all reports are old.
@@ -106,7 +110,7 @@ impl Sight {
                     .last()
                     .is_some_and(|last| last.is_long() && now_us < last.to_us + self.max_silence_us()) => {}
             (None, Some(new)) => {
-                events.push(new.reason.clone());
+                events.push(beginning_of(&new));
                 self.lost_contact = Some(new);
             }
             (None, None) => {}

@@ -382,7 +382,7 @@ impl Runner<'_> {
             run.at_us = self.now_us();
             self.clients.ledger().restart_rates(run.at_us);
         }
-        self.log(&format!("{}: {}", step.note, run.faults.join("; ")));
+        self.log_at(run.at_us, &format!("{}: {}", step.note, run.faults.join("; ")));
         if step.expect.iter().any(|condition| condition.metric == Metric::TargetWrites) {
             self.clients.write_to_targets(&targets);
         }
@@ -396,7 +396,11 @@ impl Runner<'_> {
         let operation = match fault {
             StepFault::Operation(operation) => operation,
             StepFault::Overload(times) => {
-                self.clients.overload((times - 1) * self.drill.clients);
+                let clients = (times - 1) * self.drill.clients;
+                self.clients.overload(clients);
+                self.report.notes.push(format!(
+                    "the requests of the {clients} clients that cause the overload are neither counted nor checked"
+                ));
                 return Ok(());
             }
         };

@@ -15,6 +15,12 @@ use crate::util::units::duration;
 /// A report has at most this many events and at most this many leader changes.
 const MAX_ENTRIES: usize = 500;
 
+/// Something that happened at `at_us`, which may be some time before the drill noticed it.
+pub(super) struct Noticed {
+    pub(super) at_us: u64,
+    pub(super) text: String,
+}
+
 pub(super) struct Timeline<'a> {
     output: &'a mut (dyn FnMut(&str) + Send),
     recorder: Option<&'a Mutex<SessionRecorder>>,
@@ -53,9 +59,11 @@ impl<'a> Timeline<'a> {
         Some(utc(Duration::from_micros(self.started_unix_us? + at_us)))
     }
 
-    pub(super) fn push(&mut self, at_us: u64, text: &str) {
+    /// Adds an event, which may be older than others because it took time to verify.
+    pub(super) fn insert(&mut self, at_us: u64, text: &str) {
         if self.events.len() < MAX_ENTRIES {
-            self.events.push(TimelineEvent { at_us, at: self.clock_time(at_us), text: text.to_owned() });
+            let place = self.events.partition_point(|event| event.at_us <= at_us);
+            self.events.insert(place, TimelineEvent { at_us, at: self.clock_time(at_us), text: text.to_owned() });
         }
     }
 

@@ -51,6 +51,24 @@ fn incomplete_suite_is_aborted_and_lists_skipped_drills() {
 }
 
 #[test]
+fn suite_that_ran_all_it_could_leads_with_its_count_cluster_and_date() {
+    let mut drills = [DrillVerdict::Refused, DrillVerdict::Held, DrillVerdict::Held].map(report).to_vec();
+    for drill in &mut drills {
+        drill.cluster = "staging".into();
+        drill.at = Some("2027-01-04T13:18:48.053Z".into());
+    }
+    let suite = SuiteReport::new("resilience".into(), drills);
+    assert_eq!(suite.verdict, DrillVerdict::Refused);
+    let html = html::page(&suite).replace(html::STYLE, "");
+    let markdown = markdown::page(&suite);
+    let score = text::score(&suite);
+    for head in [&score, markdown.split('|').next().unwrap(), html.split("</header>").next().unwrap()] {
+        assert!(["2 held, 1 not run", "staging", "2027-01-04"].iter().all(|part| head.contains(part)), "{head}");
+        assert!(!head.contains("REFUSED"), "{head}");
+    }
+}
+
+#[test]
 fn html_report_is_self_contained_and_escapes_text() {
     let hostile = "</style><script src=//x.example>alert(1)</script>\"'&\u{202e}";
     let mut drill = report(DrillVerdict::Broke);

@@ -77,6 +77,23 @@ fn for_each_parallel<T: Sync>(all: &[T], run: impl Fn(&T) + Sync) {
 }
 
 #[test]
+fn timeline_dates_a_fault_by_its_beginning_and_its_end() {
+    for fault in ["isolate all", "isolate leader"] {
+        let report = in_virtual_time(async {
+            let (session, _guard) =
+                native::start_simulated(&Spec { nodes: 3, ..spec(1) }).expect("the simulation should start");
+            run_over(session, &one_step("", fault), 1).await
+        });
+        let timeline = &report.timeline;
+        assert!(timeline.is_sorted_by_key(|event| event.at_us), "{timeline:#?}");
+        let step = &report.steps[0];
+        let time_of = |start: &str| timeline.iter().find(|event| event.text.starts_with(start)).expect(start).at_us;
+        assert_eq!(time_of(&step.note), step.at_us, "{timeline:#?}");
+        assert!(time_of("healed").abs_diff(step.at_us + step.duration_us) < 50_000, "{timeline:#?}");
+    }
+}
+
+#[test]
 #[ignore = "slow"]
 fn time_limit_aborts_hanging_preparation() {
     let transfers = |operation: &Operation| matches!(operation, Operation::Transfer(_));

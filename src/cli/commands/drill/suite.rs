@@ -271,10 +271,13 @@ async fn run_one(
         let file = recording_name(drill, earlier);
         let recording = lock(&recorder).recording();
         report.notes.extend(lock(&recorder).truncation_note());
-        // A recording that cannot be saved must not prevent the verdict from being reported.
-        match reports::save_recording(&recording, &dir.join(&file)) {
-            Ok(()) => report.recording = Some(file),
-            Err(error) => stdio::warn(&crate::cli::errors::with_causes(&error)),
+        // A drill that was refused at once has recorded nothing.
+        if !recording.blocks.is_empty() {
+            // A recording that cannot be saved must not prevent the verdict from being reported.
+            match reports::save_recording(&recording, &dir.join(&file)) {
+                Ok(()) => report.recording = Some(file),
+                Err(error) => stdio::warn(&crate::cli::errors::with_causes(&error)),
+            }
         }
     }
     Ok(report)
