@@ -33,9 +33,6 @@ const SPECIALIST_FLAGS: &[(&str, &str)] = &[
     ("layout", "color columns no-motion no-mouse clipboard fault-ttl mask-values"),
 ];
 
-const ENGINE_FLAGS: &str = "preset tls-cert tls-key tls-server-name tls-skip-verify creds group user password-file metrics-port http-port \
-                            election-timeout key-prefix no-discover";
-
 /// Groups the flags in `--help` under headings. Each entry is `(marker, heading, flags)`. `marker`
 /// is a flag that selects the commands to which the entry applies. Those commands list the
 /// space-separated `flags` under `heading`.
@@ -50,10 +47,28 @@ const TOPICS: &[(&str, &str, &str)] = &[
         "Thresholds",
         "lag-warning lag-critical seen-warning seen-critical certificate-warning sync-warning disk-warning clock-warning",
     ),
-    ("preset", "Connection", "endpoints context token-file tls-ca access name timeout proxy kube kube-context"),
-    ("preset", "Other engines", ENGINE_FLAGS),
+    ("preset", "Connection", "endpoints context token-file tls-ca access name timeout"),
+    ("preset", "Through a proxy or Kubernetes", "proxy kube kube-context"),
+    ("preset", "etcd", "preset metrics-port http-port key-prefix"),
+    ("preset", "NATS", "creds group"),
+    ("preset", "etcd and NATS", "user password-file"),
+    ("preset", "All other engines", "tls-cert tls-key tls-server-name tls-skip-verify election-timeout no-discover"),
     ("layout", "Dashboard", "theme color ascii layout columns no-motion no-mouse clipboard tour present notes"),
     ("log-file", "Output", "plain output record metrics log-file log-level trace trace-messages"),
+];
+
+/// The order of the sections in the long help of a command that connects, starting with what most people
+/// need. The sections that are not listed follow `Connection`.
+const LEADING_SECTIONS: [&str; 5] = ["Usage", "Example", "Examples", "Arguments", "Connection"];
+const TRAILING_SECTIONS: [&str; 8] = [
+    "Through a proxy or Kubernetes",
+    "etcd",
+    "NATS",
+    "etcd and NATS",
+    "All other engines",
+    "Dashboard",
+    "Output",
+    "Thresholds",
 ];
 
 /// Help examples for the subcommands that do not define their own. A test runs each subcommand's
@@ -219,6 +234,53 @@ pub fn overview(command: Command, is_long: bool) -> String {
     let template = format!("{{about}}\n\n{USAGE}\n{list}\n{{all-args}}{{after-help}}");
     let about = command.get_long_about().cloned().unwrap_or_default();
     command.mut_subcommands(|inner| inner.hide(true)).about(about).help_template(template).render_help().to_string()
+}
+
+/// Renders `--help` for the subcommand that `words` name, if it connects to a cluster.
+///
+/// Such a command has dozens of flags, for which clap's long form takes several screens. This form gives
+/// each flag one entry, and starts with the examples.
+pub(super) fn of_connecting_command(mut root: Command, words: &[&str]) -> Option<String> {
+    root.build();
+    let mut command = &root;
+    for word in words {
+        let Some(inner) = command.find_subcommand(word) else { break };
+        command = inner;
+    }
+    if !command.get_arguments().any(|arg| arg.get_long() == Some("preset")) {
+        return None;
+    }
+    let about = command.get_long_about().or_else(|| command.get_about()).cloned().unwrap_or_default();
+    let mut whole = command.clone().about(about).mut_args(|arg| {
+        let is_help = arg.get_long() == Some("help");
+        if is_help { arg.help("Print help; -h prints a summary") } else { arg.hide_short_help(false) }
+    });
+    let text = whole.render_help().to_string();
+    let (about, rest) = text.split_at(text.find("Usage:")?);
+
+    // A paragraph without a heading continues the previous section.
+    let mut sections: Vec<String> = Vec::new();
+    for part in rest.trim_end().split("\n\n") {
+        match sections.last_mut() {
+            Some(section) if heading(part).is_none() => *section = format!("{section}\n\n{part}"),
+            _ => sections.push(part.to_owned()),
+        }
+    }
+    sections.sort_by_key(|section| rank(heading(section).unwrap_or_default()));
+    Some(format!("{about}{}\n", sections.join("\n\n")))
+}
+
+fn heading(section: &str) -> Option<&str> {
+    if section.starts_with("Usage:") { Some("Usage") } else { section.lines().next()?.strip_suffix(':') }
+}
+
+fn rank(heading: &str) -> usize {
+    let position = |list: &[&str]| list.iter().position(|listed| *listed == heading);
+    match (position(&LEADING_SECTIONS), position(&TRAILING_SECTIONS)) {
+        (Some(leading), _) => leading,
+        (None, None) => LEADING_SECTIONS.len(),
+        (None, Some(trailing)) => LEADING_SECTIONS.len() + 1 + trailing,
+    }
 }
 
 /// Rewrites `help [COMMAND]` as `[COMMAND] --help`, and `version` as `--version`.

@@ -350,11 +350,18 @@ pub fn definition() -> clap::Command {
     help::with_help_layout(Arguments::command().mut_subcommand("node", node::with_variables))
 }
 
-/// Prints the top-level help, or a hint for an unknown subcommand. Returns `None` for other errors.
+fn print_help(text: &str) -> Option<Exit> {
+    write!(Printer::Stdout, "{}", LineFormat::text_for_locale().transliterate(text)).ok().map(|()| Exit::Success)
+}
+
+/// Prints the help that clap cannot lay out, or a hint for an unknown subcommand. Returns `None` for other errors.
 fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsString]) -> Option<Exit> {
     let words: Vec<_> = line.iter().skip(1).filter_map(|word| word.to_str()).collect();
     let first = words.first()?;
     if let Some(inner) = command.find_subcommand(first) {
+        if error.kind() == ErrorKind::DisplayHelp && words.contains(&"--help") {
+            return print_help(&help::of_connecting_command(definition(), &words)?);
+        }
         if error.kind() != ErrorKind::InvalidSubcommand {
             return None;
         }
@@ -364,10 +371,7 @@ fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsStrin
         return Some(Exit::Usage);
     }
     if error.kind() == ErrorKind::DisplayHelp {
-        let text = help::overview(definition(), !words.contains(&"-h"));
-        return write!(Printer::Stdout, "{}", LineFormat::text_for_locale().transliterate(&text))
-            .ok()
-            .map(|()| Exit::Success);
+        return print_help(&help::overview(definition(), !words.contains(&"-h")));
     }
 
     let hint = help::hint(&words).filter(|_| !first.starts_with('-'))?;

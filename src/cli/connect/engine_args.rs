@@ -27,59 +27,59 @@ use crate::util::units::exact_duration;
 /// The connection flags of other engines, and the route to any cluster.
 #[derive(Clone, Debug, Default, Args)]
 pub struct EngineArgs {
-    /// etcd: use the address and the certificates of a Kubernetes control plane node
+    /// Use the address and certificates of a Kubernetes control plane node
     #[arg(long, value_enum, value_name = "NAME")]
     pub preset: Option<&'static Preset>,
 
-    /// Client certificate for another engine [env: as for its own client]
+    /// Client certificate [env: as for the engine's own client]
     #[arg(long, alias = "cert", value_name = "FILE")]
     pub tls_cert: Option<PathBuf>,
 
-    /// Key of the client certificate [env: as for the engine's own client]
+    /// Its key [env: as for the engine's own client]
     #[arg(long, alias = "key", value_name = "FILE")]
     pub tls_key: Option<PathBuf>,
 
-    /// Name to verify in the server certificates of another engine [default: the host]
+    /// Name to verify in server certificates [default: the host]
     #[arg(long, value_name = "NAME")]
     pub tls_server_name: Option<String>,
 
-    /// Accept any server certificate of another engine (insecure)
+    /// Accept any server certificate (insecure)
     #[arg(long, alias = "insecure-skip-tls-verify")]
     pub tls_skip_verify: bool,
 
-    /// NATS: a user's .creds file or NKey seed file [env: `NATS_CREDS`, `NATS_NKEY`]
+    /// .creds file or NKey seed file [env: `NATS_CREDS`, `NATS_NKEY`]
     #[arg(long, value_name = "FILE")]
     pub creds: Option<PathBuf>,
 
-    /// NATS: the Raft group to follow, as `raft-tui groups` names it [default: the metadata group]
+    /// Group to follow, from `raft-tui groups` [default: the metadata group]
     #[arg(long, value_name = "NAME")]
     pub group: Option<String>,
 
-    /// etcd, NATS: user to log in as [env: `ETCDCTL_USER`, `NATS_USER`]
+    /// User to log in as [env: `ETCDCTL_USER`, `NATS_USER`]
     #[arg(long, value_name = "NAME")]
     pub user: Option<String>,
 
-    /// etcd, NATS: file with the user's password [env: `ETCDCTL_PASSWORD` or `NATS_PASSWORD`, the password itself]
+    /// File with the password [or the password in `ETCDCTL_PASSWORD`, `NATS_PASSWORD`]
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
 
-    /// etcd: the plain HTTP port of --listen-metrics-urls
+    /// Plain HTTP port of --listen-metrics-urls
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub metrics_port: Option<u16>,
 
-    /// etcd: the port of --listen-client-http-urls
+    /// Port of --listen-client-http-urls
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub http_port: Option<u16>,
 
-    /// Election timeout of another engine [default: as reported, or the engine's default]
+    /// Election timeout [default: as reported, or the engine's default]
     #[arg(long = "election-timeout", value_name = "TIME", value_parser = election_timeout)]
     pub member_election_timeout: Option<Duration>,
 
-    /// etcd: read and write only keys with this prefix; required for drills on a running cluster
+    /// Use only keys with this prefix; drills on a running cluster need it
     #[arg(long, value_name = "PREFIX")]
     pub key_prefix: Option<String>,
 
-    /// Use only the given addresses of another engine (useful with tunnels)
+    /// Use only the given addresses, as with tunnels
     #[arg(long)]
     pub no_discover: bool,
 

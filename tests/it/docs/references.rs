@@ -13,7 +13,16 @@ use crate::support::shell::Shell;
 const GENERATED: &str =
     "<!-- Generated from here on. To update it, run: BLESS=1 cargo test --test it docs::references -->\n";
 /// The help sections that many subcommands share. The reference page prints each of them only once.
-const SHARED: [&str; 4] = ["Connection", "Other engines", "Thresholds", "Dashboard"];
+const SHARED: [&str; 8] = [
+    "Connection",
+    "Through a proxy or Kubernetes",
+    "etcd",
+    "NATS",
+    "etcd and NATS",
+    "All other engines",
+    "Thresholds",
+    "Dashboard",
+];
 
 fn check_generated(page: &str, text: &str) {
     let written = read(page);
@@ -41,7 +50,9 @@ fn command_reference_matches_help() {
             }
             _ => section.trim_end().to_owned(),
         };
-        let sections: Vec<_> = help.split("\n\n").map(shorten).collect();
+        let mut sections: Vec<_> = help.split("\n\n").map(shorten).collect();
+        // One line stands for all the sections about connecting.
+        sections.retain(|section| !SHARED[1..6].iter().any(|heading| section.starts_with(&format!("{heading}: see"))));
         let _ = writeln!(
             text,
             "\n{} {name}\n\n```text\n{}\n```",
@@ -93,6 +104,23 @@ fn short_help_fits_80x24_and_unknown_commands_get_hints() {
     assert_eq!(shell.ok("raft-tui help drill run"), shell.ok("raft-tui drill run --help"));
     for (tried, hint) in [("put a 1", "submit SET"), ("endpoint health", "check"), ("cut 'n1>n2'", "ctl cut 'n1>n2'")] {
         shell.expect(&format!("raft-tui {tried}"), 64, &[&format!("try `raft-tui {hint}")]);
+    }
+}
+
+#[test]
+fn long_help_of_a_command_that_connects_starts_with_examples_and_has_every_flag() {
+    let shell = Shell::new();
+    for (name, command) in subcommands() {
+        let flags: Vec<_> =
+            command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(|arg| arg.get_long()).collect();
+        if !flags.contains(&"preset") {
+            continue;
+        }
+        let help = shell.ok(&format!("{name} --help"));
+        assert!(flags.iter().all(|flag| help.contains(&format!("--{flag}"))), "{help}");
+        let order =
+            ["\nExample", "\nConnection:", "\netcd:", "\nNATS:"].map(|heading| help.find(heading).expect(&help));
+        assert!(order.is_sorted() && help.lines().count() <= 150, "{help}");
     }
 }
 
