@@ -232,7 +232,7 @@ fn check_exports(recording: &Recording) -> Vec<u64> {
                 let why = insight::diagnose_topic(&replay.view(), Topic::Outage).message();
                 let cause = why.strip_prefix(&format!("writes stopped {outage}: ")).expect(&why);
                 assert!(cause.contains(" down") || cause.contains(" cut"), "{cause}");
-                assert_has(&report, &format!("| {} | {outage} | {cause} |", clock(began_us)));
+                assert_has(&report.replace('\\', ""), &format!("| {} | {outage} | {cause} |", clock(began_us)));
                 let frame = canvas.draw(&replay);
                 for output in [&report, &svg(&frame), &ansi(&frame)] {
                     assert_has(output, &format!("after {}", duration(outage.duration_us)));

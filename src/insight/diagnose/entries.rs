@@ -146,7 +146,7 @@ impl Evidence<'_> {
         let directions = [(leader.id, node), (node, leader.id)];
         let directions = directions.into_iter().filter(|(from, to)| from != to);
         if let Some((from, to)) = directions.clone().find(|(from, to)| view.is_cut(*from, *to)) {
-            return Some(NodeProblem::Cut { from, to });
+            return Some(self.cut_problem(from, to));
         }
         let faulty = directions.clone().find_map(|(from, to)| self.link_fault_problem(from, to));
         let broken: Vec<_> = directions.filter(|(from, to)| self.is_broken(*from, *to)).collect();

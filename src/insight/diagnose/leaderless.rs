@@ -220,14 +220,16 @@ impl Evidence<'_> {
         }
         self.cut_links()
             .into_iter()
-            .filter(|(_, problem)| matches!(problem, NodeProblem::Cut { from, to } if *from == newest || *to == newest))
+            .filter(
+                |(_, problem)| matches!(problem, NodeProblem::Cut { from, to, .. } if *from == newest || *to == newest),
+            )
             .collect()
     }
 
     /// Returns the completely cut links between running voters.
     fn cut_links(&self) -> Vec<(NodeId, NodeProblem)> {
         let pairs = self.running_pairs().filter(|(from, to)| self.view.is_cut(*from, *to));
-        pairs.map(|(from, to)| (to, NodeProblem::Cut { from, to })).collect()
+        pairs.map(|(from, to)| (to, self.cut_problem(from, to))).collect()
     }
 
     /// Returns the links between running voters that lose or delay messages.

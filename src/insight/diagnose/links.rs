@@ -6,7 +6,9 @@
 use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::{Evidence, age_us, is_confirmed_by_peers};
 use crate::model::timing::BLOCKED_LINK;
-use crate::model::{AlarmKind, Cause, ClusterView, Hosting, LinkMeasurements, NodeView, ProbeLoss, RunState};
+use crate::model::{
+    ActiveFault, AlarmKind, Cause, ClusterView, Hosting, LinkMeasurements, NodeView, ProbeLoss, RunState,
+};
 use crate::raft::{NodeId, Role};
 
 /// A link counts as closed if no probe arrives for this long, in cluster time. Probes are sent
@@ -71,8 +73,17 @@ pub(crate) fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink
             && view.rules_on(from, to).next().is_none()
             && view.history.faults.iter().any(|fault| fault.ended_us > Some(view.now_us.saturating_sub(us)))
     };
+    let is_running = |id| view.node(id).is_some_and(NodeView::is_running);
+    let is_in_memory = view.session.hosting == Hosting::InProcess
+        && view.rules_on(from, to).next().is_none()
+        && is_running(from)
+        && is_running(to);
     let reachability = match evidence.reachability(from, to) {
         _ if view.is_cut(from, to) => Reachability::Cut,
+        // In one process, only a fault can close a link. So the slow probes need not be awaited.
+        Reachability::Unknown | Reachability::Closed { .. } if is_in_memory && !is_broken => {
+            Reachability::Open { lost: ProbeLoss::default() }
+        }
         Reachability::Closed { .. } if !is_broken && was_healed_within(SILENT_US) => Reachability::Unknown,
         Reachability::Open { lost } if lost.lost > 0 && was_healed_within(u64::from(lost.total) * 1_000_000) => {
             Reachability::Open { lost: ProbeLoss::default() }
@@ -329,12 +340,20 @@ impl Evidence<'_> {
         self.view.are_connected(one, other) && !(self.is_broken(one, other) || self.is_broken(other, one))
     }
 
+    /// Describes a link that an injected fault has cut.
+    pub(super) fn cut_problem(&self, from: NodeId, to: NodeId) -> NodeProblem {
+        let affects_an_end = |fault: &&ActiveFault| fault.nodes.contains(&from) || fault.nodes.contains(&to);
+        let suspects: Vec<_> = self.view.faults.iter().filter(affects_an_end).collect();
+        let fault = if let [only] = suspects[..] { Some(only.text.clone()) } else { None };
+        NodeProblem::Cut { from, to, is_two_way: self.view.is_cut(to, from), fault }
+    }
+
     /// Diagnoses one link. Returns `None` if either node is unknown.
     pub(super) fn explain_link(&self, from: NodeId, to: NodeId) -> Option<Reason> {
         let (sender, receiver) = self.view.node(from).zip(self.view.node(to))?;
         let gone = [sender, receiver].into_iter().find_map(|node| Some((node.id, self.presence_problem(node)?)));
         let problem = if self.view.is_cut(from, to) {
-            Some((to, NodeProblem::Cut { from, to }))
+            Some((to, self.cut_problem(from, to)))
         } else if let Some(problem) = self.link_fault_problem(from, to) {
             Some((to, problem))
         } else if self.is_broken(from, to) {

@@ -78,6 +78,10 @@ pub enum NodeProblem {
     Cut {
         from: NodeId,
         to: NodeId,
+        /// Whether the opposite direction is cut too.
+        is_two_way: bool,
+        /// The command that injected the fault, if only one can be meant.
+        fault: Option<String>,
     },
     /// A link drops all messages although no fault is injected.
     Broken {

@@ -118,7 +118,7 @@ pub(in crate::insight) const fn subject_of(node: NodeId, problem: &NodeProblem) 
     match *problem {
         NodeProblem::Blocked { from, to }
         | NodeProblem::Broken { from, to }
-        | NodeProblem::Cut { from, to }
+        | NodeProblem::Cut { from, to, .. }
         | NodeProblem::Link { from, to, .. } => Subject::Link { from, to },
         _ => Subject::Member(node),
     }

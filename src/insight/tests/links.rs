@@ -3,7 +3,7 @@
 use crate::insight::{Kind, Reachability, assess, connected_groups, diagnose_topic, link, spare_voters, verdict};
 use crate::model::cluster_view::LinkState;
 use crate::model::grammar::parse;
-use crate::model::{ClockOffset, ClusterView, ConnectionInfo, DiskSpace, LinkRule, Links, Operation};
+use crate::model::{ClockOffset, ClusterView, ConnectionInfo, DiskSpace, Hosting, LinkRule, Links, Operation};
 use crate::raft::NodeId;
 use crate::support::probes::{probe, silence};
 use crate::support::views::healthy;
@@ -77,8 +77,10 @@ fn link_is_not_broken_if_fault_or_restart_explains_silence() {
 }
 
 #[test]
-fn link_without_probes_is_unknown() {
+fn link_without_probes_is_unknown_unless_it_is_in_this_process() {
     let mut view = healthy(3);
+    assert!(matches!(link(&view, N1, N2).reachability, Reachability::Open { .. }));
+    view.session.hosting = Hosting::Attached;
     assert_eq!(link(&view, N1, N2).reachability, Reachability::Unknown);
     assert_eq!(broken_links(&view), "");
     probe(&mut view);

@@ -126,20 +126,58 @@ fn describe_refused_directory(names: &str, by: &[NodeId], is_singular: bool) -> 
     }
 }
 
-/// Describes cut links, by the node that they have in common if there is one.
+/// Describes cut links, and names the fault if they all have the same one.
 fn describe_cuts(group: &[&(NodeId, NodeProblem)]) -> String {
-    let ends = group.iter().filter_map(|(_, problem)| match problem {
-        NodeProblem::Cut { from, to } => Some((*from, *to)),
-        _ => None,
-    });
-    let (mut senders, mut receivers): (Vec<_>, Vec<_>) = ends.unzip();
-    senders.dedup();
-    receivers.dedup();
+    let mut one_way = Vec::new();
+    let mut two_way = Vec::new();
+    let mut faults = Vec::new();
+    for (_, problem) in group {
+        let NodeProblem::Cut { from, to, is_two_way, fault } = problem else { continue };
+        if !is_two_way {
+            one_way.push((*from, *to));
+        } else if !two_way.contains(&(*to, *from)) {
+            two_way.push((*from, *to));
+        }
+        faults.push(fault);
+    }
+    let mut parts = Vec::new();
+    if !two_way.is_empty() {
+        parts.push(describe_two_way_cuts(&two_way));
+    }
+    if !one_way.is_empty() {
+        parts.push(describe_one_way_cuts(&one_way));
+    }
+    faults.dedup();
+    match faults[..] {
+        [Some(fault)] => format!("{}, by `{fault}`", parts.join(", and ")),
+        _ => parts.join(", and "),
+    }
+}
+
+/// Returns the distinct nodes at the first ends of `links`, and those at the second ends.
+fn ends(links: &[(NodeId, NodeId)]) -> [Vec<NodeId>; 2] {
+    let (mut first, mut second): (Vec<_>, Vec<_>) = links.iter().copied().unzip();
+    first.dedup();
+    second.dedup();
+    [first, second]
+}
+
+fn describe_two_way_cuts(links: &[(NodeId, NodeId)]) -> String {
+    let (one, others) = match ends(links) {
+        [one, others] | [others, one] if one.len() == 1 && others.len() <= LISTED_LINKS_MAX => (one[0], others),
+        _ => return format!("{} links are cut in both directions", links.len()),
+    };
+    let are = if others.len() == 1 { "is" } else { "are" };
+    format!("{} {are} cut off from {one} in both directions", format_node_ids(&others))
+}
+
+fn describe_one_way_cuts(links: &[(NodeId, NodeId)]) -> String {
+    let [senders, receivers] = ends(links);
     let [from, to] = [&senders, &receivers].map(format_node_ids);
     match (senders.len(), receivers.len()) {
         (1, 1) => format!("the link from {from} to {to} is cut"),
         (1, ..=LISTED_LINKS_MAX) | (..=LISTED_LINKS_MAX, 1) => format!("the links from {from} to {to} are cut"),
-        _ => format!("{} links are cut", group.len()),
+        _ => format!("{} links are cut", links.len()),
     }
 }
 

@@ -29,7 +29,7 @@ fn objection(reason: &Reason, view: &ClusterView, cluster: &ReportedCluster) -> 
         NodeProblem::Down => node(*id).running != ProcessStatus::Down,
         NodeProblem::Halted => node(*id).running != ProcessStatus::Lost,
         NodeProblem::Paused => node(*id).running != ProcessStatus::Paused,
-        NodeProblem::Cut { from, to } => !view.is_cut(*from, *to),
+        NodeProblem::Cut { from, to, .. } => !view.is_cut(*from, *to),
         NodeProblem::Link { from, to, .. } => view.rules_on(*from, *to).next().is_none(),
         NodeProblem::Quarantined => !view.node(*id).is_some_and(NodeView::is_quarantined),
         NodeProblem::Disk { .. } => {
