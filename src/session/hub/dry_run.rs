@@ -43,7 +43,7 @@ impl DryRun {
         }
         let view = &self.view;
         let leader = view.leader().map(|leader| leader.id);
-        let members = Members::new(view.nodes.iter().map(|node| node.id).collect(), leader, view.members.clone());
+        let members = Members::new(view.nodes.iter().map(|node| node.id).collect(), leader, view);
         let is_down = |target: Target| {
             let is_down = |id: &NodeId| view.node(*id).is_some_and(|node| availability::is_down(&node.run_state));
             members.targets(target).map(|nodes| nodes.iter().all(is_down))

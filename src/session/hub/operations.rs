@@ -177,7 +177,7 @@ impl Hub {
     pub(super) fn members(&self) -> Members {
         let own = self.launcher.nodes();
         let ids = if own.is_empty() { self.nodes.ids() } else { own };
-        Members::new(ids, self.nodes.leader(), self.publisher.latest().members.clone())
+        Members::new(ids, self.nodes.leader(), &self.publisher.latest())
     }
 
     /// Returns a precondition for each of `nodes`. It makes a request fail if the node's state has

@@ -10,6 +10,8 @@ pub(super) struct Members {
     ids: Vec<NodeId>,
     leader: Option<NodeId>,
     votes: Configuration,
+    /// The members that are down or frozen, and so count for no majority.
+    stopped: Vec<NodeId>,
 }
 
 /// The groups of nodes in a network partition.
@@ -20,8 +22,10 @@ pub(super) struct PartitionGroups {
 }
 
 impl Members {
-    pub(super) fn new(ids: Vec<NodeId>, leader: Option<NodeId>, votes: Configuration) -> Self {
-        Self { ids, leader, votes }
+    pub(super) fn new(ids: Vec<NodeId>, leader: Option<NodeId>, view: &ClusterView) -> Self {
+        let is_stopped = |state: &RunState| super::availability::is_down(state) || *state == RunState::Paused;
+        let stopped = view.nodes.iter().filter(|node| is_stopped(&node.run_state)).map(|node| node.id).collect();
+        Self { ids, leader, votes: view.members.clone(), stopped }
     }
 
     pub(super) fn ids(&self) -> &[NodeId] {
@@ -87,7 +91,8 @@ impl Members {
             groups.push(rest);
         }
         let side = |group: &Vec<NodeId>| {
-            let has = if self.votes.is_majority(|voter| group.contains(&voter)) { "a majority" } else { "no majority" };
+            let is_majority = self.votes.is_majority(|voter| group.contains(&voter) && !self.stopped.contains(&voter));
+            let has = if is_majority { "a majority" } else { "no majority" };
             format!("{} ({has})", format_node_ids(group))
         };
         let summary = format!("split into {}", groups.iter().map(side).collect::<Vec<_>>().join(" | "));

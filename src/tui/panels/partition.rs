@@ -9,7 +9,7 @@ use ratatui::widgets::Widget;
 
 use super::nodes;
 use crate::insight;
-use crate::model::{ClusterView, ElectionRules, ExpectedWrites, Hosting, Operation};
+use crate::model::{ClusterView, ElectionRules, ExpectedWrites, Hosting, NodeView, Operation};
 use crate::raft::NodeId;
 use crate::tui::action::PartitionAction;
 use crate::tui::command;
@@ -146,22 +146,39 @@ impl PartitionDraft {
             self.preset.and_then(|preset| Preset::ALL.iter().position(|one| *one == preset)).map_or(0, |at| at + 1);
         let preset = Preset::ALL[next % Preset::ALL.len()];
         let leader = view.leader().map(|leader| leader.id).or_else(|| self.assignments.first().map(|(id, _)| *id));
-        let small = (self.assignments.len().saturating_sub(1)) / 2;
+        let minority = self.minority(view, leader, preset == Preset::LeaderInMinority);
         let count = self.assignments.len();
-        let leader_at = self.assignments.iter().position(|(id, _)| Some(*id) == leader).unwrap_or(0);
         for (at, (id, side)) in self.assignments.iter_mut().enumerate() {
-            let leads = Some(*id) == leader;
-            // Put nodes that are adjacent in the diagram into the same group, so that a single line
-            // can separate the groups.
-            let place = (leader_at + count - at - 1) % count;
             *side = Side::Group(match preset {
-                Preset::LeaderInMinority => usize::from(!leads && place + 1 >= small.max(1)),
-                Preset::LeaderInMajority => usize::from(leads || place >= small),
-                Preset::LeaderAlone => usize::from(!leads),
+                Preset::LeaderInMinority | Preset::LeaderInMajority => usize::from(!minority.contains(id)),
+                Preset::LeaderAlone => usize::from(Some(*id) != leader),
                 Preset::ThreeWay => at * 3 / count.max(1),
             });
         }
         self.preset = Some(preset);
+    }
+
+    /// Returns the largest side that leaves the other one a majority of running voters.
+    fn minority(&self, view: &ClusterView, leader: Option<NodeId>, has_leader: bool) -> Vec<NodeId> {
+        // Go round the diagram from the leader, so that a single line can separate the groups.
+        let mut others: Vec<_> = self.assignments.iter().map(|(id, _)| *id).collect();
+        let leader_at = others.iter().position(|id| Some(*id) == leader).unwrap_or(0);
+        others.rotate_left(leader_at);
+        others.retain(|id| Some(*id) != leader);
+        others.reverse();
+
+        let is_running = |id: NodeId| view.node(id).is_some_and(NodeView::is_running);
+        let mut minority: Vec<_> = others.iter().copied().filter(|id| !is_running(*id)).collect();
+        if has_leader {
+            minority.extend(leader);
+        }
+        for id in others {
+            let stays = |voter: NodeId| voter != id && !minority.contains(&voter);
+            if is_running(id) && view.members.is_voter(id) && view.members.is_majority(stays) {
+                minority.push(id);
+            }
+        }
+        minority
     }
 
     /// Members of a side, by id.
