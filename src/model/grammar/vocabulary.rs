@@ -39,7 +39,7 @@ pub(super) const HELP: &[(&str, &str)] = &[
         "flip a byte in a stopped node's log or newest snapshot, to test its startup checks",
     ),
     ("campaign NODE", "expire a node's election timeout now"),
-    ("snapshot [NODE|leader|all]", "take a snapshot now, and drop the entries that it covers"),
+    ("snapshot [NODE|leader|all]", "take a snapshot, drop the entries that it covers, and wait up to 30s for that"),
     ("transfer NODE", "transfer leadership to a node; commands wait for a moment, none is lost"),
     ("step-down", "transfer leadership to the most up-to-date node"),
     (

@@ -11,8 +11,8 @@ use super::conditions::{self, Wait};
 use super::crashes::TimedCrash;
 use super::{Hub, VIEW_INTERVAL};
 use crate::insight;
-use crate::model::{Answer, ClusterEvent, OperationId, RefusalCode, Refused, RunState, Topic, narrate};
-use crate::raft::{Epoch, NodeId, format_node_ids};
+use crate::model::{Answer, ClusterEvent, ClusterView, OperationId, RefusalCode, Refused, RunState, Topic, narrate};
+use crate::raft::{Epoch, Index, NodeId, format_node_ids};
 use crate::session::member::MemberState;
 use crate::util::units::{duration, exact_duration};
 
@@ -57,7 +57,7 @@ struct Transition {
     started: BTreeSet<NodeId>,
 }
 
-/// The condition that a pending crash, restart or leadership transfer waits for.
+/// The condition that a pending crash, restart, snapshot or leadership transfer waits for.
 #[derive(PartialEq, Eq)]
 pub(super) enum Goal {
     /// The launcher is killing the nodes, which must exit by this deadline.
@@ -65,7 +65,11 @@ pub(super) enum Goal {
     /// The nodes have acknowledged a crash request, and must disconnect by this deadline.
     Disconnected(Instant),
     /// The nodes have acknowledged a timed crash in these epochs, and must have left them by the deadline.
-    Waiting { until: Instant, epochs: Vec<Option<Epoch>>, crash: TimedCrash },
+    Waiting {
+        until: Instant,
+        epochs: Vec<Option<Epoch>>,
+        crash: TimedCrash,
+    },
     /// The nodes are starting, and must be running by this deadline.
     Up(Instant),
     /// The old leader has confirmed the transfer. The hub waits until this deadline for the new
@@ -74,6 +78,34 @@ pub(super) enum Goal {
     /// The leader has not confirmed the transfer, but a new leader may still appear by this
     /// deadline.
     MaybeTransferred(Instant),
+    Snapshotted(Snapshots),
+}
+
+/// The snapshots that the operation `snapshot` waits for.
+#[derive(PartialEq, Eq)]
+pub(super) struct Snapshots {
+    pub until: Instant,
+    /// For each node, the index that its snapshot must cover.
+    pub covers: Vec<Option<Index>>,
+    pub done: String,
+}
+
+impl Snapshots {
+    /// Returns the operation's answer, or `None` while it has to wait.
+    fn answer(&self, view: &ClusterView, nodes: &[NodeId], now: Instant) -> Option<Answer> {
+        let mut awaited = Vec::new();
+        for (id, index) in nodes.iter().zip(&self.covers) {
+            let Some(node) = view.node(*id).filter(|node| node.is_running()) else { continue };
+            if node.status().map(|status| status.snapshot) < *index {
+                awaited.push(*id);
+            }
+        }
+        if awaited.is_empty() || view.stopped {
+            return Some(Answer::Done(self.done.clone()));
+        }
+        let message = format!("{} has not recorded a snapshot yet; see `status`", format_node_ids(&awaited));
+        (now >= self.until).then_some(Answer::TimedOut { message })
+    }
 }
 
 impl PendingOperations {
@@ -214,6 +246,10 @@ impl Hub {
                         ),
                     },
                     _ => Answer::Done(format!("{names} has transferred leadership")),
+                },
+                Goal::Snapshotted(ref snapshots) => match snapshots.answer(&view, &pending.nodes, now) {
+                    Some(answer) => answer,
+                    None => return true,
                 },
                 Goal::Up(until) => {
                     let failed = states().filter(|(node, _)| {

@@ -2,9 +2,11 @@
 //! timeouts and snapshots.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::operations::{Progress, StartResult};
-use super::requests::refusals;
+use super::pending::{Goal, Snapshots};
+use super::requests::{Replies, combine_errors, refusals};
 use super::targets::not_running;
 use super::{Hub, REQUEST_TIMEOUT};
 use crate::model::narrate::{CLOCK_PACE, CLOCK_RUNS, CLOCK_STOPPED};
@@ -13,6 +15,9 @@ use crate::model::{
     ClusterEventKind, ClusterView, ElectionRules, NodeView, OperationId, Pace, RefusalCode, Refused, RunState, Target,
 };
 use crate::raft::{Epoch, NodeId, Role, format_node_ids};
+
+/// How long `snapshot` waits for the snapshots to be recorded.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Whether each run of a node was last told to stop its clock. `None` means that it did not confirm.
 pub(super) type NodeClocks = BTreeMap<NodeId, (Epoch, Option<bool>)>;
@@ -97,7 +102,7 @@ impl Hub {
         Ok(Progress::Pending)
     }
 
-    /// Makes the running nodes among `target` take a snapshot.
+    /// Makes the running nodes among `target` take a snapshot, and answers once they have.
     pub(super) fn snapshot(&mut self, id: OperationId, target: Target) -> StartResult {
         let view = self.publisher.latest();
         let mut nodes = self.members().targets(target)?;
@@ -107,8 +112,26 @@ impl Hub {
         }
         let done =
             format!("a snapshot replaces the applied entries of {}{}", format_node_ids(&nodes), when(view.stopped));
-        let requests = nodes.iter().map(|node| (*node, ControlRequest::Nudge(Nudge::Snapshot), None));
-        self.send_and_answer(id, requests.collect(), done);
+        let requests = nodes.iter().map(|node| (*node, ControlRequest::Nudge(Nudge::Snapshot), None)).collect();
+        if view.stopped {
+            self.send_and_answer(id, requests, done);
+            return Ok(Progress::Pending);
+        }
+        let sent = self.send_all(requests, REQUEST_TIMEOUT);
+        self.spawn_then(sent, move |hub, replies: Replies| {
+            let refused = refusals(&replies);
+            if refused.len() == replies.len() {
+                return hub.answer(id, combine_errors(&refused).into());
+            }
+            let done =
+                if refused.is_empty() { done } else { format!("{done}; failed on {}", combine_errors(&refused)) };
+            nodes.retain(|node| refused.iter().all(|(other, _)| other != node));
+            let covers = nodes.iter().map(|node| view.node(*node).and_then(|node| node.applied)).collect();
+            let until = hub.clock.now() + SNAPSHOT_TIMEOUT;
+            hub.pending.add_transition(id, nodes, Goal::Snapshotted(Snapshots { until, covers, done }));
+            hub.publish();
+            hub.resolve_transitions();
+        });
         Ok(Progress::Pending)
     }
 }
