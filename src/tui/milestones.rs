@@ -4,7 +4,7 @@
 use crate::insight::{logs, paper_rules};
 use crate::model::narrate::{self, Severity};
 use crate::model::{
-    Answer, ClusterEvent, ClusterEventKind, ClusterView, LogEntry, Operation, SimulationOperation, impact,
+    Answer, ClusterEvent, ClusterEventKind, ClusterView, LogEntry, Operation, SimulationOperation, impact, journal,
 };
 use crate::raft::event::StepDownReason;
 use crate::raft::{Event, EventKind, NodeId};
@@ -23,6 +23,7 @@ pub(crate) fn describe(
             let is_notable = is_notable(&event.kind) || narrate::severity(cluster_event) == Severity::Error;
             is_notable.then(|| without_reference(message).to_owned())
         }),
+        ClusterEventKind::Note { node, note } if note == journal::RESTART_NOTE => Some(format!("{node} restarts")),
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
         | ClusterEventKind::Polled { .. }

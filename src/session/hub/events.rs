@@ -13,7 +13,7 @@ use super::Hub;
 use crate::insight;
 use crate::model::{
     Answer, ClusterEvent, ClusterEventKind, ClusterView, ForecastEvaluation, Observation, OperationId, PastForecast,
-    RunState,
+    RunState, journal,
 };
 use crate::raft::{Index, NodeId};
 
@@ -170,13 +170,13 @@ impl Hub {
             let changed =
                 before.is_none_or(|state| std::mem::discriminant(state) != std::mem::discriminant(&node.run_state));
             if changed && !self.ended {
-                // A remote node reports its start before the console has connected again.
+                // A node in another process reports its start before the console has connected again.
                 if matches!(before, Some(RunState::Crashed { .. }))
-                    && view.session.hosting == crate::model::Hosting::Attached
+                    && view.session.hosting != crate::model::Hosting::InProcess
                 {
                     self.emit_at(
                         view.now_us,
-                        ClusterEventKind::Note { node: node.id, note: "has been started again".to_owned() },
+                        ClusterEventKind::Note { node: node.id, note: journal::RESTART_NOTE.to_owned() },
                     );
                 }
                 self.events.run_states.insert(node.id, node.run_state.clone());
