@@ -201,7 +201,7 @@ fn fault_and_write_keys_send_no_requests_while_replaying_a_recording() {
         screen.keys(keys);
         assert_eq!(screen.take_requests(), [], "{keys}");
     }
-    assert!(screen.shows(&["RECORDING 00:00.0 of 00:05.9"]), "{}", screen.text());
+    assert!(screen.shows(&["REPLAY 00:00.0 of 00:05.9"]) && screen.shows(&["q quit"]), "{}", screen.text());
 }
 
 #[test]

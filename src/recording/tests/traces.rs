@@ -84,7 +84,7 @@ fn simulator_trace_replays_to_final_state() {
             assert!(node.applied >= last, "seed {seed}: {:?} {last:?}", node.applied);
         }
         assert!(view.nodes.iter().any(|node| !node.sent.is_empty()), "seed {seed}: messages are seen");
-        assert!(screen.shows(&["RECORDING"]), "{}", screen.text());
+        assert!(screen.shows(&["REPLAY"]), "{}", screen.text());
     }
 }
 

@@ -217,7 +217,7 @@ fn report_age(state: &State, theme: &Theme) -> Span {
 
 /// Formats the playback position in cluster time.
 fn position(state: &State, position: &Position) -> String {
-    let word = if position.is_live { "PAST" } else { "RECORDING" };
+    let word = if position.is_live { "PAST" } else { "REPLAY" };
     let speed = match (position.is_playing, SPEEDS[position.speed]) {
         (false, _) => String::new(),
         (true, (recorded, 1)) => format!(", {recorded}x"),

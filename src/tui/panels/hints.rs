@@ -8,8 +8,8 @@ use super::presentation::active_show;
 use super::{prompt, search};
 use crate::model::{ElectionRules, Hosting, SessionMode};
 use crate::tui::action::{
-    Action, BINDINGS, Binding, BrowseAction, Context, DialogAction, OverlayAction, PresentationAction, ReplayAction,
-    TimelineAction,
+    self, Action, BINDINGS, Binding, BrowseAction, Context, DialogAction, OverlayAction, PresentationAction,
+    ReplayAction, TimelineAction,
 };
 use crate::tui::availability;
 use crate::tui::event::Key;
@@ -61,7 +61,7 @@ impl Hint {
             Action::Browse(BrowseAction::Arm) if matches!(state.view.session.mode, SessionMode::Armed { .. }) => {
                 "disarm"
             }
-            Action::Browse(BrowseAction::Quit) if is_attached && columns >= LONG_HINTS_WIDTH => {
+            Action::Browse(BrowseAction::Quit) if is_attached && !is_past_recording && columns >= LONG_HINTS_WIDTH => {
                 "quit (the cluster keeps running)"
             }
             _ => row.hint.unwrap_or(""),
@@ -102,6 +102,10 @@ fn hinted_actions(state: &State) -> Vec<&'static Binding> {
     rows.sort_by_key(|row| {
         PRIORITY_ACTIONS.iter().position(|first| row.action == Action::Browse(*first)).unwrap_or(PRIORITY_ACTIONS.len())
     });
+    // In a recording, the main screen's key for quitting is the way out.
+    if context == Context::Replay && state.replay.as_ref().is_some_and(|position| !position.is_live) {
+        rows.extend(action::binding(Action::Browse(BrowseAction::Quit)));
+    }
     rows
 }
 
