@@ -346,6 +346,15 @@ impl Access {
             Self::Chaos => "chaos",
         }
     }
+
+    /// Returns what a console is called while it is armed for this level, as in `arm drill`.
+    pub(crate) const fn arming_name(self) -> &'static str {
+        match self {
+            Self::Viewer => "read-only",
+            Self::Operator => "operate",
+            Self::Chaos => "drill",
+        }
+    }
 }
 
 impl fmt::Display for Access {

@@ -161,7 +161,7 @@ pub(crate) fn arm(
     now_ms: u64,
 ) -> Result<Armed, Forbidden> {
     if access == Access::Viewer {
-        return Err(Forbidden::Arm("viewer access does not require arming: arm for operator or chaos".into()));
+        return Err(Forbidden::Arm("viewer access does not require arming: arm for operate or drill".into()));
     }
     if access == Access::Chaos && !keys.is_enabled() {
         return Err(Forbidden::ChaosDisabled);
@@ -195,7 +195,7 @@ pub(crate) enum Forbidden {
     )]
     ChaosDisabled,
     /// The session has not unlocked the `needed` access level with `arm`.
-    #[error("arm first and give a reason: `arm {} 15m REASON`", if *.needed == Access::Chaos { "drill" } else { "operate" })]
+    #[error("arm first and give a reason: `arm {} 15m REASON`", .needed.arming_name())]
     NotArmed { needed: Access },
     /// The access level, duration or reason of an `arm` request is invalid.
     #[error("{0}")]

@@ -359,6 +359,18 @@ impl Requirement {
         }
     }
 
+    /// Returns the level for which the user could arm in order to meet the requirement.
+    pub(crate) fn arming_level(
+        self,
+        capabilities: Capabilities,
+        session: &crate::model::SessionView,
+    ) -> Option<Access> {
+        let operation = self.operation()?;
+        let needed = policy::required_for(&operation).armed_for();
+        let is_supported = policy::support_for(&operation, &capabilities).is_yes() && capabilities.arm.is_yes();
+        (is_supported && session.arm_error(needed).is_none()).then_some(needed)
+    }
+
     /// Returns why arming would not meet the requirement, although the cluster supports the action.
     pub(crate) fn arming_obstacle(
         self,
@@ -378,10 +390,7 @@ pub(crate) fn check_allowed(operation: &Operation, capabilities: Capabilities, m
     let needed = policy::required_for(operation).armed_for();
     match policy::support_for(operation, &capabilities) {
         Supported::Yes if mode.allows(needed) => Supported::Yes,
-        Supported::Yes if mode.allows(Access::Operator) => {
-            Supported::No("not armed for faults: press A and arm for a drill")
-        }
-        Supported::Yes if needed == Access::Chaos => Supported::No("read-only: press A and arm for a drill"),
+        Supported::Yes if needed == Access::Chaos => Supported::No("not armed for drill: type :arm drill 15m REASON"),
         Supported::Yes => Supported::No("read-only: press A to arm"),
         Supported::No(reason) => Supported::No(reason),
     }

@@ -58,7 +58,7 @@ impl Hub {
             let until = self.clock.now() + Duration::from_micros(duration_us);
             self.arming = Arming { current: Some(Armed { access, until, reason }), sent: BTreeMap::new() };
             self.publish();
-            return Ok(Progress::Done(format!("armed for {access}")));
+            return Ok(Progress::Done(format!("armed for {}", access.arming_name())));
         }
         let request = ControlRequest::Arm { access, duration_ms: duration_us / 1000, reason: reason.clone() };
         let requests = self.nodes.ids().into_iter().map(|node| (node, request.clone(), None)).collect();
@@ -81,7 +81,8 @@ impl Hub {
             }
             let now = hub.clock.now();
             let shown = Untrusted::from(reason.as_str()).display_max(200);
-            let mut done = format!("armed for {access}, {}: {shown}", units::exact_duration(duration_us));
+            let mut done =
+                format!("armed for {}, {}: {shown}", access.arming_name(), units::exact_duration(duration_us));
             if !refused.is_empty() {
                 done = format!("{done}; failed on {}", combine_errors(&refused));
             }

@@ -17,14 +17,16 @@ use crate::insight;
 use crate::model::grammar::DEFAULT_ARM_US;
 use crate::model::impact::{self, Impact};
 use crate::model::{Access, ClusterView, Hosting, Operation, SessionMode, policy, values};
-use crate::tui::action::DialogAction;
+use crate::raft::NodeId;
+use crate::tui::action::{self, Action, DialogAction};
+use crate::tui::availability;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::event::{Key, KeyCode};
 use crate::tui::layout::{popup, split_rows};
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
-use crate::tui::update::{send, toast};
+use crate::tui::update::{perform, send, toast};
 use crate::tui::widgets::frame::{draw_popup, inset};
 use crate::tui::widgets::text::{Span, sanitize, span, width};
 use crate::tui::widgets::writer::{LineWriter, draw_input};
@@ -81,6 +83,17 @@ pub struct ArmForm {
     pub time: Input,
     /// The validation error, if any.
     pub error: Option<String>,
+    /// The key that opened the form, unless it was the key for arming.
+    pub(crate) refused: Option<RefusedKey>,
+}
+
+/// A key that was pressed before the console was armed for it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RefusedKey {
+    pub(crate) action: Action,
+    pub(crate) key: Key,
+    /// The node that was selected.
+    pub(crate) node: NodeId,
 }
 
 impl Default for ArmForm {
@@ -91,6 +104,7 @@ impl Default for ArmForm {
             reason: Input::default(),
             time: Input::new(String::from("15m")),
             error: None,
+            refused: None,
         }
     }
 }
@@ -193,6 +207,28 @@ pub(crate) fn open_arm(state: &mut State) {
         },
         SessionMode::Armed { .. } => open_choice(state, Question::Disarm),
     }
+}
+
+/// Opens the arming form at the level that a refused key needs.
+pub(crate) fn open_arm_for(state: &mut State, access: Access, refused: RefusedKey) {
+    let form = ArmForm { access, field: Field::Reason, refused: Some(refused), ..ArmForm::default() };
+    state.mode = InputMode::Dialog(Dialog::Arm(form));
+    state.toast = None;
+}
+
+/// Repeats the key that opened the arming form, once the view shows that the console is armed for it.
+pub(crate) fn continue_after_arming(state: &mut State) -> Vec<Effect> {
+    let Some(RefusedKey { action, key, node }) = state.requests.after_arming else { return Vec::new() };
+    if !action::binding(action).is_some_and(|row| availability::check(state, row).is_yes()) {
+        return Vec::new();
+    }
+    state.requests.after_arming = None;
+    if state.view.node(node).is_none() {
+        return Vec::new();
+    }
+    state.panels.nodes.select(node);
+    state.display.invalidate();
+    perform(state, action, key)
 }
 
 fn open_choice(state: &mut State, question: Question) {
@@ -389,6 +425,7 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
     match duration_us {
         Ok(duration_us) => {
             let access = arm.access;
+            let refused = arm.refused;
             if state.view.session.arm_error(access).is_some() {
                 // The access level became unavailable while the dialog was open. The dialog shows
                 // the reason.
@@ -397,6 +434,7 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
                 return Vec::new();
             }
             state.mode = InputMode::Browse;
+            state.requests.after_arming = refused;
             send(state, Operation::Arm { access, duration_us, reason })
         }
         Err(error) => {
@@ -423,11 +461,6 @@ fn choose(state: &mut State, chosen: Choice) -> Vec<Effect> {
 fn accept_confirm(state: &mut State) -> Vec<Effect> {
     let InputMode::Dialog(Dialog::Confirm(confirm)) = &mut state.mode else { return Vec::new() };
     let typed = confirm.typed.value().trim();
-    if typed.is_empty() {
-        state.mode = InputMode::Browse;
-        toast(state, Tone::Info, String::from("nothing was done"));
-        return Vec::new();
-    }
     if typed != confirm.impact.confirmation {
         confirm.error = Some(format!("type {} to confirm, or press Esc", confirm.impact.confirmation));
         return Vec::new();
@@ -581,6 +614,9 @@ fn draw_arm(state: &State, arm: &ArmForm, theme: &Theme, area: Rect, buf: &mut B
         Access::Viewer | Access::Operator => "submit commands; no faults",
     };
     push_labeled(&mut lines, theme, available, "allows", what, text);
+    if let Some(row) = arm.refused.and_then(|refused| action::binding(refused.action)) {
+        push_labeled(&mut lines, theme, available, "then", row.help, text);
+    }
     let no_drill = state.view.session.arm_error(Access::Chaos);
     if let Some(reason) = &no_drill {
         push_labeled(&mut lines, theme, available, "no drill", reason, theme.style(Slot::Muted));
@@ -608,8 +644,8 @@ fn draw_arm(state: &State, arm: &ArmForm, theme: &Theme, area: Rect, buf: &mut B
     let mut writer = LineWriter::new(buf, below, 0, state);
     field(&mut writer, Field::Access, "for");
     let can_drill = no_drill.is_none();
-    writer.spans(&option("operate", chosen(Access::Operator), true));
-    writer.spans(&option("drill", chosen(Access::Chaos), can_drill));
+    writer.spans(&option(Access::Operator.arming_name(), chosen(Access::Operator), true));
+    writer.spans(&option(Access::Chaos.arming_name(), chosen(Access::Chaos), can_drill));
     for (row, which, word, input, hint) in [
         (1, Field::Reason, "reason", &arm.reason, "recorded in every node's audit log"),
         (2, Field::Time, "duration", &arm.time, "15m"),
@@ -737,6 +773,6 @@ fn draw_confirm(state: &State, confirm: &Confirm, theme: &Theme, area: Rect, buf
     let mut writer = LineWriter::new(buf, below, 2, state);
     match &confirm.error {
         Some(error) => writer.write(error, theme.style(Slot::Error)),
-        None => writer.write("Enter alone or Esc cancels", theme.style(Slot::Muted)),
+        None => writer.write("Esc cancels", theme.style(Slot::Muted)),
     };
 }

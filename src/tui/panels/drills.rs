@@ -233,7 +233,7 @@ fn confirm_and_start(state: &mut State) -> Vec<Effect> {
     }
     if !matches!(state.view.session.mode, SessionMode::Owner) && !state.view.session.mode.allows(Access::Chaos) {
         let obstacle = state.view.session.arm_error(Access::Chaos);
-        return warn(state, obstacle.as_deref().unwrap_or("read-only: press A and arm for a drill"));
+        return warn(state, obstacle.as_deref().unwrap_or("not armed for drill: type :arm drill 15m REASON"));
     }
     let faults: Vec<_> = drill
         .steps

@@ -186,15 +186,54 @@ fn node_without_report_shows_no_numbers() {
 }
 
 #[test]
-fn read_only_session_refuses_changes_with_reason() {
-    let mut screen = Screen::new(80, 24, views::attached());
-    screen.keys("c");
-    assert_eq!(screen.take_requests(), []);
-    assert!(screen.shows(&["c: read-only: press A and arm for a drill"]), "{}", screen.text());
-    screen.keys("s");
-    assert!(matches!(screen.state.mode, InputMode::Browse), "{}", screen.text());
-    screen.keys("R");
-    assert!(matches!(screen.state.mode, InputMode::Prompt(_)), "reads need no arming");
+fn refused_key_opens_the_arming_form_at_its_level_and_then_continues() {
+    let cases = [
+        (views::attached(), "2c", Access::Chaos, "Enter: do it"),
+        (operate(), "3c", Access::Chaos, "type n3 to do it"),
+        (views::attached(), "p", Access::Chaos, "Partition"),
+        (views::attached(), "s", Access::Operator, "submit"),
+    ];
+    for (view, keys, access, then) in cases {
+        let mut screen = Screen::new(80, 24, view.clone());
+        screen.keys(keys).keys("<enter>");
+        assert!(screen.shows(&["enter a reason"]) && screen.take_requests().is_empty(), "{}", screen.text());
+        screen.keys("practice<enter>");
+        let arm = Operation::Arm { access, duration_us: 15 * 60_000_000, reason: "practice".into() };
+        assert_eq!(screen.take_requests(), [arm]);
+        screen.view(view);
+        assert!(matches!(screen.state.mode, InputMode::Browse), "the nodes have not accepted it yet");
+        screen.view(if access == Access::Chaos { views::drill() } else { operate() });
+        assert!(!matches!(screen.state.mode, InputMode::Browse) && screen.shows(&[then]), "{}", screen.text());
+        assert_eq!(screen.take_requests(), [], "nothing happens without the usual confirmation");
+    }
+}
+
+#[test]
+fn refused_key_is_forgotten_if_arming_fails_or_the_user_moves_on() {
+    for is_refused in [false, true] {
+        let mut screen = Screen::new(80, 24, views::attached());
+        screen.keys("2cpractice<enter>");
+        if is_refused {
+            answer(&mut screen, 1, Answer::Refused { code: RefusalCode::AccessDenied, message: "no".into() });
+        } else {
+            screen.keys("j");
+        }
+        screen.view(views::drill());
+        assert!(matches!(screen.state.mode, InputMode::Browse), "{}", screen.text());
+    }
+}
+
+#[test]
+fn key_that_arming_cannot_allow_says_why() {
+    let viewer = views::in_session(views::attached(), |session| session.max_access = Access::Viewer);
+    let no_faults = views::in_session(views::attached(), |session| session.chaos = false);
+    for (view, key, reason) in [(viewer, "s", "only viewer access"), (no_faults, "c", "fault injection is off")] {
+        let mut screen = Screen::new(120, 40, view);
+        screen.keys(key);
+        assert!(matches!(screen.state.mode, InputMode::Browse) && screen.shows(&[reason]), "{}", screen.text());
+        screen.keys("R");
+        assert!(matches!(screen.state.mode, InputMode::Prompt(_)), "reads need no arming");
+    }
 }
 
 /// A user must still be able to heal faults after the access granted by `arm` has expired.
@@ -341,7 +380,7 @@ fn crashing_leader_requires_typing_its_name() {
 
 #[test]
 fn empty_or_cancelled_confirmation_sends_nothing() {
-    for keys in ["<enter>", "<esc>", "<ctrl-c>", "  <enter>"] {
+    for keys in ["<enter><esc>", "<esc>", "<ctrl-c>", "  <enter><esc>"] {
         let mut screen = armed("3c");
         screen.keys(keys);
         assert!(

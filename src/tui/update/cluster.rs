@@ -106,6 +106,9 @@ pub(super) fn on_observation(state: &mut State, observation: Observation) -> Vec
 fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect> {
     let Some(pending) = state.requests.finish(id, answer, state.view.now_us) else { return Vec::new() };
     state.display.invalidate();
+    if matches!(pending.operation, Operation::Arm { .. }) && !answer.is_ok() {
+        state.requests.after_arming = None;
+    }
     let is_from_scene = presentation::on_answer(state, id, answer);
     if state.requests.quits_after(id) && answer.is_ok() {
         return vec![Effect::Quit];

@@ -15,7 +15,7 @@ use super::effect::Effect;
 use super::elements::{Detail, Toast, Tone};
 use super::event::{Key, KeyCode, UiEvent};
 use super::keymap::KeyMatch;
-use super::panels::dialog::{self, Dialog, Question};
+use super::panels::dialog::{self, Dialog, Question, RefusedKey};
 use super::panels::drills::{self, stop_all};
 use super::panels::menu::{self, Menu};
 use super::panels::presentation::{self, active_show};
@@ -71,6 +71,7 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
             let before = state.view.clone();
             cluster::on_view(state, view);
             let mut effects = tour::step(state);
+            effects.extend(dialog::continue_after_arming(state));
             effects.extend(two_leaders::step(state, &before));
             effects.extend(presentation::step(state));
             effects
@@ -146,6 +147,8 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
     if dialog::ignores_input(state) {
         return Vec::new();
     }
+    // The user has moved on.
+    state.requests.after_arming = None;
     state.display.invalidate();
     if let Some(menu) = state.menu.take() {
         return menu::on_key(state, menu, key);
@@ -215,6 +218,12 @@ pub(crate) fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect
         return restart::offer_command(state);
     }
     if let Supported::No(reason) = need.check(state.session.capabilities(), &state.view.session.mode) {
+        if let Some(access) = need.arming_level(state.session.capabilities(), &state.view.session)
+            && matches!(action, Action::Browse(_))
+        {
+            dialog::open_arm_for(state, access, RefusedKey { action, key, node: state.panels.nodes.selected() });
+            return Vec::new();
+        }
         let obstacle = need.arming_obstacle(state.session.capabilities(), &state.view.session);
         toast(state, Tone::Warn, format!("{key}: {}", obstacle.as_deref().unwrap_or(reason)));
         return Vec::new();

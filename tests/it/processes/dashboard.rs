@@ -74,8 +74,6 @@ fn dashboard_heals_remote_faults_on_quit() {
     let mut terminal = Terminal::start(120, 40, &arguments);
     terminal.until_shown("read-only");
     terminal.until_shown("3 of 3 up");
-    terminal.press("c");
-    terminal.until_shown("read-only: press A and arm for a drill");
     terminal.press("A\x1b[Cpractise\r");
     terminal.until_shown("DRILL");
     terminal.press("sSET colour blue\r");
