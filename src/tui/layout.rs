@@ -146,6 +146,8 @@ pub(crate) struct Areas {
     pub events: Rect,
     /// The cause of a problem, and the next step.
     pub problem: Rect,
+    /// The least healthy Raft groups.
+    pub groups: Rect,
     pub charts: Rect,
     pub figures: Rect,
     /// Detail of the selected node.
@@ -190,6 +192,7 @@ pub(crate) fn areas_above_popup(width: u16, height: u16, popup_rows: u16, state:
         headline: none,
         events: none,
         problem: none,
+        groups: none,
         charts: none,
         figures: none,
         detail: none,

@@ -32,6 +32,7 @@ pub mod keymap;
 pub mod layout;
 pub mod milestones;
 mod operator_layout;
+mod pane_needs;
 pub mod panels;
 pub mod replay;
 pub mod requests;

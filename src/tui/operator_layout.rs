@@ -1,20 +1,24 @@
 //! The layout of the main screen for an attached cluster, or for another engine's servers.
 //!
-//! From the top: the node table, what is wrong, the charts, and the events beside the figures.
+//! From the top: the node table, what is wrong, the worst groups, the logs, the charts, and the
+//! events beside the figures.
 
 use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::Rect;
 
 use super::elements::Pane;
 use super::layout::{Areas, split_columns, split_rows};
-use super::panels::{figures, problem};
+use super::pane_needs;
+use super::panels::figures;
 use super::state::State;
 use crate::model::{ClusterView, Hosting};
 
-/// The inner height of the charts: for one chart, for two, and for two with taller lanes.
-const CHARTS_MIN: u16 = 6;
+/// The inner height of the charts: for one chart, and for two. With less, they are one line.
+pub(crate) const CHARTS_MIN: u16 = 6;
 const CHARTS_SMALL: u16 = 10;
-const CHARTS_LARGE: u16 = 16;
+
+/// The fewest rows below the figures that are worth the details of the selected member.
+const DETAIL_MIN: u16 = 9;
 
 /// The diagram replaces the node table too, if it would otherwise have fewer rows than this.
 const DIAGRAM_MIN: u16 = 14;
@@ -45,38 +49,62 @@ pub(super) fn place(areas: &mut Areas, state: &State) {
         free -= rows;
         rows
     };
+    let needs = pane_needs::current(state);
+    let shows_diagram = state.layout.shows_diagram() && focus != Pane::Charts;
+    let has_log = has_pane(view, Pane::Log) && (focus == Pane::Log || !state.layout.shows_diagram());
     let table = u16::try_from(view.nodes.len()).unwrap_or(u16::MAX).saturating_add(1 + frame);
-    let nodes = take(0, if focus == Pane::Nodes { table } else { table.min(body.height * 11 / 20) });
+    let nodes = take(0, if focus == Pane::Nodes { table } else { table.min(body.height * 9 / 20) });
+
+    // The pane with the focus comes next, so that it is always visible.
     let mut bottom = take(0, if focus == Pane::Events { 4 + frame } else { 0 });
-    let mut middle = take(0, if matches!(focus, Pane::Log | Pane::Charts) { CHARTS_SMALL + frame } else { 0 });
-    let lines = problem::lines(state, areas.inner(body).width, body.height * 2 / 5).len() as u16;
-    let wrong = if lines > 0 { take(1 + frame, lines + frame) } else { 0 };
+    let mut log = take(0, if focus == Pane::Log { table } else { 0 });
+    let mut charts = take(0, if focus == Pane::Charts { CHARTS_SMALL + frame } else { 0 });
+    let wrong = if needs.problem_lines > 0 { take(1 + frame, needs.problem_lines + frame) } else { 0 };
     if bottom == 0 {
-        bottom = take(1 + frame, 2 + frame);
+        bottom = take(1 + frame, 1 + frame);
     }
-    if middle == 0 {
-        middle = take(CHARTS_MIN + frame, CHARTS_SMALL + frame);
+    let groups = if needs.group_lines > 0 { take(2 + frame, needs.group_lines + frame) } else { 0 };
+    if has_log && log == 0 {
+        log = take(table.min(4 + frame), table);
+    }
+    let wants_tall = needs.has_tall_charts || shows_diagram;
+    if charts == 0 && wants_tall {
+        charts = take(CHARTS_MIN + frame, CHARTS_MIN + frame);
+    }
+    let is_tall = charts > 0;
+    if !is_tall {
+        charts = take(1 + frame, 1 + frame);
+    }
+    bottom += take(0, (2 + frame).saturating_sub(bottom));
+    if is_tall {
+        charts += take(0, (CHARTS_SMALL + frame).saturating_sub(charts));
     }
     let has_figures = !figures::listed(view).is_empty();
     let summary = if has_figures && !areas.boxed && wrong == 0 { take(3, 3) } else { 0 };
     bottom += take(0, if areas.boxed { (body.height / 4).max(9) } else { body.height / 5 }.saturating_sub(bottom));
-    let has_log = has_pane(view, Pane::Log) && !state.layout.shows_diagram();
-    let log = if has_log { take(table.saturating_add(CHARTS_LARGE - CHARTS_SMALL), table) } else { 0 };
-    *if middle > 0 { &mut middle } else { &mut bottom } += free;
-    [areas.nodes, areas.problem, areas.figures, areas.log, areas.charts, areas.events] =
-        split_rows(body, [nodes, wrong, summary, log, middle, bottom].map(Length));
+    *if is_tall { &mut charts } else { &mut bottom } += free;
+    [areas.nodes, areas.problem, areas.groups, areas.figures, areas.log, areas.charts, areas.events] =
+        split_rows(body, [nodes, wrong, groups, summary, log, charts, bottom].map(Length));
 
-    if focus == Pane::Log && log == 0 {
-        areas.log = std::mem::take(&mut areas.charts);
-    } else if state.layout.shows_diagram() && focus != Pane::Charts {
+    if shows_diagram && focus != Pane::Log {
         areas.diagram = std::mem::take(&mut areas.charts);
-        if middle < DIAGRAM_MIN {
+        if charts < DIAGRAM_MIN {
             areas.diagram = Rect { height: body.height - bottom, ..body };
-            [areas.nodes, areas.problem, areas.figures] = [Rect::ZERO; 3];
+            [areas.nodes, areas.problem, areas.groups, areas.figures] = [Rect::ZERO; 4];
         }
     }
     if areas.boxed && has_figures {
-        let width = figures::table_width(state).min(body.width * 46 / 100);
-        [areas.events, areas.figures] = split_columns(areas.events, [Fill(1), Length(width)]);
+        place_figures(areas, state);
+    }
+}
+
+/// Puts the figures beside the events, and the selected member's details in the rows that they leave.
+fn place_figures(areas: &mut Areas, state: &State) {
+    let width = figures::table_width(state).min(areas.body.width * 46 / 100);
+    [areas.events, areas.figures] = split_columns(areas.events, [Fill(1), Length(width)]);
+    let rows = figures::listed(&state.view).len() as u16 + 3;
+    // Other engines report too few of these details.
+    if has_pane(&state.view, Pane::Log) && areas.figures.height >= rows + DETAIL_MIN {
+        [areas.figures, areas.detail] = split_rows(areas.figures, [Length(rows), Fill(1)]);
     }
 }

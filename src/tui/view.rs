@@ -91,6 +91,7 @@ fn draw_panels(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
     diagram::draw(state, theme, areas, buf);
     nodes::draw(state, theme, areas.nodes, buf);
     problem::draw(state, theme, areas, buf);
+    groups::draw_summary(state, theme, areas, buf);
     charts::draw(state, theme, areas, buf);
     figures::draw(state, theme, areas, buf);
     log::draw(state, theme, areas, buf);

@@ -1,4 +1,5 @@
-//! The list of Raft groups: typing filters it, and Enter opens the selected group.
+//! The list of Raft groups: typing filters it, and Enter opens the selected group. The main screen
+//! shows its first rows.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Constraint::{Fill, Length};
@@ -8,18 +9,23 @@ use ratatui::widgets::Widget;
 use super::search::FilteredList;
 use crate::insight::group_list::{GroupHealth, GroupState};
 use crate::session::groups::SurveyResult;
-use crate::tui::action::OverlayAction;
+use crate::tui::action::{BrowseAction, OverlayAction};
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
-use crate::tui::layout::split_rows;
+use crate::tui::layout::{Areas, split_rows};
+use crate::tui::pane_needs;
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::toast;
-use crate::tui::widgets::frame::draw_popup;
+use crate::tui::widgets::frame::{PaneFrame, draw_frame, draw_popup, inset};
 use crate::tui::widgets::text::{spacer, span};
 use crate::tui::widgets::writer::{LineWriter, draw_input};
-use crate::tui::widgets::{ListView, selection_marker};
+use crate::tui::widgets::{ListView, TextView, selection_marker};
 use crate::util::text::{clip, columns};
+
+/// The main screen shows this many groups, and more if more have a problem.
+const SUMMARY_GROUPS_MIN: usize = 3;
+const SUMMARY_GROUPS_MAX: usize = 6;
 
 /// Returns the groups that match the filter of the open list.
 fn matching_groups(state: &State) -> Vec<&GroupHealth> {
@@ -52,6 +58,7 @@ pub(crate) fn replace(state: &mut State, groups: SurveyResult) {
     }
     state.session.set_groups(groups);
     state.display.invalidate();
+    pane_needs::update(state);
     let index = matching_groups(state).iter().position(|group| Some(&group.name) == name.as_ref());
     if let InputMode::Groups(list) = &mut state.mode
         && list.selected > 0
@@ -71,10 +78,60 @@ pub(crate) fn handle_action(state: &mut State, action: OverlayAction, page: usiz
     Vec::new()
 }
 
+/// Returns a heading and a line for each group.
+fn table<'a>(state: &State, groups: impl Iterator<Item = &'a GroupHealth>, width: u16) -> Vec<String> {
+    let mut rows = vec![GroupHealth::HEADING.map(String::from)];
+    rows.extend(groups.map(GroupHealth::cells));
+    for [name, ..] in &mut rows {
+        *name = state.glyphs().transliterate(&clip(name, usize::from(width) * 2 / 5)).into_owned();
+    }
+    columns(&rows)
+}
+
+const fn slot_of(group: &GroupHealth) -> Slot {
+    match group.state {
+        GroupState::Critical => Slot::Bad,
+        GroupState::Warning => Slot::Warn,
+        GroupState::Ok => Slot::Text,
+    }
+}
+
+/// Returns how many lines the main screen needs for the worst groups, including the heading.
+pub(crate) fn summary_lines(state: &State) -> u16 {
+    let Some(Ok(list)) = state.session.groups() else { return 0 };
+    let all = list.groups();
+    if all.len() < 2 {
+        return 0;
+    }
+    let unhealthy = all.iter().filter(|group| group.state != GroupState::Ok).count();
+    1 + unhealthy.clamp(SUMMARY_GROUPS_MIN, SUMMARY_GROUPS_MAX).min(all.len()) as u16
+}
+
+/// Draws the worst groups on the main screen.
+pub(crate) fn draw_summary(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
+    let Some(groups) = state.session.groups().filter(|_| !areas.groups.is_empty()) else { return };
+    let muted = theme.style(Slot::Muted);
+    let title = groups.as_ref().map_or_else(|_| "Groups".to_owned(), |list| list.summary());
+    let note = [span(format!("{} all groups", state.keymap.key_of(BrowseAction::Groups)), muted)];
+    let frame = PaneFrame { title: &title, note: &note, focused: false, boxed: areas.boxed };
+    let inner = inset(draw_frame(state, theme, areas.groups, buf, &frame));
+    let mut lines = Vec::new();
+    match groups {
+        Ok(list) => {
+            let worst = || list.groups().iter().take(usize::from(inner.height.saturating_sub(1)));
+            let slots = std::iter::once(Slot::Heading).chain(worst().map(slot_of));
+            for (line, slot) in table(state, worst(), inner.width).into_iter().zip(slots) {
+                lines.push(vec![span(line, theme.style(slot))]);
+            }
+        }
+        Err(error) => lines.push(vec![span(error.clone(), muted)]),
+    }
+    TextView::new(state, &lines).render(inner, buf);
+}
+
 pub(crate) fn draw(state: &State, list: &FilteredList, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let Some(groups) = state.session.groups() else { return };
     let muted = theme.style(Slot::Muted);
-    let glyphs = state.glyphs();
     let title = groups.as_ref().map_or_else(|_| "Groups".to_owned(), |groups| groups.summary());
     let inner = draw_popup(state, theme, &title, &[span("Enter opens  Esc closes", muted)], area, buf);
     let mut writer = LineWriter::new(buf, inner, 0, state);
@@ -89,22 +146,11 @@ pub(crate) fn draw(state: &State, list: &FilteredList, theme: &Theme, area: Rect
         return;
     }
     let visible = || all.iter().enumerate().skip(list.selected / height * height).take(height);
-    let mut rows: Vec<_> = std::iter::once(GroupHealth::HEADING.map(String::from))
-        .chain(visible().map(|(_, group)| group.cells()))
-        .collect();
-    for [name, ..] in &mut rows {
-        *name = glyphs.transliterate(&clip(name, usize::from(inner.width) * 2 / 5)).into_owned();
-    }
-    let lines = columns(&rows);
+    let lines = table(state, visible().map(|(_, group)| *group), inner.width);
     LineWriter::new(buf, inner, 1, state).skip(2).write(&lines[0], theme.style(Slot::Heading));
     let items = visible().zip(lines.into_iter().skip(1)).map(|((place, group), line)| {
-        let slot = match group.state {
-            GroupState::Critical => Slot::Bad,
-            GroupState::Warning => Slot::Warn,
-            GroupState::Ok => Slot::Text,
-        };
         let marker = if place == list.selected { selection_marker(state, theme, true) } else { spacer(1) };
-        vec![marker, spacer(1), span(line, theme.style(slot))]
+        vec![marker, spacer(1), span(line, theme.style(slot_of(group)))]
     });
     let [_, list_area] = split_rows(inner, [Length(2), Fill(1)]);
     ListView::new(state, theme, items.collect()).select(list.selected % height).render(list_area, buf);

@@ -47,6 +47,7 @@ use self::nodes::NodesPanel;
 use self::prompt::PromptHistory;
 use self::timeline::TimelinePanel;
 use crate::raft::NodeId;
+use crate::tui::pane_needs::HeldNeeds;
 
 /// The state that panels keep even while they are closed or hidden.
 #[derive(Clone, Debug)]
@@ -54,6 +55,7 @@ pub struct Panels {
     pub nodes: NodesPanel,
     pub log: LogPanel,
     pub charts: ChartsPanel,
+    pub needs: HeldNeeds,
     pub events: EventsPanel,
     pub diagram: DiagramPanel,
     pub timeline: TimelinePanel,
@@ -69,6 +71,7 @@ impl Panels {
             nodes: NodesPanel::new(selected),
             log: LogPanel::default(),
             charts: ChartsPanel::default(),
+            needs: HeldNeeds::default(),
             events: EventsPanel::default(),
             diagram: DiagramPanel::default(),
             timeline: TimelinePanel::default(),

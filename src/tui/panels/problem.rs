@@ -84,6 +84,16 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     let inner = draw_frame(state, theme, areas.problem, buf, &frame);
     let styled =
         |line: ProblemLine| vec![span(padded(line.label, LABEL_WIDTH), muted), span(line.text, theme.style(line.slot))];
-    let lines: Vec<_> = lines(state, inner.width, inner.height).into_iter().map(styled).collect();
+    let mut lines = lines(state, inner.width, inner.height);
+    // The pane keeps its height for a few seconds, whatever it has to say.
+    if lines.is_empty() {
+        lines.push(ProblemLine { label: "", text: "nothing any more".to_owned(), slot: Slot::Muted });
+    } else if lines.len() > usize::from(inner.height) {
+        lines.truncate(usize::from(inner.height));
+        if let Some(last) = lines.last_mut() {
+            last.text = format!("{} {}", last.text, state.glyphs().ellipsis);
+        }
+    }
+    let lines: Vec<_> = lines.into_iter().map(styled).collect();
     TextView::new(state, &lines).render(inset(inner), buf);
 }

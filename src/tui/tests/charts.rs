@@ -62,7 +62,7 @@ fn titles(screen: &Screen) -> Vec<String> {
 
 #[test]
 fn at_most_three_charts_are_shown_and_each_member_has_a_lane() {
-    for (width, height) in [(80, 24), (120, 40), (200, 70)] {
+    for (width, height) in [(80, 44), (120, 50), (200, 70)] {
         let screen = watch(width, height, 20);
         let titles = titles(&screen);
         assert!((1..=3).contains(&titles.len()) && titles[0] == "write p99", "{titles:?}\n{}", screen.text());
@@ -73,6 +73,45 @@ fn at_most_three_charts_are_shown_and_each_member_has_a_lane() {
         }
         assert!(!screen.shows(&["What is wrong"]), "{}", screen.text());
     }
+}
+
+#[test]
+fn first_screen_shows_the_logs_and_charts_grow_once_they_show_something() {
+    for (width, height) in [(80, 24), (120, 40), (200, 70)] {
+        let screen = watch(width, height, 3);
+        assert!(screen.shows(&["n3", "snapshot 1–96", "6", "7"]), "{}", screen.text());
+        assert!(titles(&screen).is_empty() && screen.shows(&["write p99", "48ms", "commits"]), "{}", screen.text());
+    }
+    let screen = watch(120, 40, 20);
+    assert!(titles(&screen).contains(&"sync p99".into()), "{}", screen.text());
+    assert!(screen.shows(&["n3", "snapshot 1–96"]), "{}", screen.text());
+}
+
+#[test]
+fn layout_changes_at_most_every_five_seconds_and_never_shrinks_during_an_incident() {
+    let mut screen = watch(120, 40, 3);
+    let mut history = HistoryTracker::default();
+    let mut changes = Vec::new();
+    let mut before = screen.state.areas();
+    for second in 4..90 {
+        let mut view = view_at(second % 40);
+        view.now_us = second * SECOND;
+        // n1 fails and returns every other second. Then it stays down, while n2 does the same.
+        let is_odd = second % 2 == 1;
+        let down = if second < 40 { [is_odd, false] } else { [true, is_odd] };
+        for (node, _) in view.nodes.iter_mut().zip(down).filter(|(_, is_down)| *is_down) {
+            node.run_state = RunState::Crashed { at_us: 0 };
+        }
+        history.record_view(&mut view);
+        screen.view(view);
+        let areas = screen.state.areas();
+        if (areas.problem, areas.log, areas.charts) != (before.problem, before.log, before.charts) {
+            changes.push(second);
+        }
+        assert!(second < 40 || areas.problem.height >= before.problem.height, "at {second} s\n{}", screen.text());
+        before = areas;
+    }
+    assert!(changes.len() > 2 && changes.windows(2).all(|pair| pair[1] - pair[0] >= 5), "{changes:?}");
 }
 
 #[test]
@@ -110,7 +149,7 @@ fn lag_beside_the_chart_is_that_of_the_table() {
 #[test]
 fn election_is_marked_at_its_time() {
     let mark = |seconds| {
-        let rows = chart_rows(&watch(80, 24, seconds));
+        let rows = chart_rows(watch(80, 24, seconds).keys("<shift-tab>"));
         rows.iter().find(|row| row.starts_with(" leader ")).unwrap().chars().skip(8).position(|symbol| symbol == '│')
     };
     assert_eq!(mark(29), None);
@@ -134,11 +173,11 @@ fn replay_draws_the_charts_as_they_were_at_that_time() {
         recorder.record(second * 1_000, Record::View(Box::new(view_at(second))));
     }
     let mut replay = Replay::from_recording(recorder.recording(), Grammar::default());
-    for second in [5, 35, 90] {
+    for second in [5, 35, 55] {
         let mut screen = Screen::new(120, 40, view_at(0));
         replay.seek(Seek::At(second * SECOND));
         replay.show(&mut screen.state);
-        assert!(screen.shows(&["write p99", "0 to"]), "{}", screen.text());
+        assert_eq!(!titles(&screen).is_empty(), second > 5, "{}", screen.text());
         assert_eq!(chart_rows(&screen), chart_rows(&watch(120, 40, second)));
     }
 }
@@ -183,6 +222,8 @@ fn charts_follow_the_groups_if_the_cluster_has_some() {
         let list = GroupList::of(vec![group("_meta_", 5), group("ORDERS", 7 * second)]);
         groups::replace(&mut screen.state, Ok(Arc::new(list)));
     }
+    assert!(screen.shows(&["ORDERS", "ok", "3/3"]), "the groups are listed without a key:\n{}", screen.text());
+    screen.keys("<shift-tab>");
     assert!(titles(&screen).contains(&"commits of each group".into()), "{}", screen.text());
     assert!(screen.shows(&["ORDERS", "7.0/s"]) && screen.shows(&["_meta_", " 0/s"]), "{}", screen.text());
 }

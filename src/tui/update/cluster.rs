@@ -19,7 +19,7 @@ use crate::tui::panels::{dialog, presentation};
 use crate::tui::requests::PendingOperation;
 use crate::tui::state::{InputMode, State};
 use crate::tui::widgets::text::sanitize;
-use crate::tui::{changes, command, layout, milestones, operator_layout};
+use crate::tui::{changes, command, layout, milestones, operator_layout, pane_needs};
 
 /// The redraw interval for the panels of an idle cluster, in microseconds. The header is redrawn
 /// every second.
@@ -67,6 +67,10 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     state.view = view;
     if has_other_count {
         layout::apply_automatic(state);
+    }
+    // What does not need a redraw does not need other rows either.
+    if state.display.is_dirty() && operator_layout::applies(&state.view) {
+        pane_needs::update(state);
     }
     dialog::refresh_forecast(state);
     let known = &state.events.journal;

@@ -15,6 +15,7 @@ use super::effect::Effect;
 use super::elements::{Detail, Toast, Tone};
 use super::event::{Key, KeyCode, UiEvent};
 use super::keymap::KeyMatch;
+use super::pane_needs::HeldNeeds;
 use super::panels::dialog::{self, Dialog, Question, RefusedKey};
 use super::panels::drills::{self, stop_all};
 use super::panels::menu::{self, Menu};
@@ -60,6 +61,7 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
         }
         UiEvent::Resize { width, height } => {
             state.display.resize(width, height);
+            state.panels.needs = HeldNeeds::default();
             layout::apply_automatic(state);
             Vec::new()
         }

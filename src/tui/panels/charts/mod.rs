@@ -3,6 +3,7 @@
 //! A row below the charts shows who led, and when writes failed. Unknown values leave a gap.
 
 mod choice;
+mod line;
 mod series;
 
 use std::sync::Arc;
@@ -17,12 +18,13 @@ use self::series::{Lane, Plot, Window};
 use super::{health, nodes};
 use crate::insight::group_list::GroupList;
 use crate::insight::group_trends::GroupTrends;
-use crate::insight::trends::Trends;
+use crate::insight::trends::{TrendSample, Trends};
 use crate::model::ClusterView;
 use crate::raft::{NodeId, Term};
 use crate::tui::action::BrowseAction;
 use crate::tui::elements::Pane;
 use crate::tui::layout::{Areas, split_columns, split_rows};
+use crate::tui::operator_layout::CHARTS_MIN;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::frame::{PaneFrame, draw_frame, inset};
@@ -34,6 +36,9 @@ const MINUTE_US: u64 = 60_000_000;
 
 /// The time spans that the charts can cover. Only the user chooses the last one.
 const SPANS_US: [u64; 4] = [MINUTE_US, 5 * MINUTE_US, 15 * MINUTE_US, 60 * MINUTE_US];
+
+/// Charts with fewer samples than this have just begun.
+const BEGINNING_US: u64 = 10_000_000;
 
 /// The colors of the lanes. Red and yellow are left for problems.
 const LANE_SLOTS: [Slot; 5] = [Slot::Info, Slot::Candidate, Slot::Ok, Slot::Leader, Slot::Hint];
@@ -85,34 +90,63 @@ fn member_style(state: &State, theme: &Theme, id: NodeId) -> Style {
     lane_style(theme, state.view.nodes.iter().position(|node| node.id == id))
 }
 
-pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
-    if areas.charts.is_empty() {
-        return;
-    }
+fn window(state: &State) -> Window<'_> {
     let panel = &state.panels.charts;
     let view = &state.view;
     let span_us = SPANS_US[panel.span(view.now_us)];
     let from_us = view.now_us.saturating_sub(span_us);
-    let window = Window {
+    Window {
         view,
         members: nodes::sorted_nodes(state),
         span_us,
         samples: panel.trends.between(from_us, view.now_us).collect(),
         group_samples: panel.groups.between(from_us, view.now_us).collect(),
-    };
+    }
+}
+
+fn ranked_plots(state: &State, window: &Window<'_>) -> Vec<Plot> {
+    let at_fault = health::findings(state, &state.view).into_iter().find_map(|finding| finding.resource);
+    choice::rank(window, at_fault, state.panels.charts.groups.has_survey())
+}
+
+/// Returns whether the charts deserve more than one line: they have run for a while, and a value is high
+/// or has moved, or the leader has changed.
+pub(crate) fn show_something(state: &State) -> bool {
+    let window = window(state);
+    let Some(first) = window.samples.first() else { return false };
+    if window.view.now_us < first.at_us + BEGINNING_US {
+        return false;
+    }
+    let leader = |sample: &TrendSample| sample.leader.map(|(id, _)| id);
+    let has_other_leader = window.samples.iter().any(|sample| leader(sample) != leader(first));
+    let plots = ranked_plots(state, &window);
+    has_other_leader || plots.iter().take(choice::CHARTS_MAX).any(|plot| plot.is_notable || plot.has_moved())
+}
+
+pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
+    if areas.charts.is_empty() {
+        return;
+    }
+    let window = window(state);
+    let span_us = window.span_us;
     let title = format!("Last {} min", span_us / MINUTE_US);
-    let note = legend(state, theme, areas.charts.width.saturating_sub(width(&title) + 8));
+    let inner = inset(areas.inner(areas.charts));
+    let is_tall = inner.height >= CHARTS_MIN;
+    let note =
+        if is_tall { legend(state, theme, areas.charts.width.saturating_sub(width(&title) + 8)) } else { Vec::new() };
     let focused = state.layout.focus() == Pane::Charts;
     draw_frame(state, theme, areas.charts, buf, &PaneFrame { title: &title, note: &note, focused, boxed: areas.boxed });
 
-    let [body, leaders, axis] = split_rows(inset(areas.inner(areas.charts)), [Fill(1), Length(1), Length(1)]);
-    let at_fault = health::findings(state, view).into_iter().find_map(|finding| finding.resource);
-    let plots = choice::rank(&window, at_fault, panel.groups.has_survey());
-    let placed = choice::place(plots, usize::from(body.height), state.layout.is_zoomed());
-    if placed.is_empty() {
-        LineWriter::new(buf, body, 0, state).write("no measurements yet", theme.style(Slot::Muted));
+    let plots = ranked_plots(state, &window);
+    if plots.is_empty() {
+        LineWriter::new(buf, inner, 0, state).write("no measurements yet", theme.style(Slot::Muted));
         return;
     }
+    if !is_tall {
+        return line::draw(state, theme, &window, &plots, inner, buf);
+    }
+    let [body, leaders, axis] = split_rows(inner, [Fill(1), Length(1), Length(1)]);
+    let placed = choice::place(plots, usize::from(body.height), state.layout.is_zoomed());
     let names = placed.iter().flat_map(|one| &one.plot.lanes).map(|lane| width(&lane.name));
     let name_width = names.fold(width("leader"), u16::max).min(body.width / 4) + 1;
     let columns = [Length(name_width), Fill(1), Length(VALUE_WIDTH.min(body.width / 4))];

@@ -162,11 +162,22 @@ impl Plot {
         Self { title, unit, lanes, top, is_notable }
     }
 
-    /// Drops all but `count` lanes. Of members, those with the highest values remain. Groups are
-    /// already ranked.
+    /// Returns whether some lane has moved by more than half of the chart's height.
+    pub(super) fn has_moved(&self) -> bool {
+        self.lanes.iter().any(|lane| {
+            let peak = lane.peak();
+            lane.points.iter().any(|point| peak - point.value > self.top / 2.0)
+        })
+    }
+
+    /// Drops all but `count` lanes, which keep their order. Of members, those with the highest values
+    /// remain. Groups are already ranked.
     pub(super) fn keep_lanes(&mut self, count: usize) {
-        if self.lanes.len() > count && self.lanes.iter().all(|lane| lane.member.is_some()) {
-            self.lanes.sort_by(|one, other| other.peak().total_cmp(&one.peak()));
+        if self.lanes.iter().all(|lane| lane.member.is_some()) {
+            let mut ranked: Vec<_> = self.lanes.iter().map(|lane| (lane.peak(), lane.member)).collect();
+            ranked.sort_by(|one, other| other.0.total_cmp(&one.0));
+            ranked.truncate(count);
+            self.lanes.retain(|lane| ranked.iter().any(|(_, member)| *member == lane.member));
         }
         self.lanes.truncate(count);
     }

@@ -10,10 +10,10 @@ use crate::support::screen::Screen;
 pub fn draw(session: &Session, view: &ClusterView, groups: Option<&SurveyResult>) -> Vec<String> {
     let draw = |(width, height)| {
         let mut screen = Screen::with(width, height, view.clone(), session.capabilities);
-        screen.view(view.clone());
         if let Some(groups) = groups {
             screen.state.session.set_groups(groups.clone());
         }
+        screen.view(view.clone());
         screen.text()
     };
     [(80, 24), (120, 40)].map(draw).into()
