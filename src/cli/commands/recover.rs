@@ -24,8 +24,8 @@ use crate::util::text::sanitize_str;
 pub(crate) const EXAMPLE: &str = "Example:
   raft-tui recover --data-dir /var/lib/raft-tui/data --as-only-member
 
-Use this only if a majority of nodes is permanently lost. If you can restart
-enough of them, do that instead. See docs/operating/backup.md.";
+Use this only if a majority of nodes is permanently lost, or too damaged to
+start. Otherwise restart enough of them. See docs/operating/backup.md.";
 
 #[derive(Clone, Debug, Args)]
 pub struct RecoverArguments {
@@ -102,12 +102,20 @@ fn describe(survivor: &Survivor, err: &mut dyn Write) -> std::io::Result<()> {
     let members = survivor.members();
     writeln!(err, "{id}, one of the members {members}, will continue alone with its log up to entry {last}.")?;
     writeln!(err, "- It keeps {}.", sanitize_str(&survivor.kept()))?;
-    writeln!(err, "- Acknowledged writes that {id} never received are lost.")?;
-    writeln!(err, "- Writes that were reported as failed or unknown may take effect.")?;
-    writeln!(err, "- Client sessions are kept: a retried command is not applied twice.")?;
-    writeln!(err, "- Other members cannot rejoin: add them as new nodes, with new IDs and empty data directories.")?;
     for warning in survivor.warnings() {
         writeln!(err, "- Warning: {}", sanitize_str(&warning))?;
+    }
+    let has_peers = members.members() != [id];
+    if has_peers {
+        writeln!(err, "- Acknowledged writes that {id} never received are lost.")?;
+    }
+    writeln!(err, "- Writes that were reported as failed or unknown may take effect.")?;
+    writeln!(err, "- Client sessions are kept: a retried command is not applied twice.")?;
+    if has_peers {
+        writeln!(
+            err,
+            "- Other members cannot rejoin: add them as new nodes, with new IDs and empty data directories."
+        )?;
     }
     Ok(())
 }

@@ -145,7 +145,8 @@ pub(super) fn missing_entries(start: Base, entries: &[Entry], found: &Found, log
         ));
     }
     Some(format!(
-        "entries {} to {} are left behind: {path} shows that the node had them, but they cannot be read or verified",
+        "entries {} to {} are left behind, and may be acknowledged writes: {path} shows that the node had them, but they \
+         cannot be read or verified",
         last.index.next(),
         end.index
     ))
