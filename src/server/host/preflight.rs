@@ -282,6 +282,14 @@ pub(crate) fn check(config: &NodeConfig) -> Result<(), HostError> {
             permissions::check_writable(path)?;
             Err(dir_error(path, "contains other files: choose an empty directory with --data-dir".into()))
         }
+        None if holds_a_store(path) => {
+            resolve_cluster(config)?;
+            let message = format!(
+                "{} is missing or cannot be read, so the node will not start; run it without --check to see what to do",
+                path.join("fence").display()
+            );
+            Err(HostError::Halted { message, reason: HaltReason::Corrupt })
+        }
         _ => resolve_cluster(config).map(drop),
     }
 }

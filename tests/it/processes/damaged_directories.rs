@@ -1,6 +1,8 @@
 //! Damages each file of a stopped node in turn, and compares what `recover` yields with a ledger of
 //! the acknowledged writes. The default run takes a sample, and `.ci/run` tries every case.
+#![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
+use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -17,6 +19,7 @@ use crate::support::command::{clean_command, finish};
 use crate::support::members::{Member, NodeProcess, node, run_subcommand, status, three_members};
 use crate::support::node_dirs::{Form, copy, options, temp_root, tree, used_len};
 use crate::support::nodes::PROGRAM;
+use crate::support::shell::Shell;
 use crate::support::sweep::sample;
 use crate::support::wait::until;
 
@@ -54,7 +57,7 @@ impl Ledger {
                 0 => (format!("key{number}"), number.to_string()),
                 _ => (format!("large{}", number / 4 % self.large_keys), format!("{number:016000}")),
             };
-            script += &format!("submit SET {key} {value}\n");
+            writeln!(script, "submit SET {key} {value}").unwrap();
             self.state.execute(KvCommand::Set { key: key.into(), value: value.into() });
             self.digests.push(self.state.digest());
         }
@@ -318,4 +321,16 @@ fn last_survivor_with_a_snapshot_file() {
 #[test]
 fn last_survivor_with_a_snapshot_in_the_database() {
     sweep(Form::Database, last_survivor);
+}
+
+#[test]
+fn check_of_the_settings_fails_without_a_readable_fence() {
+    let shell = Shell::new();
+    shell.ok("mkdir -m 700 data && mkdir -p data/db/keyspaces");
+    let check =
+        "raft-tui node --id 1 --peers 1=127.0.0.1:7001 --listen 127.0.0.1:0 --control 127.0.0.1:0 -d data --check";
+    for damage in ["true", "touch data/fence"] {
+        shell.ok(damage);
+        shell.expect(check, 65, &["fence is missing or cannot be read"]);
+    }
 }
