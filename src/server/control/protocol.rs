@@ -45,7 +45,10 @@ use crate::transport::alarm::{AlarmKind, Problem};
 pub const MAGIC: [u8; 8] = *b"RAFTCTL1";
 
 /// The oldest and newest supported protocol versions.
-pub const VERSIONS: (u16, u16) = (3, 8);
+pub const VERSIONS: (u16, u16) = (3, 9);
+
+/// The protocol version that added [`NodeState::sent`].
+pub(crate) const SENT_SINCE: u16 = 9;
 
 /// The protocol version that added [`AlarmKind::FullDisk`].
 const FULL_DISK_SINCE: u16 = 8;
@@ -257,8 +260,8 @@ pub struct NodeState {
     /// no such field, so serde skips it and it is sent separately (see `state_parts`).
     #[serde(skip)]
     pub environment: NodeEnvironment,
-    /// The messages that the node has just sent. They are available only if the node runs in the
-    /// console's process. On a real network, messages travel too fast to display.
+    /// The messages that the node has just sent. They are sent separately too. A node in another
+    /// process reports them only while its clock is slow enough to see them.
     #[serde(skip)]
     pub sent: Vec<SentMessage>,
     /// The newest entries of the node's log, if the node reports them. Serde skips this field, and

@@ -24,6 +24,9 @@ pub(crate) const ALARM_KINDS_PART: u8 = 22;
 /// This state part and all higher-numbered ones require control protocol version 6.
 pub(crate) const DELAYS_PART: u8 = 25;
 
+/// This state part and all higher-numbered ones require control protocol version 9.
+pub(crate) const SENT_PART: u8 = 27;
+
 /// An error from applying a state delta. The state must be discarded afterwards.
 #[derive(Debug, thiserror::Error)]
 pub enum StatePartError {
@@ -113,6 +116,7 @@ parts! {
         24: data_bytes;
         25: delays;
         26: data;
+        27: sent;
     }
     own {
         7: status.id, status.epoch, status.role, status.hard_state, status.leader, status.votes, status.refusals,

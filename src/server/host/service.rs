@@ -151,6 +151,10 @@ impl Network for Peers {
         Self::late_round_trips(self)
     }
 
+    fn sent(&self) -> Vec<SentMessage> {
+        Self::sent(self)
+    }
+
     fn problems(&self) -> Vec<Problem> {
         Self::problems(self)
     }

@@ -5,7 +5,7 @@ use crate::server::control::protocol::{
     BackupPart, ControlReply, ControlRequest, ENVIRONMENT_SINCE, FromConsole, FromNode, Precondition, Rejection,
     SubscriptionLevel, VERSIONS,
 };
-use crate::server::control::state_parts::FIRST_EXTENSION_PART;
+use crate::server::control::state_parts::{FIRST_EXTENSION_PART, SENT_PART};
 use crate::transport::time::ClusterTime;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -67,7 +67,7 @@ async fn handshake_tells_console_the_node_identity() {
 #[tokio::test(start_paused = true)]
 async fn console_without_common_protocol_version_is_rejected() {
     let fixture = ServerFixture::new(NO_KEYS, None);
-    let newer = fixture.connect(Greeting { versions: (VERSIONS.1 + 1, 9), ..viewer() }).await.err();
+    let newer = fixture.connect(Greeting { versions: (VERSIONS.1 + 1, u16::MAX), ..viewer() }).await.err();
     assert_eq!(newer, Some(LoginError::Rejected(Rejection::Version)));
     let older = fixture.connect(Greeting { versions: (0, VERSIONS.0 - 1), ..viewer() }).await.err();
     assert_eq!(older, Some(LoginError::Rejected(Rejection::Version)));
@@ -432,6 +432,21 @@ async fn older_console_is_not_sent_newer_state_fields() {
     };
     assert_eq!(known(VERSIONS).await, (Some(30), true));
     assert_eq!(known((VERSIONS.0, ENVIRONMENT_SINCE - 1)).await, (None, false));
+}
+
+#[tokio::test(start_paused = true)]
+async fn older_consoles_never_receive_the_sent_messages() {
+    let fixture = ServerFixture::new(NO_KEYS, None);
+    for version in ENVIRONMENT_SINCE..=VERSIONS.1 {
+        let mut console = fixture.connect(Greeting { versions: (VERSIONS.0, version), ..viewer() }).await.unwrap();
+        console.send(&FromConsole::Follow(SubscriptionLevel::States { interval_ms: 50 })).await;
+        console.next_state().await;
+        let has_part = |message: &FromNode| match message {
+            FromNode::StateWith { parts, .. } => parts.iter().any(|(part, _)| *part == SENT_PART),
+            _ => false,
+        };
+        assert_eq!(console.received.iter().any(has_part), version >= 9, "version {version}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

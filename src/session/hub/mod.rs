@@ -32,6 +32,7 @@ mod nodes;
 mod operations;
 mod other_clusters;
 mod pending;
+mod remote_messages;
 mod requests;
 pub(crate) mod rollback;
 mod rules;
@@ -75,6 +76,7 @@ use journals::Journals;
 use load::Load;
 use nodes::{Nodes, Taken};
 use pending::PendingOperations;
+use remote_messages::RemoteMessages;
 use requests::Continuations;
 use rollback::Rollback;
 use safety::SafetyMonitor;
@@ -164,6 +166,7 @@ pub(crate) struct Hub {
     signals: Signals,
     safety: SafetyMonitor,
     rollback: Arc<Rollback>,
+    remote_messages: RemoteMessages,
     events: EventStream,
     publisher: Publisher,
     started: Instant,
@@ -219,6 +222,7 @@ impl Hub {
             alarms: AlarmLog::default(),
             safety,
             rollback,
+            remote_messages: RemoteMessages::default(),
             events: EventStream::new(),
             publisher,
             started,

@@ -1,7 +1,6 @@
 //! Tracks the operations that wait for the cluster to reach some state, and answers them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -11,9 +10,11 @@ use super::conditions::{self, Wait};
 use super::crashes::TimedCrash;
 use super::{Hub, VIEW_INTERVAL};
 use crate::insight;
-use crate::model::{Answer, ClusterEvent, ClusterView, OperationId, RefusalCode, Refused, RunState, Topic, narrate};
+use crate::model::{
+    Answer, ClusterEvent, ClusterView, Hosting, OperationId, RefusalCode, Refused, RunState, SentMessage, Topic,
+    narrate,
+};
 use crate::raft::{Epoch, Index, NodeId, format_node_ids};
-use crate::session::member::MemberState;
 use crate::util::units::{duration, exact_duration};
 
 /// How long a status request waits for a report from a running node.
@@ -314,14 +315,24 @@ impl Hub {
         !self.pending.steps.is_empty() && events.iter().any(|event| narrate::describe_event(event).is_some())
     }
 
+    /// Returns whether any node has sent a message after `since_us` on the console's clock.
+    fn has_sent_since(&self, since_us: u64) -> bool {
+        let is_new = |sent: &[SentMessage]| sent.iter().any(|message| message.sent_us > since_us);
+        let view = self.publisher.latest();
+        if view.session.hosting == Hosting::InProcess {
+            // These nodes share the console's clock, and their states are newer than the view.
+            return self.nodes.states(self.clock.now()).iter().any(|state| is_new(&state.sent));
+        }
+        view.nodes.iter().any(|node| is_new(&node.sent))
+    }
+
     /// Answers the pending `step` operations and stops the clock again. This happens once an event
     /// has occurred, a message was sent, or `STEP_US_MAX` has passed.
     pub(super) fn resolve_steps(&mut self, has_progress: bool) {
         let Some(first) = self.pending.steps.first() else { return };
         let (now_us, is_stopped) = self.clock.cluster_now();
         let passed_us = now_us.saturating_sub(first.began_us);
-        let has_sent = |state: &Arc<MemberState>| state.sent.iter().any(|message| message.sent_us > first.began_us);
-        let has_progress = has_progress || self.nodes.states(self.clock.now()).iter().any(has_sent);
+        let has_progress = has_progress || self.has_sent_since(first.began_us);
         if !has_progress && !is_stopped && passed_us < STEP_US_MAX {
             return;
         }

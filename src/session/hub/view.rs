@@ -209,6 +209,7 @@ impl Hub {
             }
         }
         views.sort_by_key(|view| view.id);
+        self.remote_messages.convert(&mut views, self.clock.cluster_now().0);
         let masks_values = self.masks_values();
         for view in &mut views {
             if !self.capabilities.owns_cluster

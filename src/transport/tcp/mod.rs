@@ -41,6 +41,7 @@ use super::net::{Listener, Net, bind_advice};
 use super::probes::{ClockReading, LinkMeasurements, Probe};
 use super::tls::Tls;
 use super::{Dropped, Link, cluster_id};
+use crate::model::sent::{SENT_RETENTION_US, SentMessage};
 use crate::raft::{Conditions, Configuration, Envelope, Epoch, Incarnation, MessageKind, NodeId, VERSION};
 use crate::util::mutants::mutant;
 use crate::util::random;
@@ -637,6 +638,18 @@ impl Peers {
     /// Replaces the fault rules, for messages that are sent or received from now on.
     pub(crate) fn set_rules(&self, rules: Rules) {
         self.shared().delay_line.lock().set_rules(rules);
+    }
+
+    /// Returns the newest message of each kind on each link, if the clock is slow enough to see them.
+    pub(crate) fn sent(&self) -> Vec<SentMessage> {
+        let shared = self.shared();
+        let clock = &shared.spec.clock;
+        let (cluster, real) = clock.pace();
+        if cluster >= real && !clock.is_stopped() {
+            return Vec::new();
+        }
+        let since_us = clock.now().as_micros().saturating_sub(SENT_RETENTION_US);
+        shared.delay_line.lock().sent_by(shared.spec.node, since_us).collect()
     }
 
     /// Returns and resets the counts of messages dropped by local fault rules, by sender, receiver

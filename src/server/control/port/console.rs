@@ -25,10 +25,12 @@ use crate::model::event::ClusterEvent;
 use crate::model::native_report::NodeEnvironment;
 use crate::node::ClientOutcome;
 use crate::server::control::protocol::{
-    ALARM_KINDS_SINCE, ControlReply, DELAYS_SINCE, ENVIRONMENT_SINCE, FromConsole, FromNode, NodeState,
+    ALARM_KINDS_SINCE, ControlReply, DELAYS_SINCE, ENVIRONMENT_SINCE, FromConsole, FromNode, NodeState, SENT_SINCE,
     SubscriptionLevel,
 };
-use crate::server::control::state_parts::{ALARM_KINDS_PART, DELAYS_PART, FIRST_EXTENSION_PART, PARTS, changes};
+use crate::server::control::state_parts::{
+    ALARM_KINDS_PART, DELAYS_PART, FIRST_EXTENSION_PART, PARTS, SENT_PART, changes,
+};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter};
 
 /// A console that reads nothing for this long is disconnected.
@@ -356,6 +358,7 @@ impl Subscription {
         let is_whole = self.last.is_none() || parts.len() == usize::from(PARTS);
         parts.retain(|(part, _)| *part < ALARM_KINDS_PART || self.version >= ALARM_KINDS_SINCE);
         parts.retain(|(part, _)| *part < DELAYS_PART || self.version >= DELAYS_SINCE);
+        parts.retain(|(part, _)| *part < SENT_PART || self.version >= SENT_SINCE);
         // Schedule from now, so that a slow console gets one update instead of a backlog.
         self.next = self.interval.map(|interval| Instant::now() + interval);
         if parts.is_empty() {
