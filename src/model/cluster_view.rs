@@ -165,7 +165,7 @@ pub struct ClusterView {
     pub pace: Pace,
     /// Whether the cluster's clock is stopped.
     pub stopped: bool,
-    /// The rules of elections, if this console has chosen them.
+    /// The rules of elections, if this console has chosen them. Recordings store them in `Record::Rules`.
     #[serde(skip)]
     pub rules: Option<operation::ElectionRules>,
     /// The seed of this run.

@@ -19,7 +19,7 @@ use crate::util::{durable, input, output};
 
 /// The file format version. Increase it when the encoding of a record changes. The test that reads
 /// `tests/golden/recording.rtd` detects such a change.
-pub(crate) const FORMAT: u16 = 5;
+pub(crate) const FORMAT: u16 = 6;
 
 pub(super) const MAGIC: &[u8] = b"raft-tui recording\n";
 

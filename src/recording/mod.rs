@@ -23,7 +23,9 @@ use serde::{Deserialize, Serialize};
 
 use self::file::BlockData;
 use crate::model::history::StatusHistory;
-use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, DataSample, Figures, IndirectEvidence, LogEntry};
+use crate::model::{
+    ClusterEvent, ClusterEventKind, ClusterView, DataSample, ElectionRules, Figures, IndirectEvidence, LogEntry,
+};
 use crate::raft::{EventKind, NodeId};
 use crate::util::text::sanitize_str;
 use crate::util::{codec, labels, units};
@@ -82,6 +84,8 @@ pub enum Record {
     History(StatusHistory, Vec<(NodeId, String)>),
     /// The `DataSample` of the nodes in the next `View` record, stored like `Indirect`.
     Data(Vec<(NodeId, DataSample)>),
+    /// The rules of elections in the next `View` record, stored like `Indirect`.
+    Rules(ElectionRules),
 }
 
 impl Record {
@@ -143,6 +147,7 @@ impl Block {
         let mut figures = BTreeMap::new();
         let mut history = None;
         let mut data = BTreeMap::new();
+        let mut rules = None;
         for recorded in &mut records {
             if let Record::History(known, names) = &recorded.record {
                 history = Some(known.clone());
@@ -159,7 +164,11 @@ impl Block {
             if let Record::Indirect(evidence) = &recorded.record {
                 indirect = evidence.iter().copied().collect();
             }
+            if let Record::Rules(chosen) = recorded.record {
+                rules = Some(chosen);
+            }
             let Record::View(view) = &mut recorded.record else { continue };
+            view.rules = rules.take();
             Arc::make_mut(&mut view.history).recorded = history.take();
             for node in &mut view.nodes {
                 LogEntry::sanitize_all(&mut node.tail);
@@ -174,7 +183,10 @@ impl Block {
             }
         }
         records.retain(|recorded| {
-            !matches!(recorded.record, Record::Indirect(_) | Record::Figures(_) | Record::History(..) | Record::Data(_))
+            !matches!(
+                recorded.record,
+                Record::Indirect(_) | Record::Figures(_) | Record::History(..) | Record::Data(_) | Record::Rules(_)
+            )
         });
         Ok(records)
     }
@@ -258,6 +270,9 @@ impl SessionRecorder {
         let data: Vec<_> = view.nodes.iter().filter_map(|node| Some((node.id, node.data.clone()?))).collect();
         if !data.is_empty() {
             self.append(at_ms, Record::Data(data));
+        }
+        if let Some(rules) = view.rules {
+            self.append(at_ms, Record::Rules(rules));
         }
     }
 

@@ -362,6 +362,7 @@ impl Replay {
                 | Record::Figures(_)
                 | Record::History(..)
                 | Record::Data(_)
+                | Record::Rules(_)
                 | Record::Sent { .. } => {}
             }
         }
@@ -494,6 +495,7 @@ fn apply_record(state: &mut State, history: &mut HistoryTracker, record: Record)
         | Record::Figures(_)
         | Record::History(..)
         | Record::Data(_)
+        | Record::Rules(_)
         | Record::Sent { .. } => {}
         Record::Answer { at_us, line, is_ok, is_milestone } => {
             let tone = if is_ok { Tone::Info } else { Tone::Bad };

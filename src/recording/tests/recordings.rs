@@ -6,7 +6,9 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use crate::model::grammar::Grammar;
-use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, EntryContent, LogEntry, Pace, RunState};
+use crate::model::{
+    ClusterEvent, ClusterEventKind, ClusterView, ElectionRules, EntryContent, LogEntry, Pace, RunState,
+};
 use crate::raft::{LogPosition, NodeId};
 use crate::recording::file::{FORMAT, RecordingError};
 use crate::recording::{Record, Recording, SessionRecorder, TimedRecord};
@@ -330,4 +332,19 @@ fn exported_script_keeps_clock_running_and_says_so() {
     let lines: Vec<_> = script.lines().filter(|line| !line.starts_with('#')).collect();
     assert_eq!(lines, ["wait converged", "try transfer n3", "wait converged", "crash n1", "heal"]);
     assert!(script.contains("# differs: `stop` is left out"), "{script}");
+}
+
+#[test]
+fn each_view_keeps_its_election_rules() {
+    let all = [Some(ElectionRules::Paper), None, Some(ElectionRules::Production)];
+    let mut recorder = SessionRecorder::new(1 << 20);
+    for (second, rules) in (0..).zip(all) {
+        let view = ClusterView { now_us: second * 1_000_000, rules, ..views::healthy(3) };
+        recorder.record(second * 1_000, Record::View(Box::new(view)));
+    }
+    let mut replay = Replay::from_recording(recorder.recording(), Grammar::default());
+    for (second, rules) in (0..).zip(all) {
+        replay.seek(Seek::At(second * 1_000_000));
+        assert_eq!(replay.view().rules, rules);
+    }
 }

@@ -89,8 +89,11 @@ fn session(state: &State, theme: &Theme) -> Vec<StatusItem> {
     }
     if let Some(rules) = view.rules {
         let name = span(format!("{} rules", rules.name()), muted);
-        let key = span(format!(" (press {})", state.keymap.key_of(BrowseAction::Rules)), muted);
-        all.push(StatusItem { priority: 5, long: vec![name.clone(), key], short: vec![name] });
+        let mut long = vec![name.clone()];
+        if state.replay.is_none() {
+            long.push(span(format!(" (press {})", state.keymap.key_of(BrowseAction::Rules)), muted));
+        }
+        all.push(StatusItem { priority: 5, long, short: vec![name] });
     }
     if let Some(context) = &attachment.kube_context {
         let context = sanitize(context);
