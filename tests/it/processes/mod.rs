@@ -18,6 +18,7 @@ mod exports;
 mod figures_and_keys;
 mod flush_errors;
 mod formats;
+mod four_uses;
 mod headless;
 #[cfg(target_os = "linux")]
 mod hostile_clients;
