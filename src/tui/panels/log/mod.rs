@@ -29,7 +29,7 @@ use crate::tui::widgets::writer::LineWriter;
 use crate::tui::widgets::{ListView, selection_marker};
 use crate::util::units::{clock, or_dash};
 
-const GAP: LogColumn = LogColumn { content: Content::Gap, width: 2 };
+const GAP: LogColumn = LogColumn { content: Content::Gap, width: 2, shows_value: false };
 
 /// The scroll position and cursor of the log pane.
 #[derive(Clone, Debug, Default)]
@@ -83,6 +83,8 @@ struct LogColumn {
     content: Content,
     /// The width in terminal cells, including the leading space.
     width: u16,
+    /// Whether the blocks show their values, and not only their terms.
+    shows_value: bool,
 }
 
 impl LogColumn {
@@ -114,18 +116,37 @@ fn block_label(state: &State, node: &NodeView, index: Index) -> Label {
     label.map_or(Label::Unknown, Label::Value)
 }
 
+/// Returns the label of an entry's block, with or without its value.
+fn column_label(state: &State, node: &NodeView, index: Index, shows_value: bool) -> Label {
+    match block_label(state, node, index) {
+        Label::Value(_) | Label::Unknown if !shows_value => Label::TermOnly,
+        label => label,
+    }
+}
+
 /// Returns columns for as many of `indexes` as fit in `available`.
-fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, mut available: u16) -> Vec<LogColumn> {
+fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, available: u16) -> Vec<LogColumn> {
+    fit_columns_with(state, indexes, available, |_| true)
+}
+
+/// Like [`fit_columns`], but only the entries that `keeps_value` accepts have room for a value.
+fn fit_columns_with(
+    state: &State,
+    indexes: impl Iterator<Item = u64>,
+    mut available: u16,
+    keeps_value: impl Fn(u64) -> bool,
+) -> Vec<LogColumn> {
     let view = &state.view;
     let term = view.nodes.iter().filter_map(|node| node.last).map(|last| last.term.0).max().unwrap_or(0);
     let narrowest = Label::TermOnly.width(term).max(digits(layout::log_end(state)).min(4));
     let shows_values = logs::shows_values(view);
     let mut columns = Vec::new();
     for index in indexes {
+        let shows_value = keeps_value(index);
         let mut widest = 0;
         for node in view.nodes.iter().filter(|_| shows_values) {
             if let Some(term) = node.term_at(Index(index)) {
-                widest = widest.max(block_label(state, node, Index(index)).width(term.0));
+                widest = widest.max(column_label(state, node, Index(index), shows_value).width(term.0));
             }
         }
         if widest != Label::Internal.width(term) {
@@ -133,7 +154,7 @@ fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, mut available:
         }
         let Some(left) = available.checked_sub(widest + 1) else { break };
         available = left;
-        columns.push(LogColumn { content: Content::Entry(index), width: widest + 1 });
+        columns.push(LogColumn { content: Content::Entry(index), width: widest + 1, shows_value });
     }
     columns
 }
@@ -148,7 +169,7 @@ fn snapshot_column(state: &State, available: u16) -> Option<LogColumn> {
     let last = state.view.nodes.iter().filter_map(snapshot_end).max()?;
     let widths = [&blocks::snapshot_text(state.glyphs(), last), "snap"].map(|text| width(text) + 3);
     let width = widths.into_iter().find(|width| 2 * width <= available)?;
-    Some(LogColumn { content: Content::Snapshot, width })
+    Some(LogColumn { content: Content::Snapshot, width, shows_value: false })
 }
 
 /// Returns the width that is left for entries beside the snapshots.
@@ -156,10 +177,59 @@ fn entries_width(state: &State, available: u16) -> u16 {
     available - snapshot_column(state, available).map_or(0, |column| column.width)
 }
 
-/// Returns the columns that fit in `available`. The snapshots are at the left. While the pane
-/// scrolls along with the end of the log, conflicting entries that would be out of view take their
-/// place.
+/// Returns the columns that fit in `available`. While the pane follows the end of the log, they
+/// include the conflict that the caption describes.
 fn visible_columns(state: &State, available: u16) -> Vec<LogColumn> {
+    let columns = full_columns(state, available);
+    match described_conflict(state) {
+        Some(conflict) if state.panels.log.scroll == LogScroll::Follow && !has_entry(&columns, conflict) => {
+            narrow_columns(state, conflict, available)
+        }
+        _ => columns,
+    }
+}
+
+fn has_entry(columns: &[LogColumn], index: u64) -> bool {
+    columns.iter().any(|column| column.index() == Some(index))
+}
+
+/// Returns the index of the first conflicting write, or else that of the first conflicting entry.
+fn described_conflict(state: &State) -> Option<u64> {
+    let view = &state.view;
+    let first = find_anomalies(view).into_iter().find(|one| one.is_conflict)?;
+    let write = logs::conflicting_write(view).filter(|_| logs::shows_values(view));
+    let index = write.map_or(first.from, |write| write.index.0);
+    (index <= layout::log_end(state)).then_some(index)
+}
+
+/// Returns columns in which only the entry at `conflict` shows its value. If that does not make
+/// enough room, the entries between it and the newest ones are left out.
+fn narrow_columns(state: &State, conflict: u64, available: u16) -> Vec<LogColumn> {
+    let value_fits = !fit_columns(state, conflict..=conflict, available).is_empty();
+    let fit = |from: u64, to: u64, available: u16| {
+        let mut columns =
+            fit_columns_with(state, (from..=to).rev(), available, |index| value_fits && index == conflict);
+        columns.reverse();
+        columns
+    };
+    let end = layout::log_end(state);
+    let newest = fit(oldest_index(state), end, available);
+    if has_entry(&newest, conflict) {
+        return newest;
+    }
+    let mut columns = fit(conflict, conflict, available);
+    let used = columns.iter().map(|column| column.width).sum::<u16>();
+    if let Some(left) = available.checked_sub(used + GAP.width) {
+        columns.push(GAP);
+        columns.extend(fit(conflict + 1, end, left));
+    }
+    columns
+}
+
+/// Returns the columns that fit in `available` at their full width. The snapshots are at the left.
+/// While the pane follows the end of the log, conflicting entries that would be out of view take
+/// their place.
+fn full_columns(state: &State, available: u16) -> Vec<LogColumn> {
     let end = layout::log_end(state);
     let oldest = oldest_index(state);
     let snapshot: Vec<_> = snapshot_column(state, available).into_iter().collect();
@@ -437,7 +507,7 @@ impl LogMatrix<'_> {
                 (Content::Gap, _) => vec![span(glyphs.ellipsis, theme.style(Slot::Muted))],
                 (_, Some(end)) if is_in_snapshot(&last) => vec![blocks.snapshot(end, columns)],
                 (Content::Snapshot, _) => Vec::new(),
-                (Content::Entry(index), _) => self.entry(blocks, node, Index(index), columns),
+                (Content::Entry(index), _) => self.entry(blocks, node, Index(index), last),
             };
             for part in &mut spans {
                 if is_selected && self.selected.is_some() && self.selected == last.index().map(Index) {
@@ -464,13 +534,17 @@ impl LogMatrix<'_> {
         self.draw_edges(node.id, area, buf);
     }
 
-    fn entry(&self, blocks: Blocks<'_>, node: &NodeView, index: Index, columns: u16) -> Vec<Span> {
-        let label = if self.shows_values { block_label(self.context.state, node, index) } else { Label::TermOnly };
+    fn entry(&self, blocks: Blocks<'_>, node: &NodeView, index: Index, column: LogColumn) -> Vec<Span> {
+        let label = if self.shows_values {
+            column_label(self.context.state, node, index, column.shows_value)
+        } else {
+            Label::TermOnly
+        };
         let label = match label {
             Label::Value(value) => Label::Value(value.replace('…', self.context.glyphs.ellipsis)),
             other => other,
         };
-        blocks.entry(cell(node, self.context.leader, index), &label, columns)
+        blocks.entry(cell(node, self.context.leader, index), &label, column.width - 1)
     }
 
     fn draw_gap(&self, writer: &mut LineWriter<'_>, symbol: Option<&'static str>) {

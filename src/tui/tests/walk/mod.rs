@@ -6,6 +6,7 @@
 mod claims;
 mod explanations;
 mod first_minute;
+mod small_screen;
 mod truth;
 
 use std::time::Duration;
