@@ -8,6 +8,7 @@ use ratatui::layout::{Constraint, Layout, Rect};
 
 use super::elements::Pane;
 use super::operator_layout;
+use super::panels::diagram::placement;
 use super::panels::presentation::active_show;
 use super::state::{InputMode, State};
 use crate::model::{Hosting, NodeView};
@@ -132,6 +133,8 @@ pub(crate) struct Areas {
     pub is_joined: bool,
     /// Whether the diagram and the events have no frames, so that they fit on a small screen.
     pub is_compact: bool,
+    /// Whether the diagram has the rows of the tabs, the caption and the notice, to fit above the tour.
+    pub is_tour_tight: bool,
     pub tour: Rect,
     /// The line for toasts, problems and tips.
     pub notice: Rect,
@@ -183,6 +186,7 @@ pub(crate) fn areas_above_popup(width: u16, height: u16, popup_rows: u16, state:
         tabs: none,
         is_joined: false,
         is_compact: false,
+        is_tour_tight: is_tour_tight(width, height, state),
         tour: none,
         notice: none,
         nodes: none,
@@ -206,7 +210,13 @@ pub(crate) fn areas_above_popup(width: u16, height: u16, popup_rows: u16, state:
         return areas;
     }
     let has_tabs = height >= FULL.1 || state.view.session.hosting == Hosting::Attached;
-    let heights = [Length(1), Length(has_tabs.into()), Fill(1), Length(1), Length(1)];
+    let heights = if areas.is_tour_tight {
+        // The tour names the keys to press, so a toast may take the row of the key hints.
+        let has_toast = state.toast.is_some() && matches!(state.mode, InputMode::Browse) && state.search.is_none();
+        [Length(1), Length(0), Fill(1), Length(has_toast.into()), Length((!has_toast).into())]
+    } else {
+        [Length(1), Length(has_tabs.into()), Fill(1), Length(1), Length(1)]
+    };
     let [_, tabs, body, notice, hints] = split_rows(Rect::new(0, 0, width, height), heights);
     areas.tabs = if tabs.is_empty() { none } else { tabs };
     areas.notice = notice;
@@ -283,6 +293,19 @@ fn fits_compactly(width: u16, height: u16, state: &State) -> bool {
         && width >= JOINED_COLUMNS
         && height >= table_rows(state) + COMPACT_DIAGRAM_ROWS + 4
         && !operator_layout::applies(&state.view)
+}
+
+/// Whether the tour would leave the compact diagram too few rows for links between the cards.
+fn is_tour_tight(width: u16, height: u16, state: &State) -> bool {
+    let is_main_screen = matches!(state.mode, InputMode::Browse | InputMode::Prompt(_));
+    if state.tour.is_none() || !is_main_screen {
+        return false;
+    }
+    let layout = state.layout;
+    let shows_diagram = layout.shows_diagram && !layout.is_zoomed && layout.focus != Pane::Events;
+    // The header, the tabs, the notice and the key hints have one row each, and the table has no lower border.
+    let needed = table_rows(state).saturating_add(COMPACT_DIAGRAM_ROWS + TOUR_ROWS + 3);
+    shows_diagram && fits_compactly(width, height, state) && height < needed
 }
 
 /// Returns the heights of the table or the diagram, and of the log pane below it. The table shows
@@ -482,6 +505,12 @@ impl Areas {
     /// Returns the area inside a pane's frame.
     pub(crate) fn inner(&self, pane: Rect) -> Rect {
         if self.is_compact && [self.diagram, self.events].contains(&pane) { pane } else { inner(pane, self.boxed) }
+    }
+
+    /// Returns the part of the diagram in which the cards are placed.
+    pub(crate) fn cards(&self) -> Rect {
+        let inner = self.inner(self.diagram);
+        if self.is_tour_tight { inner } else { placement::node_area(inner) }
     }
 
     /// Returns how many nodes fit in the table.

@@ -173,7 +173,7 @@ fn card_column(state: &State, areas: &Areas, id: NodeId) -> Option<u16> {
         .iter()
         .position(|node| node.id == id)
         .filter(|_| !areas.diagram.is_empty())?;
-    let places = placement::place_nodes(placement::node_area(areas.inner(areas.diagram)), state.view.nodes.len());
+    let places = placement::place_nodes(areas.cards(), state.view.nodes.len());
     places.all().get(seat).map(|card| card.x + card.width / 3)
 }
 

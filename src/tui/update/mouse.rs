@@ -96,7 +96,7 @@ fn pane_at(areas: &Areas, at: Position) -> Option<Pane> {
 /// Returns the node whose card or row is under the pointer.
 fn node_at(state: &State, areas: &Areas, at: Position) -> Option<NodeId> {
     if areas.diagram.contains(at) {
-        return card_at(state, areas.inner(areas.diagram), at);
+        return card_at(state, areas.cards(), at);
     }
     let row = row_at(areas.inner(areas.nodes), at).filter(|_| areas.nodes.contains(at))?;
     nodes::visible_nodes(state, usize::from(areas.node_rows())).get(row).map(|node| node.id)
@@ -119,9 +119,9 @@ fn row_at(inner: Rect, at: Position) -> Option<usize> {
     at.y.checked_sub(inner.y + 1).map(usize::from)
 }
 
-fn card_at(state: &State, inner: Rect, at: Position) -> Option<NodeId> {
+fn card_at(state: &State, cards: Rect, at: Position) -> Option<NodeId> {
     let nodes = state.panels.diagram.ring_order().order(&state.view);
-    placement::place_nodes(placement::node_area(inner), nodes.len())
+    placement::place_nodes(cards, nodes.len())
         .all()
         .iter()
         .position(|card| card.contains(at))

@@ -102,7 +102,9 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     {
         context.groups = draft.sides().into_iter().map(|(_, members)| members).collect();
     }
-    Diagram { context, has_table }.render(inner, buf);
+    // A presentation shows its own text instead of the caption.
+    let content_area = if is_presenting { inner } else { areas.cards().intersection(inner) };
+    Diagram { context, has_table, content_area }.render(inner, buf);
 }
 
 /// A widget that draws the nodes, the links and messages between them, and a caption.
@@ -110,15 +112,14 @@ struct Diagram<'a> {
     context: DrawContext<'a>,
     /// Whether the node table is also on screen, so that cards can omit the indexes.
     has_table: bool,
+    /// The area for the cards. The caption is drawn if this leaves a row for it.
+    content_area: Rect,
 }
 
 impl Widget for Diagram<'_> {
     fn render(self, area: Rect, buf: &mut Buffer) {
-        let Self { context, has_table } = self;
+        let Self { context, has_table, content_area } = self;
         let DrawContext { state, theme, .. } = context;
-        let is_presenting = active_show(state).is_some();
-        // A presentation shows its own text instead of the caption.
-        let content_area = if is_presenting { area } else { placement::node_area(area) };
         let nodes = state.panels.diagram.ring_order().order(&state.view);
         let places = placement::place_nodes(content_area, nodes.len());
         let placed: Vec<_> = nodes.into_iter().zip(places.all().iter().copied()).collect();

@@ -48,3 +48,40 @@ async fn conflict_stays_in_the_log_while_the_majority_writes() {
         }
     }
 }
+
+/// Whether the screen has a cell of a link, which is drawn in Braille patterns.
+fn has_link(screen: &str) -> bool {
+    screen.chars().any(|symbol| ('\u{2801}'..='\u{28ff}').contains(&symbol))
+}
+
+#[tokio::test(start_paused = true)]
+async fn tour_shows_links_messages_and_the_wall() {
+    for (nodes, width, height) in
+        [(5, 80, 24), (4, 80, 24), (3, 80, 24), (5, 80, 25), (5, 90, 27), (5, 80, 28), (5, 120, 24)]
+    {
+        let mut demo = start(nodes, width, height).await;
+        let steps = [
+            ("gh", "Tour 1/9"),
+            ("<enter>", "Tour 2/9"),
+            ("sSET city Oslo<enter>", "Tour 3/9"),
+            ("<enter>", "Tour 4/9"),
+            ("c", "Tour 5/9"),
+            ("r", "Tour 6/9"),
+            ("p<enter>", "Tour 7/9"),
+        ];
+        let mut screens = Vec::new();
+        for (keys, title) in steps {
+            demo.screen.keys(keys);
+            screens.extend(wait_for(&mut demo, title).await);
+            let text = demo.screen.text();
+            // A leader that is alone on its side has no link.
+            assert!(has_link(&text) || text.contains('░'), "{text}");
+            assert_eq!(usize::from(demo.screen.state.areas().node_rows()), nodes, "{text}");
+        }
+        let text = demo.screen.text();
+        assert!(text.contains('░'), "{text}");
+        assert!(screens.iter().any(|screen| screen.contains("Oslo ›") || screen.contains("‹ Oslo")), "{text}");
+        assert!(demo.screen.keys("9").shows(&["there is no n9"]), "{}", demo.screen.text());
+        assert!(demo.screen.keys("<esc>").shows(&["Cluster", "Timeline"]), "{}", demo.screen.text());
+    }
+}
