@@ -97,11 +97,9 @@ fn fault_tolerance(view: &ClusterView, theme: &Theme) -> StatusItem {
     StatusItem { priority: 7, long, short }
 }
 
-/// Returns status items for the cluster's problems. The first explains stalled writes or degraded
-/// nodes. The others list halted nodes, alarms, faults and the load.
+/// Returns status items that list halted nodes, alarms, faults and the load. They give no advice.
 pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<StatusItem> {
-    let is_in_pane = || matches!(state.mode, InputMode::Browse) && !state.areas().problem.is_empty();
-    let mut all: Vec<_> = if is_in_pane() { Vec::new() } else { cause(state, view, theme).into_iter().collect() };
+    let mut all = Vec::new();
     let bad = |priority, short: String, more: String| {
         let style = theme.style(Slot::Bad);
         StatusItem { priority, long: vec![span(format!("{short}: {more}"), style)], short: vec![span(short, style)] }
@@ -125,9 +123,6 @@ pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<
         let long = vec![span(format!("{count}: {}", list.join("; ")), style)];
         all.push(StatusItem { priority: EXPANDABLE, long, short: vec![span(format!("{count}{left}"), style)] });
     }
-    if view.session.chaos && view.session.hosting == Hosting::Attached {
-        all.push(status_item(7, vec![span("these nodes accept injected faults", theme.style(Slot::Muted))]));
-    }
     if view.session.values_masked {
         all.push(status_item(5, vec![span("values masked", theme.style(Slot::Muted))]));
     }
@@ -138,9 +133,17 @@ pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<
     all
 }
 
+/// The worst finding, as the notice line shows it.
+pub(crate) struct Cause {
+    pub(crate) with_advice: StatusItem,
+    /// The form for a line that has other advice. A finding about writes has none: its advice comes first.
+    pub(crate) without_advice: Option<StatusItem>,
+}
+
 /// Returns the worst finding, for the pages that do not show the pane with all of them.
-fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<StatusItem> {
-    if is_transient(view) {
+pub(crate) fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<Cause> {
+    let is_in_pane = matches!(state.mode, InputMode::Browse) && !state.areas().problem.is_empty();
+    if is_in_pane || is_transient(view) {
         return None;
     }
     // An injected fault has its own status item, which is shorter than a list of links.
@@ -150,7 +153,8 @@ fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<StatusItem>
     if !worst.kind.is_about_writes() || !worst.groups.is_empty() {
         let short = vec![span(sanitize(&worst.to_string()), style)];
         let long = [short.clone(), vec![span(key, theme.style(Slot::Muted))]].concat();
-        return Some(StatusItem { priority: EXPANDABLE, long, short });
+        let without_advice = Some(status_item(EXPANDABLE, short.clone()));
+        return Some(Cause { with_advice: StatusItem { priority: EXPANDABLE, long, short }, without_advice });
     }
     // The header shows the state of writes, so only the reason is needed here.
     let reason = insight::diagnose_topic(view, Topic::Writes).reason;
@@ -160,7 +164,7 @@ fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<StatusItem>
         _ => key,
     };
     let [long, short] = [reason.to_string(), reason.brief()].map(|text| vec![span(sanitize(&text) + &advice, style)]);
-    Some(StatusItem { priority: EXPANDABLE, long, short })
+    Some(Cause { with_advice: StatusItem { priority: EXPANDABLE, long, short }, without_advice: None })
 }
 
 /// Formats an alarm with the node that raised it.

@@ -1,16 +1,18 @@
-//! The notice line above the key hints, which shows a toast, or else current problems and a tip.
+//! The notice line above the key hints, which shows a toast, or else current problems and one piece
+//! of advice.
 
 use ratatui::buffer::Buffer;
 
+use super::health::Cause;
 use super::presentation::active_show;
-use super::{events, health};
+use super::{events, health, tour};
 use crate::insight;
-use crate::model::{ClusterView, FaultKind, RunState};
+use crate::model::{ClusterView, FaultKind, Hosting, NodeView, RunState};
 use crate::tui::action::BrowseAction;
 use crate::tui::layout::Areas;
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
-use crate::tui::widgets::status_line::{self, status_item};
+use crate::tui::widgets::status_line::{self, StatusItem, status_item};
 use crate::tui::widgets::text::{span, tone_style};
 use crate::tui::widgets::writer::LineWriter;
 
@@ -26,43 +28,51 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     } else if let Some(pending) = state.requests.pending().last().filter(|_| areas.events.is_empty()) {
         writer.write(&format!("waiting: {} {}", pending.line, state.glyphs().ellipsis), theme.style(Slot::Info));
     } else {
-        let view = &*insight::as_running(&state.view);
-        let mut all = health::problems(state, view, theme);
-        if matches!(state.mode, InputMode::Browse) && state.tour.is_none() && state.session.capabilities().owns_cluster
-        {
-            let is_first =
-                all.is_empty() && !view.is_polled() && view.history.faults.is_empty() && view.clients.applied == 0;
-            all.extend(tip(state, view).map(|tip| status_item(7, vec![span(tip, theme.style(Slot::Info))])));
-            let tour = format!("New here? {} starts a tour.", state.keymap.key_of(BrowseAction::Tour));
-            all.extend(is_first.then(|| status_item(1, vec![span(tour, theme.style(Slot::Muted))])));
-        }
-        all.extend(
-            engine_notices(state).into_iter().map(|(text, slot)| status_item(5, vec![span(text, theme.style(slot))])),
-        );
-        status_line::write(&mut writer, all);
+        status_line::write(&mut writer, items(state, theme));
     }
 }
 
-/// Returns the state of the cluster's other groups, and the engine's warnings.
-fn engine_notices(state: &State) -> Vec<(String, Slot)> {
-    let groups = state.session.groups().map(|groups| {
-        let is_healthy =
-            groups.as_ref().is_ok_and(|all| all.groups().first().is_none_or(|worst| worst.causes.is_empty()));
-        let summary = groups.as_ref().map_or_else(|_| "groups unknown".to_owned(), |all| all.summary());
-        (
-            format!("{summary} ({})", state.keymap.key_of(BrowseAction::Groups)),
-            if is_healthy { Slot::Muted } else { Slot::Warn },
-        )
-    });
-    groups
-        .into_iter()
-        .chain(insight::engine_warnings(&state.view).into_iter().map(|text| (text, Slot::Muted)))
-        .collect()
+/// Returns what is wrong with the cluster, and at most one piece of advice.
+fn items(state: &State, theme: &Theme) -> Vec<StatusItem> {
+    let view = &*insight::as_running(&state.view);
+    let item = |priority, text: String, slot| status_item(priority, vec![span(text, theme.style(slot))]);
+    let gives_tips =
+        matches!(state.mode, InputMode::Browse) && state.tour.is_none() && state.session.capabilities().owns_cluster;
+    let recovery = recovery_tip(state, view).filter(|_| gives_tips).map(|tip| item(7, tip, Slot::Info));
+    let groups = groups_summary(state);
+    let remark = || {
+        if view.session.chaos && view.session.hosting == Hosting::Attached {
+            return Some(item(7, "these nodes accept injected faults".to_owned(), Slot::Muted));
+        }
+        if let Some(tip) = experiment_tip(state, view).filter(|_| gives_tips) {
+            return Some(item(7, tip, Slot::Info));
+        }
+        let (summary, is_healthy) = groups.clone()?;
+        is_healthy.then(|| item(5, summary, Slot::Muted))
+    };
+    let (cause, advice) = match (health::cause(state, view, theme), recovery) {
+        (Some(Cause { without_advice: Some(cause), .. }), Some(tip)) => (Some(cause), Some(tip)),
+        (Some(cause), _) => (Some(cause.with_advice), None),
+        (None, tip) => (None, tip.or_else(remark)),
+    };
+    let mut all: Vec<_> = cause.into_iter().chain(health::problems(state, view, theme)).chain(advice).collect();
+    if let Some((summary, false)) = groups {
+        all.push(item(5, summary, Slot::Warn));
+    }
+    all.extend(insight::engine_warnings(&state.view).into_iter().map(|text| item(5, text, Slot::Muted)));
+    all
 }
 
-/// Suggests the next thing to try. Returns `None` while writes fail, or once the user has tried
-/// everything.
-fn tip(state: &State, view: &ClusterView) -> Option<String> {
+/// Returns the state of the cluster's groups, and whether all of them are healthy.
+fn groups_summary(state: &State) -> Option<(String, bool)> {
+    let groups = state.session.groups()?;
+    let is_healthy = groups.as_ref().is_ok_and(|all| all.groups().first().is_none_or(|worst| worst.causes.is_empty()));
+    let summary = groups.as_ref().map_or_else(|_| "groups unknown".to_owned(), |all| all.summary());
+    Some((format!("{summary} ({})", state.keymap.key_of(BrowseAction::Groups)), is_healthy))
+}
+
+/// Suggests how to go on from a paused clock or a fault.
+fn recovery_tip(state: &State, view: &ClusterView) -> Option<String> {
     let key = |action| state.keymap.key_of(action);
     if state.view.stopped {
         return Some(format!("The clock is paused. Press {} to resume.", key(BrowseAction::Clock)));
@@ -72,23 +82,39 @@ fn tip(state: &State, view: &ClusterView) -> Option<String> {
         && !view.members.is_majority(|voter| view.are_connected(old.id, voter))
     {
         let has_write = old.last.map(|last| last.index) > old.commit;
-        let heal = format!("{} heals.", key(BrowseAction::Heal));
         return Some(if has_write {
-            heal
+            format!("{} heals.", key(BrowseAction::Heal))
         } else {
-            format!("Try: {} writes to {}. {heal}", key(BrowseAction::Submit), old.id)
+            format!("Try: {} writes to {}.", key(BrowseAction::Submit), old.id)
         });
     }
-    let leader = view.leader().filter(|_| insight::verdict(view).is_healthy())?;
-    let crashed = view.nodes.iter().find(|node| matches!(node.run_state, RunState::Crashed { .. }));
+    working_leader(view)?;
+    if !view.faults.is_empty() {
+        return Some(format!("{} heals.", key(BrowseAction::Heal)));
+    }
+    if let Some(node) = view.nodes.iter().find(|node| node.run_state == RunState::Paused) {
+        return Some(format!("Try: {} thaws {}.", state.keys_for(node.id, BrowseAction::Pause), node.id));
+    }
+    let crashed = view.nodes.iter().find(|node| matches!(node.run_state, RunState::Crashed { .. }))?;
+    Some(format!("Try: {} restarts {}.", state.keys_for(crashed.id, BrowseAction::Restart), crashed.id))
+}
+
+/// Returns the leader, if writes work.
+fn working_leader(view: &ClusterView) -> Option<&NodeView> {
+    view.leader().filter(|_| insight::verdict(view).is_healthy())
+}
+
+/// Suggests the next thing to try. Returns `None` while writes fail, or once the user has tried
+/// everything.
+fn experiment_tip(state: &State, view: &ClusterView) -> Option<String> {
+    let key = |action| state.keymap.key_of(action);
+    let is_untouched = view.history.faults.is_empty() && view.clients.applied == 0 && view.load.is_none();
+    if is_untouched && tour::suits(view) {
+        return Some(format!("New here? {} starts a tour.", key(BrowseAction::Tour)));
+    }
+    let leader = working_leader(view)?;
     let has_partitioned = view.history.faults.iter().any(|fault| fault.kind == FaultKind::Partition);
-    Some(if !view.faults.is_empty() {
-        format!("{} heals.", key(BrowseAction::Heal))
-    } else if let Some(node) = view.nodes.iter().find(|node| node.run_state == RunState::Paused) {
-        format!("Try: {} thaws {}.", state.keys_for(node.id, BrowseAction::Pause), node.id)
-    } else if let Some(node) = crashed {
-        format!("Try: {} restarts {}.", state.keys_for(node.id, BrowseAction::Restart), node.id)
-    } else if view.history.faults.is_empty() {
+    Some(if view.history.faults.is_empty() {
         format!("Try: {} crashes the leader.", state.keys_for(leader.id, BrowseAction::Crash))
     } else if view.clients.applied == 0 {
         format!("Try: {} submits a write, such as SET city Oslo.", key(BrowseAction::Submit))

@@ -79,9 +79,14 @@ impl Tour {
     }
 }
 
+/// Returns whether the tour can run on this cluster.
+pub(crate) fn suits(view: &ClusterView) -> bool {
+    view.session.hosting != Hosting::Attached && !view.is_polled() && view.nodes.len() >= 3
+}
+
 /// Starts the tour, or says why this cluster does not suit it.
 pub(crate) fn begin(state: &mut State) {
-    if state.view.session.hosting == Hosting::Attached || state.view.is_polled() || state.view.nodes.len() < 3 {
+    if !suits(&state.view) {
         let reason = "the tour needs its own cluster of at least 3 raft-tui nodes: run raft-tui --tour";
         return toast(state, Tone::Warn, reason.to_owned());
     }

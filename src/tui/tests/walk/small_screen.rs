@@ -3,6 +3,8 @@
 use super::{Demo, has_converged};
 use crate::engine::native::Spec;
 use crate::model::Pace;
+use crate::support::screen::Screen;
+use crate::support::views;
 
 async fn start(nodes: usize, width: u16, height: u16) -> Demo {
     let mut demo = Demo::start(&Spec { pace: Pace::INTERACTIVE, ..Spec::new(nodes as _).demo() }, width, height);
@@ -83,5 +85,33 @@ async fn tour_shows_links_messages_and_the_wall() {
         assert!(screens.iter().any(|screen| screen.contains("Oslo ›") || screen.contains("‹ Oslo")), "{text}");
         assert!(demo.screen.keys("9").shows(&["there is no n9"]), "{}", demo.screen.text());
         assert!(demo.screen.keys("<esc>").shows(&["Cluster", "Timeline"]), "{}", demo.screen.text());
+    }
+}
+
+/// Counts the pieces of advice on the notice line.
+fn count_advice(screen: &Screen) -> usize {
+    let text = screen.text();
+    let line = text.lines().nth(screen.state.areas().notice.y.into()).unwrap();
+    let marks = ["Try: ", "try :", "w: why", " heals.", "New here?", "to resume", "accept injected faults"];
+    marks.iter().map(|mark| line.matches(mark).count()).sum()
+}
+
+#[tokio::test(start_paused = true)]
+async fn notice_gives_one_piece_of_advice() {
+    for (width, height) in [(80, 24), (200, 60)] {
+        for view in
+            [views::attached(), views::partly_unreachable(), views::drill(), views::broken_disks(), views::busy()]
+        {
+            let screen = Screen::new(width, height, view);
+            assert!(count_advice(&screen) <= 1, "{}", screen.text());
+        }
+        let mut demo = start(5, width, height).await;
+        for (keys, advice) in
+            [("", "starts a tour"), ("Lc", "r restarts"), ("r", "submits a write"), ("Li", "s writes to")]
+        {
+            demo.screen.keys(keys);
+            wait_for(&mut demo, advice).await;
+            assert_eq!(count_advice(&demo.screen), 1, "{}", demo.screen.text());
+        }
     }
 }
