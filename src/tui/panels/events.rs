@@ -11,12 +11,11 @@ use crate::tui::action::BrowseAction;
 use crate::tui::elements::Pane;
 use crate::tui::event_log::{EventCursor, EventLine, Routine};
 use crate::tui::filters::{self, matches_filter};
-use crate::tui::glyphs::Glyphs;
 use crate::tui::layout::Areas;
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::frame::{PaneFrame, draw_frame};
-use crate::tui::widgets::text::{Span, fit, sanitize, spacer, span, tone_style, truncate_at_word, width, wrap};
+use crate::tui::widgets::text::{Span, fit, sanitize, spacer, span, tone_style, truncate_at_word, width, wrap_to_rows};
 use crate::tui::widgets::{ListView, selection_marker};
 use crate::util::text::utc;
 use crate::util::units::{clock, duration};
@@ -83,7 +82,8 @@ pub(crate) fn repeats(state: &State, areas: &Areas, text: &str) -> bool {
         && state.requests.pending().is_empty()
         && state.events.cursor.is_none();
     let Some(newest) = state.events.lines.iter().rfind(|line| shows_event(state, line)) else { return false };
-    let rows = wrap_event(state, newest, areas.events.width.saturating_sub(2 + TIME_WIDTH + 1), state.glyphs());
+    let columns = areas.events.width.saturating_sub(2 + TIME_WIDTH + 1);
+    let rows = wrap_event(state, newest, columns, areas.events.height.into());
     shows_newest && rows.first().is_some_and(|row| row.contains(text))
 }
 
@@ -135,7 +135,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
 
     let columns = inner.width.saturating_sub(2 + TIME_WIDTH + 1);
     let selected = state.events.cursor.filter(|_| focused).map(|at| at.selected);
-    let first = top_serial(state, columns, (height - lines.len()) as u16, glyphs).unwrap_or(u64::MAX);
+    let first = top_serial(state, columns, (height - lines.len()) as u16).unwrap_or(u64::MAX);
     let events = state.events.lines.iter().rev().skip_while(|event| event.serial > first);
     let mut highlighted = 0..0;
     for event in events.filter(|event| shows_event(state, event)) {
@@ -144,7 +144,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
             break;
         }
         let is_selected = selected == Some(event.serial);
-        lines.extend(event_lines(state, theme, event, is_selected, columns));
+        lines.extend(event_lines(state, theme, event, is_selected, columns, height - start));
         if is_selected {
             highlighted = start..lines.len();
         }
@@ -160,12 +160,19 @@ fn pinned_line(state: &State, theme: &Theme, event: &EventLine) -> Vec<Span> {
 }
 
 /// Formats an event with its time and repeat count. The selected event also shows its cause.
-fn event_lines(state: &State, theme: &Theme, event: &EventLine, is_selected: bool, columns: u16) -> Vec<Vec<Span>> {
+fn event_lines(
+    state: &State,
+    theme: &Theme,
+    event: &EventLine,
+    is_selected: bool,
+    columns: u16,
+    rows: usize,
+) -> Vec<Vec<Span>> {
     let muted = theme.style(Slot::Muted);
     let mut prefix = vec![selection_marker(state, theme, is_selected), spacer(1)];
     prefix.extend(time_column(state, theme, event));
     let mut lines = Vec::new();
-    for text in wrap_event(state, event, columns, state.glyphs()) {
+    for text in wrap_event(state, event, columns, rows) {
         let mut line = std::mem::replace(&mut prefix, vec![spacer(2 + TIME_WIDTH + 1)]);
         line.push(span(text, tone_style(theme, event.tone)));
         lines.push(line);
@@ -240,25 +247,22 @@ fn repeat_suffix(line: &EventLine) -> String {
     }
 }
 
-/// Wraps an event's text over a few rows. Commits, applies and repeated events get only one row.
-fn wrap_event(state: &State, line: &EventLine, columns: u16, glyphs: &Glyphs) -> Vec<String> {
+/// Wraps an event's text over at most `rows` rows. Commits, applies and repeated events get only one row.
+fn wrap_event(state: &State, line: &EventLine, columns: u16, rows: usize) -> Vec<String> {
+    let glyphs = state.glyphs();
     let text = glyphs.transliterate(event_text(state, line));
     let times = width(&repeat_suffix(line));
     if line.count > 1 || line.routine.is_some_and(Routine::is_normal_work) {
         return vec![truncate_at_word(&text, columns.saturating_sub(times), glyphs)];
     }
-    let mut rows = wrap(&text, columns);
-    if rows.len() > MAX_EVENT_ROWS {
-        let rest = rows.split_off(MAX_EVENT_ROWS - 1).join(" ");
-        rows.push(truncate_at_word(&rest, columns, glyphs));
-    }
-    rows
+    wrap_to_rows(&text, columns, rows.min(MAX_EVENT_ROWS), glyphs)
 }
 
 /// Returns the serial number of the top line, chosen so that the selection fits within `rows`.
-fn top_serial(state: &State, columns: u16, rows: u16, glyphs: &Glyphs) -> Option<u64> {
+fn top_serial(state: &State, columns: u16, rows: u16) -> Option<u64> {
     let at = state.events.cursor?;
-    let height = |serial| state.events.line(serial).map_or(1, |line| wrap_event(state, line, columns, glyphs).len());
+    let height =
+        |serial| state.events.line(serial).map_or(1, |line| wrap_event(state, line, columns, MAX_EVENT_ROWS).len());
     let mut available = usize::from(rows).saturating_sub(height(at.selected));
     let mut top = at.selected;
     let newer = |than: u64| {

@@ -17,7 +17,7 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{send, toast};
 use crate::tui::widgets::frame::{PaneFrame, draw_frame};
-use crate::tui::widgets::text::{span, width, wrap};
+use crate::tui::widgets::text::{span, width, wrap_to_rows};
 use crate::tui::widgets::writer::LineWriter;
 use crate::util::units::or_dash;
 
@@ -152,7 +152,8 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         &PaneFrame { title: &title, note: &note, focused: true, boxed: true },
     );
     let last = inner.height.saturating_sub(1);
-    for (row, line) in (0..last).zip(wrap(&explanation, inner.width.saturating_sub(2))) {
+    let lines = wrap_to_rows(&explanation, inner.width.saturating_sub(2), last.into(), state.glyphs());
+    for (row, line) in (0..).zip(lines) {
         LineWriter::new(buf, inner, row, state).skip(1).write(&line, theme.style(Slot::Text));
     }
     LineWriter::new(buf, inner, last, state).skip(1).write(&instruction, theme.style(Slot::Key));

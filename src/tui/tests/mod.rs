@@ -2,6 +2,7 @@
 
 mod attached;
 mod charts;
+mod cut_text;
 mod demo;
 mod diagram;
 mod drills;

@@ -103,6 +103,17 @@ pub(crate) fn wrap(text: &str, columns: u16) -> Vec<String> {
     lines
 }
 
+/// Wraps `text` into at most `rows` lines. If it needs more, the last line ends with an ellipsis.
+pub(crate) fn wrap_to_rows(text: &str, columns: u16, rows: usize, glyphs: &Glyphs) -> Vec<String> {
+    let mut lines = wrap(text, columns);
+    if lines.len() > rows {
+        let rest = lines.split_off(rows.saturating_sub(1)).join(" ");
+        lines.push(truncate_at_word(&rest, columns, glyphs));
+        lines.truncate(rows);
+    }
+    lines
+}
+
 /// Wraps the styled lines that are wider than `columns` at spaces, and indents their continuations.
 pub(crate) fn wrap_lines(lines: Vec<Vec<Span>>, columns: u16) -> Vec<Vec<Span>> {
     const INDENT: u16 = 3;
@@ -152,14 +163,23 @@ pub(crate) fn fit<'a>(text: &'a str, columns: u16, glyphs: &Glyphs) -> Cow<'a, s
 
 /// Fits a line into `columns`. Unlike ratatui's clipping, this marks truncation with an ellipsis.
 pub(crate) fn fit_spans(mut spans: Vec<Span>, mut columns: u16, glyphs: &Glyphs) -> Vec<Span> {
-    for part in &mut spans {
-        let is_gap = part.style == Style::new() && part.content.trim_start().is_empty();
-        if is_gap && width(&part.content) > columns {
-            *part = spacer(columns);
-        } else if let Cow::Owned(fitted) = fit(&part.content, columns, glyphs) {
-            part.content = Cow::Owned(fitted);
+    let last_text = spans.iter().rposition(|part| !part.content.trim_start().is_empty());
+    for (at, part) in spans.iter_mut().enumerate() {
+        if let Cow::Owned(plain) = glyphs.transliterate(&part.content) {
+            part.content = Cow::Owned(plain);
         }
-        columns = columns.saturating_sub(width(&part.content));
+        // If more text follows, one column must remain for it or for the ellipsis.
+        let needed = width(&part.content).saturating_add(u16::from(Some(at) < last_text));
+        if needed > columns {
+            part.content = Cow::Owned(if Some(at) > last_text {
+                " ".repeat(usize::from(columns))
+            } else {
+                fit(&format!("{}{}", part.content, glyphs.ellipsis), columns, glyphs).into_owned()
+            });
+            spans.truncate(at + 1);
+            break;
+        }
+        columns -= width(&part.content);
     }
     spans
 }

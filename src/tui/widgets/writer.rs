@@ -4,7 +4,7 @@ use ratatui::buffer::{Buffer, Cell};
 use ratatui::layout::Rect;
 use ratatui::style::Style;
 
-use super::text::{Span, fit};
+use super::text::{Span, fit, padded, width};
 use crate::tui::glyphs::Glyphs;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
@@ -31,7 +31,10 @@ pub(crate) struct LineWriter<'b> {
     glyphs: &'static Glyphs,
     x: u16,
     y: u16,
+    left: u16,
     right: u16,
+    /// Whether the line or the current field already ends with an ellipsis.
+    is_cut: bool,
 }
 
 impl<'b> LineWriter<'b> {
@@ -40,7 +43,15 @@ impl<'b> LineWriter<'b> {
     pub(crate) fn new(buf: &'b mut Buffer, area: Rect, row: u16, state: &State) -> Self {
         let area = area.intersection(buf.area);
         let right = if row < area.height { area.right() } else { area.x };
-        Self { buf, glyphs: state.glyphs(), x: area.x, y: area.y.saturating_add(row), right }
+        Self {
+            buf,
+            glyphs: state.glyphs(),
+            x: area.x,
+            y: area.y.saturating_add(row),
+            left: area.x,
+            right,
+            is_cut: false,
+        }
     }
 
     /// Returns the remaining width.
@@ -53,8 +64,11 @@ impl<'b> LineWriter<'b> {
         self.x
     }
 
-    /// Writes `text`, truncating it at the end of the line.
+    /// Writes `text`. If it does not fit, the line ends with an ellipsis and takes no more text.
     pub(crate) fn write(&mut self, text: &str, style: Style) -> &mut Self {
+        if self.is_cut {
+            return self;
+        }
         let available = self.remaining();
         // Fast path: printable ASCII that fits needs no grapheme or width lookup.
         if text.len() <= usize::from(available) && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
@@ -66,10 +80,24 @@ impl<'b> LineWriter<'b> {
             return self;
         }
         if available > 0 {
-            let text = fit(text, available, self.glyphs);
+            let text = self.glyphs.transliterate(text);
+            self.is_cut = width(&text) > available;
+            let text = fit(&text, available, self.glyphs);
             (self.x, _) = self.buf.set_stringn(self.x, self.y, text, usize::from(available), style);
+        } else if !text.trim().is_empty() {
+            self.cut_full_line();
         }
         self
+    }
+
+    /// Replaces the last character of a full line with an ellipsis.
+    fn cut_full_line(&mut self) {
+        self.is_cut = true;
+        match cells(self.buf, self.left, self.y, self.right.saturating_sub(self.left)) {
+            [.., wide, _] if width(wide.symbol()) > 1 => _ = wide.set_symbol(self.glyphs.ellipsis),
+            [.., last] => _ = last.set_symbol(self.glyphs.ellipsis),
+            [] => {}
+        }
     }
 
     pub(crate) fn spans(&mut self, spans: &[Span]) -> &mut Self {
@@ -93,15 +121,16 @@ impl<'b> LineWriter<'b> {
     /// Writes left-aligned spans into a field of fixed width.
     pub(crate) fn field(&mut self, spans: &[Span], columns: u16) -> &mut Self {
         let end = self.x.saturating_add(columns);
-        let right = self.right;
+        let line = (self.left, self.right, self.is_cut);
+        self.left = self.x;
         self.right = self.right.min(end);
         self.spans(spans);
-        self.right = right;
+        (self.left, self.right, self.is_cut) = line;
         self.advance_to(end)
     }
 }
 
-/// Draws a text field and its cursor.
+/// Draws a text field and its cursor. An ellipsis marks each end that is scrolled out of view.
 pub(crate) fn draw_input(writer: &mut LineWriter<'_>, input: &tui_input::Input, theme: &Theme) {
     let style = theme.style(Slot::Input);
     let available = usize::from(writer.remaining().saturating_sub(2)).max(1);
@@ -120,6 +149,14 @@ pub(crate) fn draw_input(writer: &mut LineWriter<'_>, input: &tui_input::Input, 
             }
         }
         seen += wide;
+    }
+    let ellipsis = writer.glyphs.ellipsis;
+    if scroll > 0 && !before.is_empty() {
+        let first = before.remove(0);
+        before.insert_str(0, &padded(ellipsis, width(&first.to_string())));
+    }
+    if seen > scroll + available {
+        after += ellipsis;
     }
     writer.write(&before, style).write(&under, theme.style(Slot::Cursor)).write(&after, style);
 }
