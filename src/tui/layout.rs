@@ -460,7 +460,9 @@ impl Areas {
         let index = digits(log_end(state));
         let wider = [6, 6, 7].iter().map(|heading| index.saturating_sub(*heading)).sum::<u16>();
         let usual = if self.body.width < BOXED.0 { SHORT_TABLE_COLUMNS } else { TABLE_COLUMNS };
-        let needed = usual + 2 * u16::from(self.boxed) + name_width(state).saturating_sub(2) + wider;
+        // Without a frame, one blank column separates the table from the log.
+        let margin = if self.boxed { 2 } else { 1 };
+        let needed = usual + margin + name_width(state).saturating_sub(2) + wider;
         let is_normal = state.panels.nodes.columns().is_empty();
         let left = if is_normal { needed } else { needed.max(self.body.width / 2) }.min(self.body.width);
         self.is_joined = true;

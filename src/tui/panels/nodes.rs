@@ -602,11 +602,12 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let short = if areas.is_joined { whole.width < layout::BOXED.0 } else { inner.width < 78 };
     let role_width = if short { 11 } else { 15 };
     let label = 2 + layout::name_width(state) + 1 + role_width;
-    let columns =
-        fit_columns(&context, inner.width.saturating_sub(label + u16::from(!areas.is_joined)), areas.is_joined);
+    // The last column is followed by a blank one, unless the frames already leave a gap before the log.
+    let has_gap = areas.is_joined && areas.boxed;
+    let columns = fit_columns(&context, inner.width.saturating_sub(label + u16::from(!has_gap)), areas.is_joined);
     // Widen the area, so that the selected row's highlight also covers the gap between the table
     // and the log.
-    let inner = Rect { width: inner.width + 2 * u16::from(areas.is_joined && areas.boxed), ..inner };
+    let inner = Rect { width: inner.width + 2 * u16::from(has_gap), ..inner };
     let heading = |text: &'static str| vec![span(text, theme.style(Slot::Heading))];
     let mut header = TableRow { cells: vec![Vec::new(), heading("#"), heading("role")], rest: Vec::new() };
     header.cells.extend(columns.iter().map(|column| heading(column.heading)));

@@ -111,6 +111,22 @@ fn larger_window_never_shows_fewer_nodes() {
     }
 }
 
+#[test]
+fn table_keeps_its_distance_from_the_log() {
+    for (width, height) in [(80, 24), (85, 24), (99, 28), (100, 24), (120, 24), (120, 40)] {
+        for scale in [1, 10, 1_000] {
+            let screen = first_screen(width, height, &cluster(5, Pace::INTERACTIVE, scale).0);
+            let areas = screen.state.areas();
+            assert!(areas.is_joined);
+            let log = areas.inner(areas.log);
+            let buffer = screen.buffer();
+            let is_blank = |x: u16, y: u16| buffer[(x, y)].symbol() == " ";
+            assert!(log.rows().all(|row| is_blank(log.x - 1, row.y)), "{}", screen.text());
+            assert!(is_blank(log.x, log.y), "{}", screen.text());
+        }
+    }
+}
+
 mod sweeps {
     use super::*;
 

@@ -468,7 +468,8 @@ impl LogMatrix<'_> {
         for (place, index) in indexes {
             let digits = digits(index.0);
             let from = (self.start_of(area, place) + 2).min(self.start_of(area, place + 1).saturating_sub(digits));
-            if from >= area.x && taken.iter().all(|(start, end)| from > *end || from + digits < *start) {
+            // The first cell stays blank, so that no index reads as part of the table's heading.
+            if from > area.x && taken.iter().all(|(start, end)| from > *end || from + digits < *start) {
                 taken.push((from, from + digits));
                 let slot = if self.selected == Some(index) { Slot::Cursor } else { Slot::Heading };
                 LineWriter::new(buf, area, 0, state).advance_to(from).write(&index.to_string(), theme.style(slot));
