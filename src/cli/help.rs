@@ -52,7 +52,11 @@ const TOPICS: &[(&str, &str, &str)] = &[
     ("preset", "etcd", "preset metrics-port http-port key-prefix"),
     ("preset", "NATS", "creds group"),
     ("preset", "etcd and NATS", "user password-file"),
-    ("preset", "All other engines", "tls-cert tls-key tls-server-name tls-skip-verify election-timeout no-discover"),
+    (
+        "preset",
+        "etcd, NATS, Vault, Nomad and Consul",
+        "tls-cert tls-key tls-server-name tls-skip-verify election-timeout no-discover",
+    ),
     ("layout", "Dashboard", "theme color ascii layout columns no-motion no-mouse clipboard tour present notes"),
     ("log-file", "Output", "plain output record metrics log-file log-level trace trace-messages"),
 ];
@@ -65,7 +69,7 @@ const TRAILING_SECTIONS: [&str; 8] = [
     "etcd",
     "NATS",
     "etcd and NATS",
-    "All other engines",
+    "etcd, NATS, Vault, Nomad and Consul",
     "Dashboard",
     "Output",
     "Thresholds",
@@ -74,7 +78,15 @@ const TRAILING_SECTIONS: [&str; 8] = [
 /// Help examples for the subcommands that do not define their own. A test runs each subcommand's
 /// first example.
 const EXAMPLES: &[(&str, &[&str])] = &[
-    ("attach", &["10.0.0.1:7101", "etcd://10.0.0.1:2379", "--context prod"]),
+    (
+        "attach",
+        &[
+            "10.0.0.1:7101",
+            "etcd://10.0.0.1:2379",
+            "etcd+tls://10.0.0.1:2379 --tls-ca ca.pem --tls-cert me.pem --tls-key me.key",
+            "--context prod",
+        ],
+    ),
     ("node", &["--config node.toml --bootstrap --check", "--config node.toml --bootstrap"]),
     ("member", &["list", "add n4 raft4:7001 --arm 'one more zone'"]),
     ("member add", &["n4 raft4:7001 --dry-run"]),

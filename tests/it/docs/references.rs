@@ -19,7 +19,7 @@ const SHARED: [&str; 8] = [
     "etcd",
     "NATS",
     "etcd and NATS",
-    "All other engines",
+    "etcd, NATS, Vault, Nomad and Consul",
     "Thresholds",
     "Dashboard",
 ];
