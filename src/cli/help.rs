@@ -83,7 +83,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "10.0.0.1:7101",
             "etcd://10.0.0.1:2379",
-            "etcd+tls://10.0.0.1:2379 --tls-ca ca.pem --tls-cert me.pem --tls-key me.key",
+            "etcd+tls://10.0.0.1:2379 --tls-cert me.pem --tls-key me.key",
             "--context prod",
         ],
     ),
