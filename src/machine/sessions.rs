@@ -195,7 +195,7 @@ impl Sessions {
     }
 
     /// Returns an upper bound on the size of the encoded table.
-    pub(super) fn size_bytes(&self) -> u64 {
+    pub(crate) fn size_bytes(&self) -> u64 {
         self.kept_bytes + self.len() as u64 * REPLY_COST_BYTES
     }
 
@@ -323,8 +323,13 @@ fn micros(time: Duration) -> u64 {
     time.as_micros() as u64
 }
 
+/// Returns how much of [`SessionLimits::kept_bytes`] a reply takes.
+pub(crate) fn reply_cost_bytes(reply: &[u8]) -> u64 {
+    reply.len() as u64 + REPLY_COST_BYTES
+}
+
 fn cost_bytes(cached: &KeptReply) -> u64 {
-    cached.reply.len() as u64 + REPLY_COST_BYTES
+    reply_cost_bytes(&cached.reply)
 }
 
 fn session_hash(id: u64, session: &Session) -> u128 {

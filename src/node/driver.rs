@@ -24,14 +24,16 @@ pub use super::halt_reason::HaltReason;
 pub(crate) use super::handle::{ClientRequest, Handle, PendingRequest, PendingTransfer, Report, Responder};
 pub use super::handle::{Ended, Observed, Stop};
 use super::meters::Metrics;
+use super::reply_windows::{Command, Place, ReplyWindows, Verdict};
 use super::startup::{Opened, Starting};
 use super::store_notes::StoreNotes;
 use super::ticker::Ticker;
 use super::tracer::{NodeSink, Tracer};
 use super::writer::{self, DiskReply, OpenStore, Writer};
-use super::{ClientOutcome, FrozenState, Node, NodeInput, NodeOutput};
+use super::{FrozenState, Node, NodeInput, NodeOutput};
 use crate::check::trace::TraceRecord;
 use crate::machine::StateMachine;
+use crate::machine::sessions::SessionRequest;
 use crate::raft::{
     Conditions, Epoch, EventKind, Index, LogPosition, NodeId, Options, PeerResources, Raft, Remembered, TICK_US,
     Ticket, TransferError,
@@ -199,6 +201,7 @@ async fn run_node<A: Responder>(
         notices: CommitNotices::default(),
         dropped: spec.dropped,
         responders: Responders::new(),
+        windows: ReplyWindows::new(now),
         report,
         reported_at: None,
         has_unreported_changes: false,
@@ -267,6 +270,7 @@ struct Driver<A> {
     last_command: Option<Index>,
     dropped: Arc<AtomicU64>,
     responders: Responders<A>,
+    windows: ReplyWindows<A>,
     report: watch::Sender<Option<Arc<Report>>>,
     reported_at: Option<Instant>,
     has_unreported_changes: bool,
@@ -332,7 +336,7 @@ impl<A: Responder> Driver<A> {
                         Err(exit) => return exit,
                     },
                     Some(envelope) = self.link.incoming.recv() => inputs.push(NodeInput::Receive(envelope)),
-                    Some(request) = self.requests.recv() => inputs.extend(self.accept_request(request)),
+                    Some(request) = self.requests.recv() => self.accept_request(request, &mut inputs),
                     Some(transfer) = self.transfers.recv() => inputs.push(self.responders.add_transfer(transfer)),
                 }
                 if self.clock.is_stopped() {
@@ -373,7 +377,7 @@ impl<A: Responder> Driver<A> {
     }
 
     /// Runs one iteration of the node loop with the given inputs, all other ready inputs, and the
-    /// tick if it is due.
+    /// tick if it is due. Leaves in `inputs` the held commands for which that has made room.
     fn process_ready(&mut self, inputs: &mut Vec<NodeInput>) -> Result<(), ExitReason> {
         self.drain(inputs)?;
         // A full disk is no dead one: the writer waits for space.
@@ -396,7 +400,10 @@ impl<A: Responder> Driver<A> {
             self.node.abandon_transfer_if_disconnected(&self.is_connected);
             inputs.extend(self.tick());
         }
-        self.turn(now, inputs)
+        self.turn(now, inputs)?;
+        self.windows.resume(now, self.node.leaders_table_bytes());
+        self.execute_verdicts(inputs);
+        Ok(())
     }
 
     fn tick(&self) -> impl Iterator<Item = NodeInput> + use<A> {
@@ -414,7 +421,7 @@ impl<A: Responder> Driver<A> {
             } else if let Ok(envelope) = self.link.incoming.try_recv() {
                 inputs.push(NodeInput::Receive(envelope));
             } else if let Ok(request) = self.requests.try_recv() {
-                inputs.extend(self.accept_request(request));
+                self.accept_request(request, inputs);
             } else if let Ok(job) = self.job_results.try_recv() {
                 inputs.push(job_input(job)?);
             } else if let Ok(transfer) = self.transfers.try_recv() {
@@ -448,15 +455,32 @@ impl<A: Responder> Driver<A> {
         }
     }
 
-    fn accept_request(&mut self, pending: PendingRequest<A>) -> Option<NodeInput> {
+    fn accept_request(&mut self, pending: PendingRequest<A>, inputs: &mut Vec<NodeInput>) {
         let PendingRequest { request, responder } = pending;
         if let ClientRequest::ReadLocal(query) = &request
             && let Some(outcome) = self.is_quick.then(|| self.node.read_local(query)).flatten()
         {
-            responder.answer(outcome);
-            return None;
+            return responder.answer(outcome);
         }
-        Some(self.responders.add_request(request, responder))
+        let ClientRequest::InSession(SessionRequest::Submit { stamp, command }) = request else {
+            return inputs.push(self.responders.add_request(request, responder, None));
+        };
+        let has_reply = self.node.has_reply(stamp);
+        self.windows.offer(Command { stamp, command, responder }, has_reply, self.node.leaders_table_bytes());
+        self.execute_verdicts(inputs);
+    }
+
+    /// Adds the commands that the windows have admitted to `inputs`, and answers the refused ones.
+    fn execute_verdicts(&mut self, inputs: &mut Vec<NodeInput>) {
+        for verdict in self.windows.take_verdicts() {
+            match verdict {
+                Verdict::Admit(Command { stamp, command, responder }, place) => {
+                    let request = ClientRequest::InSession(SessionRequest::Submit { stamp, command });
+                    inputs.push(self.responders.add_request(request, responder, Some(place)));
+                }
+                Verdict::Refuse(responder, outcome) => responder.answer(outcome),
+            }
+        }
     }
 
     fn turn(&mut self, now: ClusterTime, inputs: &mut Vec<NodeInput>) -> Result<(), ExitReason> {
@@ -537,7 +561,13 @@ impl<A: Responder> Driver<A> {
             NodeOutput::Restore(meta) => self.background.restore(meta),
             NodeOutput::ReadChunk(request) => self.background.read_chunk(request),
             NodeOutput::Frozen(ticket, state) => self.responders.send_backup(ticket, *state),
-            NodeOutput::Answer(ticket, outcome) => self.responders.answer_request(ticket, outcome),
+            NodeOutput::Answer(ticket, outcome) => {
+                let Some(Waiter { responder, place }) = self.responders.clients.remove(ticket) else { return };
+                if let Some(place) = place {
+                    self.windows.record_answer(place, &outcome);
+                }
+                responder.answer(outcome);
+            }
             NodeOutput::Transferred(ticket, outcome) => self.responders.answer_transfer(ticket, outcome),
             NodeOutput::Event(event) => {
                 tracing::debug!(node = %self.id, term = event.term.0, "{}", event.kind);
@@ -691,10 +721,16 @@ impl<A: Responder> Driver<A> {
     }
 }
 
+struct Waiter<A> {
+    responder: A,
+    /// The place of a session's command in its window.
+    place: Option<Place>,
+}
+
 /// Assigns a ticket to each request, and routes the node's reply back to the request's sender.
 struct Responders<A> {
     last_ticket: u64,
-    clients: QueueMap<Ticket, A>,
+    clients: QueueMap<Ticket, Waiter<A>>,
     /// Clients that are waiting for a point-in-time copy of the state.
     backups: Vec<(Ticket, mpsc::Sender<FrozenState>)>,
     /// The reply channels of pending leadership transfers.
@@ -711,14 +747,14 @@ impl<A: Responder> Responders<A> {
         Ticket(self.last_ticket)
     }
 
-    fn add_request(&mut self, request: ClientRequest, responder: A) -> NodeInput {
+    fn add_request(&mut self, request: ClientRequest, responder: A, place: Option<Place>) -> NodeInput {
         let ticket = self.next_ticket();
         let (input, backup_sender) = request.input(ticket);
         if let Some(sender) = backup_sender {
             self.backups.retain(|(_, sender)| !sender.is_closed());
             self.backups.push((ticket, sender));
         }
-        self.clients.insert(ticket, responder);
+        self.clients.insert(ticket, Waiter { responder, place });
         input
     }
 
@@ -732,12 +768,6 @@ impl<A: Responder> Responders<A> {
         if let Some(position) = self.backups.iter().position(|(pending, _)| *pending == ticket) {
             // Ignore a failed send, because the client may have disconnected.
             let _ = self.backups.swap_remove(position).1.try_send(state);
-        }
-    }
-
-    fn answer_request(&mut self, ticket: Ticket, outcome: ClientOutcome) {
-        if let Some(responder) = self.clients.remove(ticket) {
-            responder.answer(outcome);
         }
     }
 

@@ -21,6 +21,7 @@ mod handle;
 pub(crate) mod inspection;
 mod known_peers;
 pub(crate) mod meters;
+mod reply_windows;
 pub(crate) mod resources;
 mod snapshot_guard;
 mod snapshot_throttle;
@@ -260,6 +261,8 @@ pub struct Node {
     waiting: WaitingClients,
     /// A reusable buffer for encoding commands that belong to a client session.
     session_buffer: BytesMut,
+    /// The size of the session table when the state machine was last here.
+    session_table_bytes: u64,
     meters: Meters,
     /// The index of the log entry that removed this node from the cluster, if any.
     removed_by: Option<Index>,
@@ -271,8 +274,7 @@ impl Node {
     #[must_use]
     pub fn new(mut raft: Raft, state: ReplicatedState, client_timeout_ticks: u64) -> Self {
         raft.has_version(state_version(&state));
-        raft.set_state_bytes(state.size_bytes());
-        Self {
+        let mut node = Self {
             commands: state.machine().commands(),
             early_reads: Vec::new(),
             machine: Some(Box::new(Applier::new(state, 0, raft.applied()))),
@@ -288,9 +290,12 @@ impl Node {
             installing: None,
             waiting: WaitingClients::new(client_timeout_ticks * TICK_US),
             session_buffer: BytesMut::new(),
+            session_table_bytes: 0,
             meters: Meters::default(),
             removed_by: None,
-        }
+        };
+        node.measure_state();
+        node
     }
 
     #[must_use]

@@ -1,7 +1,7 @@
 //! Connects a node's disk space and state machine to the core's limits, and words the alarms about them.
 
 use super::{ClientOutcome, FailureReason, Node};
-use crate::machine::sessions::SessionRequest;
+use crate::machine::sessions::{SessionRequest, Stamp};
 use crate::raft::{Conditions, NodeId, PeerResources, Room, SpaceStatus, TICK_US};
 use crate::transport::alarm::{AlarmKind, Problem};
 use crate::util::units::{seconds, size};
@@ -41,7 +41,18 @@ impl Node {
     pub(super) fn measure_state(&mut self) {
         if let Some(machine) = &self.machine {
             self.raft.set_state_bytes(machine.state().size_bytes());
+            self.session_table_bytes = machine.state().sessions().size_bytes();
         }
+    }
+
+    /// On a leader, returns the size of the session table.
+    pub(super) fn leaders_table_bytes(&self) -> Option<u64> {
+        self.raft.is_leader().then_some(self.session_table_bytes)
+    }
+
+    /// Whether the command is known to be applied. While the state machine is away, none is.
+    pub(super) fn has_reply(&self, stamp: Stamp) -> bool {
+        self.machine.as_ref().is_some_and(|machine| machine.state().sessions().has_reply(stamp))
     }
 
     /// Returns the answer to a command for which the disks have no room.
@@ -59,8 +70,7 @@ impl Node {
 
     pub(super) fn adds_data_in_session(&self, request: &SessionRequest) -> bool {
         let SessionRequest::Submit { stamp, command } = request else { return false };
-        let is_repeated = self.machine.as_ref().is_some_and(|machine| machine.state().sessions().has_reply(*stamp));
-        !is_repeated && self.commands.adds_data(command)
+        !self.has_reply(*stamp) && self.commands.adds_data(command)
     }
 
     pub(crate) fn sizes(&self) -> Sizes {

@@ -140,6 +140,19 @@ struct RequestTimer {
     deadline: Deadline,
 }
 
+/// Where a request goes. By default, that is the leader, without a client session.
+#[derive(Clone, Copy, Default)]
+struct Route<'a> {
+    via: Option<NodeId>,
+    sequence: Option<&'a Sequence>,
+}
+
+impl Route<'_> {
+    fn via(via: Option<NodeId>) -> Self {
+        Self { via, sequence: None }
+    }
+}
+
 /// Sends client requests to the cluster. Clones share their state.
 #[derive(Clone)]
 pub(in crate::session) struct Clients {
@@ -244,9 +257,10 @@ impl Clients {
                 },
             };
             let Some(sequence) = sequence else {
-                return self.send_with_retries(&ControlRequest::Submit { command }, via, timer).await;
+                return self.send_with_retries(ControlRequest::Submit { command }, Route::via(via), timer).await;
             };
-            let mut answer = self.send_with_retries(&sequence.request(command.clone()), None, timer).await;
+            let in_session = Route { via: None, sequence: Some(&sequence) };
+            let mut answer = self.send_with_retries(sequence.request(command.clone()), in_session, timer).await;
             let Answer::Client { outcome: outcome @ ClientOutcome::SessionExpired, .. } = &mut answer else {
                 return answer;
             };
@@ -295,7 +309,7 @@ impl Clients {
         timer: RequestTimer,
         send: impl AsyncFnOnce(Bytes, RequestTimer) -> Answer,
     ) -> Answer {
-        let request = match self.send_with_retries(&ControlRequest::Translate(typed), via, timer).await {
+        let request = match self.send_with_retries(ControlRequest::Translate(typed), Route::via(via), timer).await {
             Answer::Client { outcome: ClientOutcome::Value { reply, .. }, .. } => reply,
             // Translation failed, because the text is invalid or no node responded.
             answer => return answer,
@@ -309,7 +323,7 @@ impl Clients {
             let described = ControlRequest::Translate(Translation::Reply(reply.clone()));
             // If no node can decode the reply, it is shown as raw bytes.
             if let Answer::Client { outcome: ClientOutcome::Value { reply: described, .. }, .. } =
-                self.send_with_retries(&described, via, timer).await
+                self.send_with_retries(described, Route::via(via), timer).await
             {
                 *reply = described;
             }
@@ -333,8 +347,9 @@ impl Clients {
         level: ReadLevel,
         timeout: Option<Duration>,
     ) -> Answer {
-        let read =
-            async |query, timer| self.send_with_retries(&ControlRequest::Read { query, level }, via, timer).await;
+        let read = async |query, timer| {
+            self.send_with_retries(ControlRequest::Read { query, level }, Route::via(via), timer).await
+        };
         // A local read may be stale, so it is not checked for linearizability.
         let is_checked = level != ReadLevel::Local;
         let invoked = if is_checked { self.record_call(&EncodedCall::Query(query.clone())) } else { None };
@@ -350,7 +365,7 @@ impl Clients {
     /// the one at index `decided_on`.
     pub(super) async fn change_members(&self, changes: Vec<MemberChange>, decided_on: Index) -> Answer {
         let request = ControlRequest::ChangeMembers { changes, decided_on };
-        let mut answer = self.send_with_retries(&request, None, self.begin(None)).await;
+        let mut answer = self.send_with_retries(request, Route::default(), self.begin(None)).await;
         self.rollback().withhold(&mut answer);
         answer
     }
@@ -379,7 +394,7 @@ impl Clients {
                 continue;
             }
             let mut answer =
-                self.send_with_retries(&ControlRequest::InSession(SessionRequest::Open), None, timer).await;
+                self.send_with_retries(ControlRequest::InSession(SessionRequest::Open), Route::default(), timer).await;
             self.rollback().withhold(&mut answer);
             match answer {
                 Answer::Client { outcome: ClientOutcome::Applied { position, .. }, .. } => {
@@ -430,14 +445,15 @@ impl Clients {
     }
 
     /// Sends a request to a suitable node, retrying until it is answered or the deadline passes.
-    async fn send_with_retries(&self, request: &ControlRequest, via: Option<NodeId>, timer: RequestTimer) -> Answer {
+    async fn send_with_retries(&self, mut request: ControlRequest, to: Route<'_>, timer: RequestTimer) -> Answer {
+        let Route { via, sequence } = to;
         let clock = &self.shared.clock;
         let deadline = timer.deadline;
         let mut hint = None;
         let mut last = None;
         let is_local =
             matches!(request, ControlRequest::Read { level: ReadLevel::Local, .. } | ControlRequest::Translate(_));
-        let mut state = RequestState::new(request);
+        let mut state = RequestState::new(&request);
         let mut views = None;
         let answer = |outcome, node| Answer::Client { outcome, node, elapsed_us: self.now_us() - timer.at_us };
         let floor = self.rollback().floor();
@@ -452,7 +468,7 @@ impl Clients {
             let node = node.or_else(|| if is_local { self.next_node(last) } else { None });
             last = node;
             if let Some((node, handle)) = node.and_then(|node| Some((node, self.node(node)?))) {
-                let answered = self.send_once(node, &*handle, request, via.is_none(), leads, deadline).await;
+                let answered = self.send_once(node, &*handle, &request, via.is_none(), leads, deadline).await;
                 if let Ok(ControlReply::Refused { code, message: reason }) = &answered
                     && state.final_refusal == Some(*code)
                 {
@@ -466,7 +482,7 @@ impl Clients {
                         state.last_error = timed_out(format!("{node} did not respond in time"));
                     }
                     Next::Answer(outcome) => {
-                        self.rollback().check(request, floor, &outcome);
+                        self.rollback().check(&request, floor, &outcome);
                         return answer(outcome, Some(node));
                     }
                     Next::Retry { cause, .. } if via.is_some() && !state.is_read => {
@@ -501,11 +517,14 @@ impl Clients {
             if last.is_none() && self.is_client() {
                 self.check_connections();
                 Box::pin(self.next_view(&mut views, deadline)).await;
-            } else if hint.is_none() {
+            } else if hint.is_none() && !sequence.is_some_and(|sequence| sequence.has_come_first(&request)) {
                 tokio::select! {
                     () = clock.cluster_sleep_until(self.now_us() + RETRY_DELAY_US) => {}
                     () = deadline.sleep_past_grace(&**clock) => {}
                 }
+            }
+            if let Some(renewed) = sequence.and_then(|sequence| sequence.renewed(&request)) {
+                request = renewed;
             }
         }
     }
@@ -813,7 +832,8 @@ impl RequestState {
             }
             ClientOutcome::Busy { uncommitted_bytes } => (
                 None,
-                format!("{node} is busy: {uncommitted_bytes} bytes are waiting to be committed or applied").into(),
+                format!("{node} is busy: {uncommitted_bytes} bytes are waiting to be committed, applied or read")
+                    .into(),
             ),
             ClientOutcome::ReadFailed { reason } => (None, reason),
         };

@@ -52,6 +52,12 @@ struct Numbers {
     used_us: u64,
 }
 
+impl Numbers {
+    fn unanswered(&self) -> u64 {
+        self.waiting.iter().next().map_or(self.last + 1, |(first, ())| first)
+    }
+}
+
 /// The result of requesting a sequence number for a command.
 pub(super) enum Assignment {
     /// The command has a sequence number in the current session.
@@ -77,7 +83,7 @@ impl ClientSessions {
             return if now_us < current.disabled_until_us { Assignment::Disabled } else { Assignment::NotOpen };
         };
         let mut numbers = lock(&session.numbers);
-        let unanswered = numbers.waiting.iter().next().map_or(numbers.last + 1, |(first, ())| first);
+        let unanswered = numbers.unanswered();
         let is_full = numbers.last + 1 - unanswered >= SessionLimits::DEFAULT.in_flight as u64;
         if is_full || now_us.saturating_sub(numbers.used_us) > IDLE_US {
             return Assignment::NotOpen;
@@ -113,9 +119,27 @@ impl ClientSessions {
 }
 
 impl Sequence {
-    /// Builds the request for `command`. Every retry must send this same request.
+    /// Builds the request for `command`.
     pub(super) fn request(&self, command: Bytes) -> ControlRequest {
         ControlRequest::InSession(SessionRequest::Submit { stamp: self.stamp, command })
+    }
+
+    /// Returns `request` for a retry, if replies have arrived since it was built. The retry releases them,
+    /// which a leader that holds back the session is waiting for.
+    pub(super) fn renewed(&self, request: &ControlRequest) -> Option<ControlRequest> {
+        let ControlRequest::InSession(SessionRequest::Submit { stamp, command }) = request else { return None };
+        let unanswered = lock(&self.session.numbers).unanswered();
+        if unanswered == stamp.unanswered {
+            return None;
+        }
+        let stamp = Stamp { unanswered, ..*stamp };
+        Some(ControlRequest::InSession(SessionRequest::Submit { stamp, command: command.clone() }))
+    }
+
+    /// Whether this command has become the oldest unanswered one since `request` was built.
+    pub(super) fn has_come_first(&self, request: &ControlRequest) -> bool {
+        let ControlRequest::InSession(SessionRequest::Submit { stamp, .. }) = request else { return false };
+        stamp.unanswered < stamp.number && lock(&self.session.numbers).unanswered() == stamp.number
     }
 }
 
