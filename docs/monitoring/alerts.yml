@@ -69,12 +69,14 @@ groups:
           summary: "{{ $labels.node }} has {{ $value | humanize1024 }}B of disk space left"
           action: Delete data or grow the volume. A node takes no more data once another snapshot would not fit.
       - alert: RaftMemoryLow
-        expr: raft_tui_memory_limit_bytes < (raft_tui_memory_used_bytes + raft_tui_state_bytes) / 0.9
+        expr: |
+          (raft_tui_memory_limit_bytes and raft_tui_memory_headroom_bytes < raft_tui_state_bytes / 4)
+          or raft_tui_memory_limit_bytes < (raft_tui_memory_used_bytes + raft_tui_state_bytes) / 0.9
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.node }} may exceed its {{ $value | humanize1024 }}B of memory during a snapshot"
-          action: Delete data, or give the node more memory.
+          summary: "{{ $labels.node }} is running out of its {{ $value | humanize1024 }}B of memory"
+          action: Delete data, or give the node more memory. It takes no more data once a second copy would not fit.
       - alert: RaftCertificateExpiring
         expr: raft_tui_certificate_expiry_timestamp_seconds and raft_tui_certificate_renewal_timestamp_seconds < time()
         labels: { severity: warning }

@@ -127,12 +127,18 @@ tests:
       - { series: 'raft_tui_disk_headroom_bytes{job="pods", instance="a2", cluster="a", node="n2"}', values: 4.7e9x10 }
       - { series: 'raft_tui_memory_used_bytes{job="pods", instance="a2", cluster="a", node="n2"}', values: 5e9x10 }
       - { series: 'raft_tui_memory_limit_bytes{job="pods", instance="a2", cluster="a", node="n2"}', values: 8e9x10 }
+      - { series: 'raft_tui_memory_headroom_bytes{job="pods", instance="a2", cluster="a", node="n2"}', values: 2.4e9x10 }
+      - { series: 'raft_tui_state_bytes{job="pods", instance="a3", cluster="a", node="n3"}', values: 3e9x10 }
+      - { series: 'raft_tui_memory_used_bytes{job="pods", instance="a3", cluster="a", node="n3"}', values: 3.2e9x10 }
+      - { series: 'raft_tui_memory_limit_bytes{job="pods", instance="a3", cluster="a", node="n3"}', values: 8e9x10 }
+      - { series: 'raft_tui_memory_headroom_bytes{job="pods", instance="a3", cluster="a", node="n3"}', values: 4e8x10 }
     promql_expr_test:
       - expr: group by (alertname, node) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples:
           - { labels: '{alertname="RaftDiskFull", node="n1"}', value: 1 }
           - { labels: '{alertname="RaftMemoryLow", node="n1"}', value: 1 }
+          - { labels: '{alertname="RaftMemoryLow", node="n3"}', value: 1 }
   - name: a node that needs attention
     interval: 1m
     input_series:

@@ -65,7 +65,7 @@ pub enum ErrorKind {
     /// Any other cause. A later release may give such an error a more specific kind.
     #[error("other error")]
     Other,
-    /// The disks are too full for the command. It works again once data is deleted or space is added.
+    /// The nodes' disks or memory are too full for the command. It works again once data is deleted or room is added.
     #[error("no space")]
     NoSpace,
     /// Another cluster has taken the place of the client's, as after a restore: it answers at most of the

@@ -104,6 +104,14 @@ pub trait StateMachine: Send + 'static {
         None
     }
 
+    /// Returns roughly how much memory the current state occupies. This must be cheap.
+    ///
+    /// A node that knows it refuses commands that [add data](CommandSet::adds_data) before two copies of
+    /// the state outgrow its memory limit. By default, nothing is refused for lack of memory.
+    fn memory_bytes(&self) -> Option<u64> {
+        None
+    }
+
     /// Returns a short description of the state's size, such as `12 keys`. This must be cheap and
     /// must not include user data.
     fn summary(&self) -> String {

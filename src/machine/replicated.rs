@@ -84,6 +84,12 @@ impl ReplicatedState {
         Some(self.machine.size_bytes()?.saturating_add(self.sessions.size_bytes()))
     }
 
+    /// Returns the memory that the state machine occupies, if it knows. The session table does not count,
+    /// because it is bounded, and no client could delete it.
+    pub(crate) fn memory_bytes(&self) -> Option<u64> {
+        self.machine.memory_bytes()
+    }
+
     /// Applies a command without a session.
     pub fn apply(&mut self, command: &[u8], context: ApplyContext) -> Bytes {
         self.machine.apply(command, context)

@@ -74,7 +74,7 @@ pub enum AlarmKind {
     Disk,
     /// The token file is unusable, or a port is unprotected.
     Access,
-    /// The database has reached its quota or fills its disks, and the cluster refuses writes.
+    /// The database has reached its quota or fills its disks or memory, and the cluster refuses writes.
     NoSpace,
     /// The cluster has detected corrupt data, and refuses writes.
     Corrupt,
@@ -99,7 +99,7 @@ pub enum AlarmKind {
     ClientLimit,
     /// A node's disk has little room for more data, given the size of its state.
     LowSpace,
-    /// A node's memory has no room for a second copy of its state.
+    /// A node's memory has little room for more data, or for a second copy of its state.
     LowMemory,
     /// Committed entries have waited seconds for a node's state machine.
     Unapplied,
@@ -107,6 +107,8 @@ pub enum AlarmKind {
     FullDisk,
     /// A follower of another engine has no connection to a second one, although both follow the leader.
     NoConnection,
+    /// A node's memory has no room for more data. Consoles up to release 0.6.0 get `LowMemory` instead.
+    FullMemory,
 }
 
 impl AlarmKind {
@@ -131,7 +133,7 @@ impl AlarmKind {
             Self::LateMessages => "late-messages",
             Self::ClientLimit => "client-limit",
             Self::LowSpace | Self::FullDisk => "low-space",
-            Self::LowMemory => "low-memory",
+            Self::LowMemory | Self::FullMemory => "low-memory",
             Self::Unapplied => "unapplied",
             Self::NoConnection => "no-connection",
         }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::RefusalCode;
-use crate::raft::{ChangeRefusal, Index, LogPosition, NodeId, Shortage, format_node_ids};
+use crate::raft::{ChangeRefusal, Index, Lack, LogPosition, NodeId, Shortage, format_node_ids};
 
 /// The outcome of a client's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,18 +89,30 @@ pub enum FailureReason {
 
 /// Clients recognize a refusal for lack of space by this start, so it must never change.
 const NO_SPACE: &str = "out of disk space";
+/// Stands before a refusal for lack of memory on the wire, and is not shown.
+const NO_MEMORY: &str = "out of disk space or memory: ";
 
 impl FailureReason {
     pub(crate) fn no_space(shortage: &Shortage) -> Self {
-        let effect = if shortage.refuses_all {
-            "all commands are refused until space is added"
-        } else {
-            "commands that add data are refused until data is deleted or space is added"
+        let nodes = format_node_ids(&shortage.nodes);
+        let effect = "commands that add data are refused until data is deleted or";
+        let text = match shortage.lack {
+            Lack::Disk if shortage.refuses_all => {
+                format!("{NO_SPACE} on {nodes}: all commands are refused until space is added")
+            }
+            Lack::Disk => format!("{NO_SPACE} on {nodes}: {effect} space is added"),
+            Lack::DiskOrMemory => format!("{NO_SPACE} or memory on {nodes}: {effect} room is added; run `why`"),
+            Lack::Memory { leader } => {
+                let others: Vec<_> = shortage.nodes.iter().copied().filter(|node| *node != leader).collect();
+                let too = if others.is_empty() {
+                    String::new()
+                } else {
+                    format!(", and no room on {}", format_node_ids(&others))
+                };
+                format!("{NO_MEMORY}out of memory on {leader}{too}: {effect} memory is added")
+            }
         };
-        Self::Coded(
-            RefusalCode::NoSpace,
-            format!("{NO_SPACE} on {}: {effect}", format_node_ids(&shortage.nodes)).into(),
-        )
+        Self::Coded(RefusalCode::NoSpace, text.into())
     }
 
     /// Whether the same request may succeed if the client sends it again, to any node.
@@ -153,6 +165,7 @@ impl fmt::Display for FailureReason {
         formatter.write_str(match self {
             Self::Replaced => "replaced by a newer leader",
             Self::StateNotRestored => "this node has yet to get its state from a leader",
+            Self::Coded(RefusalCode::NoSpace, text) => text.strip_prefix(NO_MEMORY).unwrap_or(text),
             _ => self.wire_text(),
         })
     }

@@ -13,6 +13,8 @@ pub(crate) enum Hindrance {
     Quarantined,
     /// Its disk has no room for more data.
     FullDisk,
+    /// Its memory has no room for more data.
+    FullMemory,
     /// Its state machine is seconds behind, so it declines entries, or soon will.
     Backlog,
 }
@@ -23,8 +25,14 @@ impl Hindrance {
         match self {
             Self::Quarantined => "is in quarantine",
             Self::FullDisk => "has a full disk",
+            Self::FullMemory => "has no memory for more data",
             Self::Backlog => "is far behind with applying",
         }
+    }
+
+    /// Whether a leader refuses new data rather than depend on this voter.
+    pub(crate) const fn is_lack_of_room(self) -> bool {
+        matches!(self, Self::FullDisk | Self::FullMemory)
     }
 }
 
@@ -35,6 +43,8 @@ impl ClusterView {
             Some(Hindrance::Quarantined)
         } else if self.has_full_disk(voter) {
             Some(Hindrance::FullDisk)
+        } else if self.has_alarm(voter, &AlarmKind::FullMemory) {
+            Some(Hindrance::FullMemory)
         } else if self.has_alarm(voter, &AlarmKind::Unapplied) {
             Some(Hindrance::Backlog)
         } else {

@@ -97,7 +97,7 @@ kinds! {
     OtherCluster: "other-cluster", Some(Configuration), Fault, Clear, "{} no longer serves another cluster";
     /// The endpoints belong to different clusters.
     Split: "split", Some(Configuration), Risk, Clear, "the endpoints belong to one cluster again";
-    /// A full database or disk makes the cluster refuse writes.
+    /// A full database, disk or memory makes the cluster refuse writes.
     NoSpace: "no-space", Some(Space), Fault, Clear, "the cluster accepts writes again";
     /// Writes cannot be committed.
     WritesStalled: "writes-stalled", None, Fault, Clear, "writes work again";

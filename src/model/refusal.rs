@@ -53,7 +53,7 @@ pub enum RefusalCode {
     Unknown,
     /// The request timed out and may or may not take effect.
     TimedOut,
-    /// The disks are too full for the command. A node sends this as a `FailureReason`.
+    /// The disks or the memory are too full for the command. A node sends this as a `FailureReason`.
     NoSpace,
     /// Another cluster has taken the place of the session's. No node sends this.
     OtherCluster,
@@ -159,7 +159,7 @@ impl RefusalCode {
             Self::Rejected => "the state machine rejected the command and changed nothing",
             Self::Unknown => "the request may or may not take effect: read before you retry",
             Self::TimedOut => "the request timed out and may or may not take effect",
-            Self::NoSpace => "the disks are too full, and the command was not applied: delete data or add space",
+            Self::NoSpace => "disks or memory are too full, and the command was not applied: delete data or add room",
             Self::OtherCluster => "another cluster has taken the place of this one, as after a restore: connect again",
         }
     }

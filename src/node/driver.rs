@@ -120,6 +120,8 @@ pub(crate) struct NodeSpec {
     pub versions: Box<dyn Fn() -> BTreeMap<NodeId, u16> + Send>,
     /// Returns whether a connection to or from a peer is open.
     pub is_connected: Box<dyn Fn(NodeId) -> bool + Send>,
+    /// Returns the most memory that the node may use. Called on each tick.
+    pub memory_limit: Box<dyn Fn() -> Option<u64> + Send>,
 }
 
 /// Starts a node.
@@ -212,6 +214,7 @@ async fn run_node<A: Responder>(
         snapshot_damaged: None,
         versions: spec.versions,
         is_connected: spec.is_connected,
+        memory_limit: spec.memory_limit,
     };
     let exit = driver.run(&spec.idle_timer, &mut stop_request).await;
     driver.release_notices();
@@ -283,11 +286,13 @@ struct Driver<A> {
     snapshot_damaged: Option<(LogPosition, Instant)>,
     versions: Box<dyn Fn() -> BTreeMap<NodeId, u16> + Send>,
     is_connected: Box<dyn Fn(NodeId) -> bool + Send>,
+    memory_limit: Box<dyn Fn() -> Option<u64> + Send>,
 }
 
 impl<A: Responder> Driver<A> {
     async fn run(&mut self, idle_timer: &Timer, stop_request: &mut oneshot::Receiver<Stop>) -> ExitReason {
         let mut inputs = Vec::new();
+        self.node.set_memory_limit((self.memory_limit)());
         // Run the node once without inputs, so that it reports what was found on disk.
         if let Err(exit) = self.turn(self.clock.now(), &mut inputs) {
             return exit;
@@ -398,6 +403,7 @@ impl<A: Responder> Driver<A> {
             }
             self.release_notices();
             self.node.abandon_transfer_if_disconnected(&self.is_connected);
+            self.node.set_memory_limit((self.memory_limit)());
             inputs.extend(self.tick());
         }
         self.turn(now, inputs)?;
@@ -540,7 +546,7 @@ impl<A: Responder> Driver<A> {
             });
         }
         if let Some(to) = self.node.take_handover() {
-            tracing::warn!(node = %self.id, "handing the leadership to {to}, which has more disk space or less to apply");
+            tracing::warn!(node = %self.id, "handing the leadership to {to}, which has more room or less to apply");
             inputs.insert(0, NodeInput::Transfer { ticket: self.responders.next_ticket(), to: Some(to) });
         }
     }

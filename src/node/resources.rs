@@ -1,8 +1,8 @@
-//! Connects a node's disk space and state machine to the core's limits, and words the alarms about them.
+//! Connects a node's disk space, memory and state machine to the core's limits, and words the alarms about them.
 
 use super::{ClientOutcome, FailureReason, Node};
 use crate::machine::sessions::{SessionRequest, Stamp};
-use crate::raft::{Conditions, NodeId, PeerResources, Room, SpaceStatus, TICK_US};
+use crate::raft::{Conditions, MemoryStatus, NodeId, PeerResources, Room, SpaceStatus, TICK_US};
 use crate::transport::alarm::{AlarmKind, Problem};
 use crate::util::units::{seconds, size};
 
@@ -12,12 +12,19 @@ pub(crate) struct Sizes {
     pub(crate) state_bytes: u64,
     /// See [`SpaceStatus::headroom_bytes`].
     pub(crate) headroom_bytes: Option<i64>,
+    /// See [`MemoryStatus::headroom_bytes`].
+    pub(crate) memory_headroom_bytes: Option<i64>,
 }
 
 impl Node {
     /// Records the store's free space. Call this before each turn.
     pub(crate) fn set_free_bytes(&mut self, free_bytes: Option<u64>) {
         self.raft.set_free_bytes(free_bytes);
+    }
+
+    /// Records the most memory that the process may use. It takes effect with [`Self::set_free_bytes`].
+    pub(crate) fn set_memory_limit(&mut self, bytes: Option<u64>) {
+        self.raft.set_memory_limit(bytes);
     }
 
     /// Returns what this node's peers should pass to [`Self::set_conditions`].
@@ -41,6 +48,7 @@ impl Node {
     pub(super) fn measure_state(&mut self) {
         if let Some(machine) = &self.machine {
             self.raft.set_state_bytes(machine.state().size_bytes());
+            self.raft.set_state_memory_bytes(machine.state().memory_bytes());
             self.session_table_bytes = machine.state().sessions().size_bytes();
         }
     }
@@ -55,7 +63,7 @@ impl Node {
         self.machine.as_ref().is_some_and(|machine| machine.state().sessions().has_reply(stamp))
     }
 
-    /// Returns the answer to a command for which the disks have no room.
+    /// Returns the answer to a command for which the nodes have no room.
     pub(super) fn refusal(&self, adds_data: impl FnOnce() -> bool) -> Option<ClientOutcome> {
         let shortage = self.raft.shortage()?;
         if !shortage.refuses_all && !adds_data() {
@@ -77,10 +85,11 @@ impl Node {
         Sizes {
             state_bytes: self.raft.state_bytes(),
             headroom_bytes: self.raft.space_status().map(|space| space.headroom_bytes),
+            memory_headroom_bytes: self.raft.memory_status().map(|memory| memory.headroom_bytes),
         }
     }
 
-    /// Returns the alarms about disk space and about a state machine that is behind.
+    /// Returns the alarms about disk space, memory and a state machine that is behind.
     pub(crate) fn alarms(&self) -> Vec<Problem> {
         let mut alarms = Vec::new();
         if let Some(shortage) = self.raft.shortage() {
@@ -92,6 +101,7 @@ impl Node {
             let is_full = space.room < Room::Little || space.refused_bytes.is_some();
             alarms.push(Problem::local(if is_full { AlarmKind::FullDisk } else { AlarmKind::LowSpace }, text));
         }
+        alarms.extend(self.raft.memory_status().and_then(memory_alarm));
         if let Some(stall) = self.raft.stall() {
             let waited = seconds(stall.ticks * TICK_US);
             let text = format!(
@@ -129,4 +139,21 @@ fn describe_space(space: SpaceStatus, state_bytes: u64) -> Option<String> {
         return Some(format!("its disk has room for only {} more data, beside a state of {state}", size(amount / 2)));
     }
     None
+}
+
+/// The warning comes when the state can grow by less than a quarter.
+fn memory_alarm(memory: MemoryStatus) -> Option<Problem> {
+    let limit = size(memory.limit_bytes);
+    let state = size(memory.state_bytes);
+    if memory.is_full {
+        let text = format!("its memory of {limit} has no room for more data, beside a state of {state}");
+        return Some(Problem::local(AlarmKind::FullMemory, text));
+    }
+    let headroom = memory.headroom_bytes.max(0).unsigned_abs();
+    if headroom >= memory.state_bytes / 4 {
+        return None;
+    }
+    let amount = size(headroom);
+    let text = format!("its memory of {limit} has room for only {amount} more data, beside a state of {state}");
+    Some(Problem::local(AlarmKind::LowMemory, text))
 }

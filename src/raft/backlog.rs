@@ -95,7 +95,7 @@ impl Raft {
     /// a leader's limits, because the leader sends a whole window in vain each time.
     fn is_backlog_full(&self, is_declining: bool) -> bool {
         let mut entries_max = self.options.unapplied_entries_max;
-        let mut bytes_max = self.options.uncommitted_bytes_max;
+        let mut bytes_max = self.waiting_bytes_max();
         if !is_declining {
             entries_max = entries_max.saturating_mul(FOLLOWER_ENTRIES_FACTOR);
             bytes_max = bytes_max.saturating_mul(FOLLOWER_BYTES_FACTOR);

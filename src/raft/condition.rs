@@ -1,4 +1,4 @@
-//! What nodes tell each other about their disks and state machines, and what a leader makes of it.
+//! What nodes tell each other about their room and state machines, and what a leader makes of it.
 //!
 //! Conditions travel beside the protocol's messages, and are only advice. One that is late, lost or
 //! wrong can cost time or a refused command, but never safety. A node of an older release sends
@@ -35,12 +35,24 @@ impl PeerResources {
 
 pub(crate) type Conditions = BTreeMap<NodeId, PeerResources>;
 
-/// Why a leader refuses commands for lack of disk space.
+/// Why a leader refuses commands for lack of room.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Shortage {
     pub(crate) nodes: Vec<NodeId>,
     /// Whether there is not even room for commands that add no data.
     pub(crate) refuses_all: bool,
+    pub(crate) lack: Lack,
+}
+
+/// What is missing, as far as a leader knows. Its peers only say how much room they have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lack {
+    Disk,
+    /// The leader itself lacks memory.
+    Memory {
+        leader: NodeId,
+    },
+    DiskOrMemory,
 }
 
 impl Raft {
@@ -105,13 +117,27 @@ impl Raft {
             if self.room() < needed || self.lacks_majority_with(needed) {
                 let mut nodes = self.members.current().members();
                 nodes.retain(|node| self.room_of(*node).is_some_and(|room| room < needed));
-                return Some(Shortage { nodes, refuses_all });
+                let lack = self.lack_of(&nodes, refuses_all);
+                return Some(Shortage { nodes, refuses_all, lack });
             }
         }
         None
     }
 
-    /// Whether only this leader's own disk keeps the cluster from accepting data.
+    /// Only a disk can take a node's room below its reserve.
+    fn lack_of(&self, nodes: &[NodeId], refuses_all: bool) -> Lack {
+        if refuses_all || self.disk_room() < Room::Little {
+            Lack::Disk
+        } else if self.room() < Room::Little {
+            Lack::Memory { leader: self.options.id }
+        } else if nodes.iter().all(|node| self.condition_of(*node).room < Room::Reserve) {
+            Lack::Disk
+        } else {
+            Lack::DiskOrMemory
+        }
+    }
+
+    /// Whether only this leader's own room keeps the cluster from accepting data.
     ///
     /// Disks of the same size fill together, and the followers report that a moment later. A majority
     /// with little room must therefore keep it for a while, or the election would gain nothing.
@@ -126,7 +152,7 @@ impl Raft {
 
     /// Returns a follower to which this leader should transfer its leadership now.
     ///
-    /// A leader gives way if only its own disk keeps the cluster from accepting data. So does one that
+    /// A leader gives way if only its own room keeps the cluster from accepting data. So does one that
     /// was elected with a backlog, and has yet to reach its own term. A backlog that arises later is
     /// no reason, because the followers have to apply the same commands.
     pub(crate) fn take_handover(&mut self) -> Option<NodeId> {

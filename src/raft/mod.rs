@@ -133,6 +133,7 @@ mod invariants;
 mod lease;
 mod log;
 mod membership;
+mod memory;
 pub mod message;
 mod progress;
 mod quarantine;
@@ -153,7 +154,7 @@ mod versions;
 
 pub use batch::Batch;
 pub(crate) use chunks::BodyHash;
-pub(crate) use condition::{Conditions, PeerResources, Shortage};
+pub(crate) use condition::{Conditions, Lack, PeerResources, Shortage};
 pub use configuration::{ChangeRefusal, Configuration, MemberChange};
 pub use entry::{Entry, EntryKind};
 pub use event::{Cause, Event, EventKind};
@@ -162,6 +163,9 @@ pub use interface::{
     Base, COMMAND_BYTES_MAX, ChangeMembers, ChunkRequest, Effects, Input, Options, Outcome, Persist, PersistSnapshot,
     Proposal, Recovered, Send, Send as OutgoingMessage, SnapshotPiece, SnapshotRequest,
 };
+pub(crate) use memory::MemoryStatus;
+#[cfg(test)]
+pub(crate) use memory::capacity_bytes as memory_capacity_bytes;
 pub use message::{Envelope, Message, MessageKind, SnapshotMeta};
 pub use read::READS_WAITING_MAX;
 #[doc(hidden)]
@@ -252,6 +256,7 @@ pub struct Raft {
     transfer: Option<transfer::Transfer>,
     versions: versions::Versions,
     space: space::Space,
+    memory: memory::Memory,
     backlog: backlog::BacklogState,
     /// What the peers have said about their disks and state machines.
     conditions: Conditions,
@@ -379,6 +384,7 @@ impl Raft {
             transfer: None,
             versions,
             space: space::Space::default(),
+            memory: memory::Memory::default(),
             backlog: backlog::BacklogState::default(),
             conditions: Conditions::new(),
             handover_at: 0,
@@ -628,7 +634,7 @@ impl Raft {
         }
         let uncommitted_bytes = leader.uncommitted_bytes + self.machine.unapplied_bytes;
         let unapplied = self.unapplied_entries();
-        let is_full = uncommitted_bytes >= self.options.uncommitted_bytes_max;
+        let is_full = uncommitted_bytes >= self.waiting_bytes_max();
         if mutant!("unbounded_proposals", is_full, false) || unapplied >= self.options.unapplied_entries_max {
             return self.effects.replies.push((proposal.ticket, Outcome::Busy { uncommitted_bytes }));
         }

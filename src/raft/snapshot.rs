@@ -167,7 +167,7 @@ impl Raft {
 
     /// Returns the size of the applied entries at which a snapshot is due.
     fn log_bytes_due(&self) -> u64 {
-        let bytes = self.options.snapshot_bytes;
+        let bytes = self.snapshot_log_bytes();
         if self.log.bytes() < bytes { bytes.saturating_mul(EVICTED_LOG_FACTOR) } else { bytes }
     }
 
@@ -190,7 +190,7 @@ impl Raft {
         // postpone it. The log must not grow forever, though. Stop postponing once it is over a
         // limit and larger than the current snapshot.
         let is_within_limits = entries < self.options.snapshot_entries.saturating_mul(4)
-            && mutant!("unbounded_log_during_snapshot", applied_bytes < self.options.snapshot_bytes, true);
+            && mutant!("unbounded_log_during_snapshot", applied_bytes < self.snapshot_log_bytes(), true);
         let can_wait = is_within_limits || self.log.bytes() < last_bytes;
         let postpone = can_wait && !is_urgent && self.is_sending_snapshot();
         if !due || postpone || self.machine.is_taking_snapshot || !self.has_room_for_snapshot() {
@@ -317,7 +317,7 @@ impl Raft {
         }
         self.emit(EventKind::SnapshotTaken { last: meta.last, size_bytes: meta.size_bytes });
         let mut keep_from =
-            self.log.index_before_tail(meta.last.index, self.options.keep_entries, self.limits.keep_bytes);
+            self.log.index_before_tail(meta.last.index, self.options.keep_entries, self.tail_bytes_max());
         // Keep the entries that a follower lacks, as long as sending the log is cheaper than
         // sending the snapshot.
         if mutant!("retain_log_for_any_follower", self.log.bytes() < meta.size_bytes, true) {

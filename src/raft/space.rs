@@ -14,6 +14,7 @@
 //!
 //! The rest is for elections, membership changes and restarts. Only a leader refuses commands, and
 //! it does so before it appends them. A store that does not report its free space has no limits.
+//! [`super::memory`] can bring about the first row too.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -31,7 +32,7 @@ const PAUSE: Ticks = 100;
 /// A low estimate of how fast a store frees an old snapshot.
 const FREED_BYTES_PER_TICK: u64 = 1 << 20;
 
-/// How much room a node's disk has, from least to most.
+/// How much room a node has, from least to most.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Room {
     /// No command fits.
@@ -119,6 +120,7 @@ impl Raft {
             self.space.usual_log_bytes = self.log.bytes();
         }
         self.space.room = free_bytes.map_or(Room::Plenty, |free| self.room_with(free));
+        self.update_memory_room();
     }
 
     /// Records the size of the state, if the state machine knows it.
@@ -127,7 +129,11 @@ impl Raft {
         self.space.peak_bytes = self.space.peak_bytes.max(bytes.unwrap_or(0));
     }
 
-    pub(super) const fn room(&self) -> Room {
+    pub(super) fn room(&self) -> Room {
+        self.space.room.min(self.memory.room)
+    }
+
+    pub(super) const fn disk_room(&self) -> Room {
         self.space.room
     }
 
@@ -146,10 +152,14 @@ impl Raft {
         self.space.state_bytes.unwrap_or_else(|| self.stored_bytes())
     }
 
-    /// Returns the size of the state once the waiting entries are applied, at most.
-    fn next_snapshot_bytes(&self) -> u64 {
+    /// Returns the most that the entries which wait to be committed or applied can add to the state.
+    pub(super) fn waiting_bytes(&self) -> u64 {
         let uncommitted = if let RoleState::Leader(leader) = &self.role { leader.uncommitted_bytes } else { 0 };
-        self.state_bytes().saturating_add(self.machine.unapplied_bytes + uncommitted)
+        self.machine.unapplied_bytes + uncommitted
+    }
+
+    fn next_snapshot_bytes(&self) -> u64 {
+        self.state_bytes().saturating_add(self.waiting_bytes())
     }
 
     /// Returns the free space as it will be after the snapshot in progress. That snapshot uses the room

@@ -173,9 +173,10 @@ impl Raft {
             RoleState::Leader(leader) => leader.uncommitted_bytes,
             RoleState::Follower | RoleState::PreCandidate(_) | RoleState::Candidate => 0,
         };
+        let bytes_max = self.waiting_bytes_max();
         let Some(transfer) = &mut self.transfer else { return Some(proposal) };
         let uncommitted_bytes = uncommitted_bytes + transfer.queued_bytes;
-        if uncommitted_bytes >= self.options.uncommitted_bytes_max {
+        if uncommitted_bytes >= bytes_max {
             self.effects.replies.push((proposal.ticket, Outcome::Busy { uncommitted_bytes }));
         } else {
             transfer.queued_bytes += proposal.command.len() as u64;

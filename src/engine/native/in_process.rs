@@ -295,6 +295,8 @@ impl InProcessCluster {
             versions: Box::new(BTreeMap::new),
             // The in-process network has no connections that could close.
             is_connected: Box::new(|_| true),
+            // The nodes share their memory with each other and the console.
+            memory_limit: Box::new(|| None),
         });
         task.starts += 1;
         task.is_stopping = false;

@@ -244,6 +244,24 @@ impl Evidence<'_> {
         Some(if problems.is_empty() { Reason::UpToDate { node } } else { Reason::NodeBehind { problems } })
     }
 
+    pub(super) fn members_with_alarm(&self, kind: &AlarmKind) -> Vec<NodeId> {
+        self.view.nodes.iter().map(|node| node.id).filter(|node| self.view.has_alarm(*node, kind)).collect()
+    }
+
+    /// Says which members lack memory, if any does. The leader cannot tell that of its followers.
+    fn describe_lack_of_room(&self) -> Option<String> {
+        let without_memory = self.members_with_alarm(&AlarmKind::FullMemory);
+        if without_memory.is_empty() {
+            return None;
+        }
+        let without_disk = self.members_with_alarm(&AlarmKind::FullDisk);
+        let mut text = format!("out of memory on {}", crate::raft::format_node_ids(&without_memory));
+        if !without_disk.is_empty() {
+            text = format!("{text}, and of disk space on {}", crate::raft::format_node_ids(&without_disk));
+        }
+        Some(format!("{text}: commands that add data are refused"))
+    }
+
     fn explain_writes_wait(&self) -> Reason {
         let view = self.view;
         if view.stopped {
@@ -256,10 +274,12 @@ impl Evidence<'_> {
             let databases = self.reporting().filter_map(|node| Some((node.id, node.vitals.database?)));
             let fullest = databases.max_by_key(|(_, database)| (is_nearly_full(database), database.bytes));
             let (node, database) = fullest.filter(|_| alarm.kind == AlarmKind::NoSpace && view.is_polled()).unzip();
+            let lacks = if alarm.kind == AlarmKind::NoSpace { self.describe_lack_of_room() } else { None };
+            let text = lacks.unwrap_or_else(|| alarm.text.clone());
             return Reason::BlockedByAlarm {
                 node: node.unwrap_or(alarm.about),
                 kind: alarm.kind.clone(),
-                text: alarm.text.clone(),
+                text,
                 database,
             };
         }

@@ -133,7 +133,11 @@ impl Evidence<'_> {
             _ if is_past => None,
             _ if let Some(step) = self.integrity_step() => Some(step),
             Reason::BlockedByAlarm { kind: AlarmKind::NoSpace, .. } if !self.view.is_polled() => {
-                Some(NextStep::new("make room; writes then resume by themselves"))
+                let lacks_only_memory = self.members_with_alarm(&AlarmKind::FullDisk).is_empty()
+                    && !self.members_with_alarm(&AlarmKind::FullMemory).is_empty();
+                let step =
+                    if lacks_only_memory { "delete keys, or restart the nodes with more memory" } else { "make room" };
+                Some(NextStep::new(format!("{step}; writes then resume by themselves")))
             }
             Reason::BlockedByAlarm { kind: AlarmKind::NoSpace, node, .. } => {
                 let has_space = |member: &NodeView| {

@@ -67,7 +67,7 @@ pub(crate) fn forecast(view: &ClusterView, operation: &Operation) -> Option<Fore
         (_, worst) if worst.can_lead.is_empty() => ExpectedWrites::Unsure,
         _ => timers.wait(&operation, leader, &projected),
     };
-    if needs_full_disk(&projected, &can_lead) {
+    if needs_full_voter(&projected, &can_lead) {
         writes = ExpectedWrites::Stop;
         can_commit.clear();
     }
@@ -101,11 +101,11 @@ pub(crate) fn forecast(view: &ClusterView, operation: &Operation) -> Option<Fore
     })
 }
 
-/// Whether a disk is full, and none of `can_lead` reaches a majority that has room.
-fn needs_full_disk(projected: &ClusterView, can_lead: &[NodeId]) -> bool {
+/// Whether a member is full, and none of `can_lead` reaches a majority that has room.
+fn needs_full_voter(projected: &ClusterView, can_lead: &[NodeId]) -> bool {
     let evidence = Evidence::of(projected);
     let runs = |voter: NodeId| projected.node(voter).is_some_and(|node| !evidence.presence(node).is_gone());
-    let has_room = |voter: NodeId| projected.hindrance(voter) != Some(Hindrance::FullDisk);
+    let has_room = |voter: NodeId| !projected.hindrance(voter).is_some_and(Hindrance::is_lack_of_room);
     let is_any_full = !projected.members.members().into_iter().all(has_room);
     let can_write = |leader: &NodeId| {
         projected.members.is_majority(|voter| runs(voter) && has_room(voter) && projected.are_connected(*leader, voter))
@@ -214,7 +214,10 @@ fn worst_case(projected: &ClusterView, now: &Evidence<'_>, timers: &Timers) -> C
         let is_cut_off = now.leader().is_some_and(|leader| !now.view.are_connected(leader.id, node.id));
         matches!(node.run_state, RunState::Unreachable { .. })
             || lagging.contains(&node.id)
-            || matches!(projected.hindrance(node.id), Some(Hindrance::FullDisk | Hindrance::Backlog))
+            || matches!(
+                projected.hindrance(node.id),
+                Some(Hindrance::FullDisk | Hindrance::FullMemory | Hindrance::Backlog)
+            )
             || (matches!(before, Some(Presence::Silent { .. } | Presence::NoData)) && !is_cut_off)
     };
     for node in worst.nodes.iter_mut().filter(|node| is_missing(node)) {

@@ -25,7 +25,7 @@ pub(super) fn of_nodes(evidence: &Evidence<'_>) -> Vec<Finding> {
             AlarmKind::Access => (Kind::Access, None),
             AlarmKind::Disk => (Kind::DiskAlarm, None),
             AlarmKind::LowSpace | AlarmKind::FullDisk => (Kind::DiskFull, Some(full_disk_step(node))),
-            AlarmKind::LowMemory => {
+            AlarmKind::LowMemory | AlarmKind::FullMemory => {
                 (Kind::Memory, Some(NextStep::new(format!("give {node} more memory, or delete data"))))
             }
             AlarmKind::Unapplied if evidence.stalled_leader().is_some_and(|leader| leader.id == node) => continue,

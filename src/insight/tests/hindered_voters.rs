@@ -33,9 +33,11 @@ fn writes_after(view: &ClusterView, line: &str) -> ExpectedWrites {
 
 #[test]
 fn hindered_voter_is_no_spare() {
-    for (kind, expected) in
-        [(AlarmKind::FullDisk, ExpectedWrites::Stop), (AlarmKind::Unapplied, ExpectedWrites::Unsure)]
-    {
+    for (kind, expected) in [
+        (AlarmKind::FullDisk, ExpectedWrites::Stop),
+        (AlarmKind::FullMemory, ExpectedWrites::Stop),
+        (AlarmKind::Unapplied, ExpectedWrites::Unsure),
+    ] {
         let view = with_alarm(&kind, &[1]);
         assert_eq!(tolerated_failures(&view), Some(0), "{kind:?}");
         for line in ["member demote n2", "member remove n2", "member remove n3"] {
@@ -50,7 +52,7 @@ fn hindered_voter_is_no_spare() {
 
 #[test]
 fn hindered_voter_may_be_stopped_and_replaced() {
-    for kind in [AlarmKind::FullDisk, AlarmKind::Unapplied] {
+    for kind in [AlarmKind::FullDisk, AlarmKind::FullMemory, AlarmKind::Unapplied] {
         let view = with_alarm(&kind, &[1]);
         assert!(!loses_quorum(&view, "crash n1"));
         assert_eq!(writes_after(&view, "crash n1"), ExpectedWrites::Continue);
@@ -62,11 +64,27 @@ fn hindered_voter_may_be_stopped_and_replaced() {
 
 #[test]
 fn full_cluster_may_change_its_members_unless_that_takes_it_further_from_a_majority() {
-    let view = with_alarm(&AlarmKind::FullDisk, &[1, 2]);
-    for line in ["member add n4", "member replace n1 n4", "member remove n1"] {
-        assert_eq!(refusal(&view, line), None, "{line}");
+    for kind in [AlarmKind::FullDisk, AlarmKind::FullMemory] {
+        let view = with_alarm(&kind, &[1, 2]);
+        for line in ["member add n4", "member replace n1 n4", "member remove n1"] {
+            assert_eq!(refusal(&view, line), None, "{line}");
+        }
+        assert!(refusal(&view, "member remove n3").is_some());
     }
-    assert!(refusal(&view, "member remove n3").is_some());
+}
+
+#[test]
+fn refusal_is_explained_by_the_members_own_alarms() {
+    let mut view = with_alarm(&AlarmKind::FullMemory, &[1, 2]);
+    let leaders_guess = "out of disk space or memory on n1 n2".to_owned();
+    view.alarms.push(Alarm::of_kind(NodeId(3), AlarmKind::NoSpace, leaders_guess));
+    let explanation = crate::insight::diagnose::explain(&view).unwrap();
+    assert_eq!(explanation.reason.to_string(), "out of memory on n1 n2: commands that add data are refused");
+    assert!(explanation.next_step.unwrap().text.contains("more memory"));
+
+    view.alarms[1].kind = AlarmKind::FullDisk;
+    let reason = crate::insight::diagnose::explain(&view).unwrap().reason.to_string();
+    assert!(reason.starts_with("out of memory on n1, and of disk space on n2"), "{reason}");
 }
 
 #[test]

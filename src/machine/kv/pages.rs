@@ -20,6 +20,9 @@ const LENGTH_BYTES: usize = 4;
 const PAGE_BYTES: usize = 4 << 10;
 const PAGE_PAIRS: usize = 32;
 
+/// What a page costs beside its pairs and its lowest key: two allocations, and a slot in a half-full tree.
+const PAGE_COST_BYTES: usize = 128;
+
 type Page = Arc<[u8]>;
 
 /// A sorted key-value map that is cheap to clone.
@@ -28,6 +31,8 @@ pub(super) struct Pages {
     /// The pages, keyed by the lowest key that each may contain.
     pages: OrdMap<Arc<[u8]>, Page>,
     len: usize,
+    /// The memory that the pages need beside their pairs.
+    index_bytes: usize,
 }
 
 /// A key-value pair and its byte range within a page.
@@ -93,6 +98,17 @@ impl Pages {
         self.len
     }
 
+    pub(super) const fn index_bytes(&self) -> u64 {
+        self.index_bytes as u64
+    }
+
+    fn insert_page(&mut self, bound: Arc<[u8]>, page: Page) {
+        let cost = PAGE_COST_BYTES + bound.len();
+        if self.pages.insert(bound, page).is_none() {
+            self.index_bytes += cost;
+        }
+    }
+
     pub(super) fn get(&self, key: &[u8]) -> Option<&[u8]> {
         find(self.pages.get_prev(key)?.1, key).ok().map(|pair| pair.value)
     }
@@ -132,7 +148,7 @@ impl Pages {
             self.put(bound, page[..span.start].into());
             self.put(key.into(), page[span.start..].into());
         } else {
-            self.pages.insert(bound, page);
+            self.insert_page(bound, page);
         }
     }
 
@@ -145,6 +161,7 @@ impl Pages {
         let rest = concat(&[&page[..span.start], &page[span.end..]]);
         if rest.is_empty() {
             self.pages.remove(&bound);
+            self.index_bytes -= PAGE_COST_BYTES + bound.len();
         } else {
             self.pages.insert(bound, rest);
         }
@@ -191,7 +208,7 @@ impl PagesBuilder {
 
     fn end_page(&mut self) {
         if let Some(first) = pairs(&self.page).next() {
-            self.built.pages.insert(first.key.into(), self.page[..].into());
+            self.built.insert_page(first.key.into(), self.page[..].into());
         }
         self.built.len += std::mem::take(&mut self.pairs);
         self.page.clear();
@@ -256,6 +273,7 @@ mod tests {
                 prop_assert_eq!((pages.len(), pages.get(&key)), (model.len(), model.get(&key).map(Vec::as_slice)));
             }
             prop_assert_eq!(all(&pages, &[]), Vec::from_iter(model));
+            prop_assert_eq!(pages.index_bytes, pages.pages.keys().map(|bound| PAGE_COST_BYTES + bound.len()).sum::<usize>());
             prop_assert!(pages.into_bytes().all(|page| !page.is_empty() && split_point(&page).is_none()));
         }
     }

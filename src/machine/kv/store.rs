@@ -200,6 +200,10 @@ impl StateMachine for KvStore {
         Some(FRAMING_BYTES + self.bytes)
     }
 
+    fn memory_bytes(&self) -> Option<u64> {
+        Some(self.bytes + self.entries.index_bytes())
+    }
+
     fn summary(&self) -> String {
         if self.len() == 1 { "1 key".to_owned() } else { format!("{} keys", self.len()) }
     }

@@ -1,11 +1,12 @@
-//! Three nodes in virtual time, with small disks and state machines that a test can stop.
+//! Three nodes in virtual time, with small disks, little memory and state machines that a test can stop.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::io;
 
 use bytes::Bytes;
 
 use crate::machine::kv::{self, KvStore};
-use crate::machine::{ReplicatedState, StateMachine};
+use crate::machine::{ApplyContext, CommandSet, Frozen, ReplicatedState, StateMachine};
 use crate::model::AlarmKind;
 use crate::node::startup::restore;
 use crate::node::store_notes::StoreNotes;
@@ -28,9 +29,47 @@ pub(super) fn store() -> Box<dyn StateMachine> {
     Box::new(KvStore::new())
 }
 
+pub(super) fn store_without_sizes() -> Box<dyn StateMachine> {
+    Box::new(Unsized(KvStore::new()))
+}
+
+/// A key-value store that does not know its size.
+struct Unsized(KvStore);
+
+impl StateMachine for Unsized {
+    fn apply(&mut self, command: &[u8], context: ApplyContext) -> Bytes {
+        self.0.apply(command, context)
+    }
+
+    fn query(&self, query: &[u8]) -> Bytes {
+        self.0.query(query)
+    }
+
+    fn snapshot(&self) -> Frozen {
+        self.0.snapshot()
+    }
+
+    fn restore(&mut self, body: &mut dyn io::Read) -> io::Result<()> {
+        self.0.restore(body)
+    }
+
+    fn digest(&self) -> u128 {
+        self.0.digest()
+    }
+
+    fn summary(&self) -> String {
+        self.0.summary()
+    }
+
+    fn commands(&self) -> &'static dyn CommandSet {
+        self.0.commands()
+    }
+}
+
 pub(super) struct Host {
     pub(super) node: Node,
     pub(super) capacity: u64,
+    pub(super) memory: Option<u64>,
     pub(super) is_machine_stopped: bool,
     pub(super) is_connected: bool,
     pub(super) storage: MemoryStorage,
@@ -55,6 +94,7 @@ impl Host {
         Self {
             node,
             capacity,
+            memory: None,
             is_machine_stopped: false,
             is_connected: true,
             storage,
@@ -146,10 +186,10 @@ impl Cluster {
     }
 
     pub(super) fn restart(&mut self, index: usize) {
-        let Host { storage, capacity, .. } = self.hosts.remove(index);
+        let Host { storage, capacity, memory, .. } = self.hosts.remove(index);
         let disk = storage.disk();
         drop(storage);
-        self.hosts.insert(index, Host::start(index, &disk, capacity, self.machine));
+        self.hosts.insert(index, Host { memory, ..Host::start(index, &disk, capacity, self.machine) });
     }
 
     pub(super) fn leader(&self) -> usize {
@@ -164,6 +204,7 @@ impl Cluster {
         let mut inputs = VecDeque::from([(index, input)]);
         while let Some((index, input)) = inputs.pop_front() {
             let host = &mut self.hosts[index];
+            host.node.set_memory_limit(host.memory);
             host.node.set_free_bytes(Some(host.free()));
             let mut outputs = Vec::new();
             host.node.turn_within(self.now_us, [input], &mut || !host.is_machine_stopped, &mut |it| outputs.push(it));

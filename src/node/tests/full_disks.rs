@@ -1,13 +1,10 @@
 //! What a cluster does as its disks fill.
 
-use std::io;
-
 use bytes::Bytes;
 
-use super::cluster::{Cluster, LARGE, Machine, RESERVE, store};
-use crate::machine::kv::{self, KvStore};
+use super::cluster::{Cluster, LARGE, Machine, RESERVE, store, store_without_sizes};
+use crate::machine::kv;
 use crate::machine::sessions::{SessionRequest, Stamp};
-use crate::machine::{ApplyContext, CommandSet, Frozen, StateMachine};
 use crate::model::AlarmKind;
 use crate::node::{ClientOutcome, FailureReason, NodeInput};
 use crate::raft::{MemberChange, NodeId};
@@ -15,40 +12,7 @@ use crate::raft::{MemberChange, NodeId};
 /// Has room for about 100 values.
 const SMALL: u64 = RESERVE + 200_000;
 
-/// A key-value store that does not know its size.
-struct Unsized(KvStore);
-
-impl StateMachine for Unsized {
-    fn apply(&mut self, command: &[u8], context: ApplyContext) -> Bytes {
-        self.0.apply(command, context)
-    }
-
-    fn query(&self, query: &[u8]) -> Bytes {
-        self.0.query(query)
-    }
-
-    fn snapshot(&self) -> Frozen {
-        self.0.snapshot()
-    }
-
-    fn restore(&mut self, body: &mut dyn io::Read) -> io::Result<()> {
-        self.0.restore(body)
-    }
-
-    fn digest(&self) -> u128 {
-        self.0.digest()
-    }
-
-    fn summary(&self) -> String {
-        self.0.summary()
-    }
-
-    fn commands(&self) -> &'static dyn CommandSet {
-        self.0.commands()
-    }
-}
-
-const MACHINES: [Machine; 2] = [store, || Box::new(Unsized(KvStore::new()))];
+const MACHINES: [Machine; 2] = [store, store_without_sizes];
 
 fn set(cluster: &mut Cluster, key: u64) -> Result<Bytes, String> {
     cluster.submit(&format!("SET k{key} {}", "x".repeat(1_000)))
@@ -148,7 +112,7 @@ fn large_leader_refuses_data_when_its_majority_is_full() {
         let mut cluster = Cluster::start([LARGE, SMALL, third], store);
         cluster.hosts[2].is_connected = third == SMALL;
         let keys = fill(&mut cluster);
-        assert!(set(&mut cluster, keys).unwrap_err().starts_with("out of disk space on n2"));
+        assert!(set(&mut cluster, keys).unwrap_err().starts_with("out of disk space or memory on n2"));
         cluster.hosts[1].capacity = LARGE;
         cluster.run(2);
         set(&mut cluster, keys).unwrap();

@@ -50,6 +50,9 @@ pub const VERSIONS: (u16, u16) = (3, 9);
 /// The protocol version that added [`NodeState::sent`].
 pub(crate) const SENT_SINCE: u16 = 9;
 
+/// The protocol version that added [`AlarmKind::FullMemory`].
+const FULL_MEMORY_SINCE: u16 = 9;
+
 /// The protocol version that added [`AlarmKind::FullDisk`].
 const FULL_DISK_SINCE: u16 = 8;
 
@@ -294,9 +297,12 @@ impl NodeState {
     /// Returns this state with only such alarm kinds as a console of this protocol version knows.
     pub(crate) fn with_alarm_kinds_of(mut self: Arc<Self>, version: u16) -> Arc<Self> {
         for index in 0..self.alarm_kinds.len() {
-            if version < FULL_DISK_SINCE && self.alarm_kind(index).0 == AlarmKind::FullDisk {
-                Arc::make_mut(&mut self).alarm_kinds[index].0 = encode_alarm_kind(&AlarmKind::LowSpace);
-            }
+            let known = match self.alarm_kind(index).0 {
+                AlarmKind::FullDisk if version < FULL_DISK_SINCE => AlarmKind::LowSpace,
+                AlarmKind::FullMemory if version < FULL_MEMORY_SINCE => AlarmKind::LowMemory,
+                _ => continue,
+            };
+            Arc::make_mut(&mut self).alarm_kinds[index].0 = encode_alarm_kind(&known);
         }
         self
     }

@@ -15,7 +15,9 @@ const MEASURE_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Memory {
     pub(super) used_bytes: u64,
+    /// The limit that leaves the least room now.
     pub(super) limit_bytes: u64,
+    pub(super) lowest_limit_bytes: u64,
 }
 
 impl Memory {
@@ -50,10 +52,11 @@ fn measure(root: &Path, ulimit: Option<u64>) -> Option<Memory> {
     let status = std::fs::read_to_string(root.join("proc/self/status")).ok()?;
     let machine = field(&std::fs::read_to_string(root.join("proc/meminfo")).ok()?, "MemTotal:")?;
     let limit_bytes = cgroup_limit(root).map_or(machine, |limit| limit.min(machine));
-    let mut limits = vec![Memory { used_bytes: field(&status, "VmRSS:")?, limit_bytes }];
+    let lowest_limit_bytes = limit_bytes.min(ulimit.unwrap_or(u64::MAX));
+    let mut limits = vec![Memory { used_bytes: field(&status, "VmRSS:")?, limit_bytes, lowest_limit_bytes }];
     // A `ulimit` also counts allocated memory that is not resident.
     if let Some(limit_bytes) = ulimit {
-        limits.push(Memory { used_bytes: field(&status, "VmData:")?, limit_bytes });
+        limits.push(Memory { used_bytes: field(&status, "VmData:")?, limit_bytes, lowest_limit_bytes });
     }
     limits.into_iter().min_by_key(|memory| memory.limit_bytes.saturating_sub(memory.used_bytes))
 }
@@ -124,7 +127,7 @@ mod tests {
 
     #[test]
     fn the_alarm_depends_on_the_size_of_the_state() {
-        let memory = Memory { used_bytes: 500, limit_bytes: 1_000 };
+        let memory = Memory { used_bytes: 500, limit_bytes: 1_000, lowest_limit_bytes: 1_000 };
         assert!(memory.alarm(400).is_none() && memory.alarm(401).is_some());
     }
 }

@@ -423,7 +423,9 @@ impl HostedNode {
             }
         }
         // A node without a data directory may be simulated, and must not depend on this machine.
+        let is_known = alarms.iter().any(|alarm| matches!(alarm.kind, AlarmKind::LowMemory | AlarmKind::FullMemory));
         if self.spec.data_dir.is_some()
+            && !is_known
             && let Some(memory) = self.memory.memory()
             && let Some(text) = memory.alarm(report.sizes.state_bytes)
         {

@@ -311,6 +311,10 @@ fn sizes(metrics: &mut Metrics<'_>, report: &Report) -> fmt::Result {
         let help = "Free space beyond a snapshot and the reserve; below 0, there is no room for more data";
         metrics.gauge_of(&Unit::Bytes, "disk_headroom", help, bytes)?;
     }
+    if let Some(bytes) = report.sizes.memory_headroom_bytes {
+        let help = "How much the state can grow in memory; below 0, there is no room for more data";
+        metrics.gauge_of(&Unit::Bytes, "memory_headroom", help, bytes)?;
+    }
     Ok(())
 }
 

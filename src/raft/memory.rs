@@ -1,0 +1,101 @@
+//! Keeps a node's state from outgrowing its memory.
+//!
+//! A node that runs out of memory is killed, and again at each restart, so nobody could delete
+//! anything. The guard of [`super::space`] therefore refuses new data a while before. It goes by the size
+//! of the state and not by the memory in use, which need not fall after a deletion.
+//!
+//! A node needs most while it installs a leader's snapshot: the old state, the new one, and a log of up
+//! to a quarter of the state. A reserve covers the rest. With a small limit, the reserve is small too, and
+//! so are the buffers that it must cover.
+//!
+//! Memory never lowers the room below [`Room::Reserve`], so followers keep their logs going. If the limit
+//! or the memory of the state machine is unknown, nothing here has any effect.
+
+use super::Raft;
+use super::space::Room;
+
+/// The reserve is half of the limit, up to this size.
+const RESERVE_BYTES_MAX: u64 = 256 << 20;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Memory {
+    limit_bytes: Option<u64>,
+    /// The memory that the state occupies.
+    state_bytes: Option<u64>,
+    pub(super) room: Room,
+}
+
+/// The memory of a node, for its alarms and metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MemoryStatus {
+    pub(crate) is_full: bool,
+    pub(crate) limit_bytes: u64,
+    /// The memory that the state occupies.
+    pub(crate) state_bytes: u64,
+    /// How much the state can grow. Negative if it must shrink by that much.
+    pub(crate) headroom_bytes: i64,
+}
+
+/// Returns the largest state with which a node can do all its work.
+pub(crate) fn capacity_bytes(limit_bytes: u64) -> u64 {
+    let reserve = RESERVE_BYTES_MAX.min(limit_bytes / 2);
+    (limit_bytes - reserve) / 9 * 4
+}
+
+impl Raft {
+    /// Records the most memory that the process may use.
+    pub(crate) const fn set_memory_limit(&mut self, bytes: Option<u64>) {
+        self.memory.limit_bytes = bytes;
+    }
+
+    /// Records the memory that the state occupies, if the state machine knows it.
+    pub(crate) const fn set_state_memory_bytes(&mut self, bytes: Option<u64>) {
+        self.memory.state_bytes = bytes;
+    }
+
+    pub(super) fn update_memory_room(&mut self) {
+        self.memory.room = match self.memory_status() {
+            None => Room::Plenty,
+            Some(status) if status.headroom_bytes < 0 => Room::Reserve,
+            Some(status) if status.headroom_bytes.unsigned_abs() < status.state_bytes / 16 => Room::Little,
+            Some(_) => Room::Plenty,
+        };
+    }
+
+    /// After a shortage the state must shrink a little more, so that the room does not alternate with
+    /// every command.
+    pub(crate) fn memory_status(&self) -> Option<MemoryStatus> {
+        let limit_bytes = self.memory.limit_bytes?;
+        let state_bytes = self.memory.state_bytes?;
+        let is_full = self.memory.room < Room::Little;
+        let capacity = capacity_bytes(limit_bytes);
+        let margin = if is_full { capacity / 128 } else { 0 };
+        let needed = state_bytes.saturating_add(self.waiting_bytes() + margin);
+        let headroom_bytes = i64::try_from(capacity).unwrap_or(i64::MAX).saturating_sub_unsigned(needed);
+        Some(MemoryStatus { is_full, limit_bytes, state_bytes, headroom_bytes })
+    }
+
+    /// Returns `bytes`, or `1 / parts` of the memory if that is less.
+    fn within_memory(&self, bytes: u64, parts: u64) -> u64 {
+        match (self.memory.limit_bytes, self.memory.state_bytes) {
+            (Some(limit), Some(_)) => bytes.min(limit / parts),
+            _ => bytes,
+        }
+    }
+
+    /// Returns the size of the applied entries after which a snapshot is due. A restart reads back up to
+    /// four times as much.
+    pub(super) fn snapshot_log_bytes(&self) -> u64 {
+        self.within_memory(self.options.snapshot_bytes, 16)
+    }
+
+    /// Returns the size of the entries that may stay in memory after a snapshot.
+    pub(super) fn tail_bytes_max(&self) -> u64 {
+        self.within_memory(self.limits.keep_bytes, 32)
+    }
+
+    /// Returns the size of the entries that may wait to be committed or applied.
+    pub(super) fn waiting_bytes_max(&self) -> u64 {
+        self.within_memory(self.options.uncommitted_bytes_max, 32)
+    }
+}
