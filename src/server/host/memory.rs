@@ -43,14 +43,29 @@ impl MemoryMeter {
     pub(super) fn memory(&self) -> Option<Memory> {
         let mut latest = lock(&self.0);
         latest.take_if(|(at, _)| at.elapsed() >= MEASURE_INTERVAL);
-        let ulimit = || [Resource::As, Resource::Data].into_iter().filter_map(|it| getrlimit(it).current).min();
         latest.get_or_insert_with(|| (Instant::now(), measure(Path::new("/"), ulimit()))).1
     }
 }
 
+/// Whether this process may use less memory than the machine has.
+#[cfg(feature = "console")]
+pub(crate) fn has_own_limit() -> bool {
+    let root = Path::new("/");
+    let Some(memory) = measure(root, ulimit()) else { return false };
+    machine_bytes(root).is_some_and(|machine| memory.lowest_limit_bytes < machine)
+}
+
+fn ulimit() -> Option<u64> {
+    [Resource::As, Resource::Data].into_iter().filter_map(|it| getrlimit(it).current).min()
+}
+
+fn machine_bytes(root: &Path) -> Option<u64> {
+    field(&std::fs::read_to_string(root.join("proc/meminfo")).ok()?, "MemTotal:")
+}
+
 fn measure(root: &Path, ulimit: Option<u64>) -> Option<Memory> {
     let status = std::fs::read_to_string(root.join("proc/self/status")).ok()?;
-    let machine = field(&std::fs::read_to_string(root.join("proc/meminfo")).ok()?, "MemTotal:")?;
+    let machine = machine_bytes(root)?;
     let limit_bytes = cgroup_limit(root).map_or(machine, |limit| limit.min(machine));
     let lowest_limit_bytes = limit_bytes.min(ulimit.unwrap_or(u64::MAX));
     let mut limits = vec![Memory { used_bytes: field(&status, "VmRSS:")?, limit_bytes, lowest_limit_bytes }];

@@ -17,7 +17,7 @@ mod disk_space;
 mod error;
 mod external_store;
 mod lease_promise;
-mod memory;
+pub(crate) mod memory;
 #[cfg(feature = "metrics")]
 mod monitoring;
 mod permissions;

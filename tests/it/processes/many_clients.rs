@@ -11,11 +11,11 @@ use crate::support::require::{Need, require};
 use crate::support::shell::Shell;
 use crate::support::wait::{TIMEOUT, retry_async};
 
-fn builder(nodes: &Nodes) -> ClientBuilder {
+pub(super) fn builder(nodes: &Nodes) -> ClientBuilder {
     Client::builder(nodes.endpoints().split(',')).token_file(nodes.path("tokens")).client_timeout(TIMEOUT)
 }
 
-async fn connect(builder: &ClientBuilder) -> Client {
+pub(super) async fn connect(builder: &ClientBuilder) -> Client {
     retry_async(async || Box::pin(builder.clone().connect()).await).await
 }
 

@@ -19,6 +19,8 @@ mod figures_and_keys;
 mod flush_errors;
 mod formats;
 mod four_uses;
+#[cfg(target_os = "linux")]
+mod full_memory;
 mod headless;
 #[cfg(target_os = "linux")]
 mod hostile_clients;

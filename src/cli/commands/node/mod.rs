@@ -3,6 +3,7 @@
 //! The node prints its listen addresses on standard error, and shuts down cleanly within seconds of
 //! a signal.
 
+pub(in crate::cli) mod allocator;
 mod file;
 mod process;
 mod service;

@@ -172,7 +172,7 @@ impl NodeProcess for ThisRun {
 /// Fails unless executing `program` now starts this release. An unchanged file does not show that: it may
 /// be the dynamic loader through which the node was started, it may lack a library that has been removed,
 /// or its volume may no longer allow execution.
-fn check_runs(program: &Path) -> Result<(), String> {
+pub(super) fn check_runs(program: &Path) -> Result<(), String> {
     let name = program.display();
     let mut trial = Command::new(program);
     trial.arg("--version").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
