@@ -155,6 +155,11 @@ pub trait ReplyFuture: Future<Output = ReplyResult> + Send + Unpin {
     fn is_unsent(&self) -> bool {
         false
     }
+
+    /// Returns when a slow link last made progress toward the reply.
+    fn progress_at(&self) -> Option<Instant> {
+        None
+    }
 }
 
 /// A handle for observing one member and sending requests to it. No method blocks.
@@ -257,7 +262,7 @@ pub(crate) fn unsupported(reason: &str) -> Box<dyn ReplyFuture> {
 }
 
 impl dyn NodeHandle {
-    /// Sends a request once, and gives up if no reply arrives in time.
+    /// Sends a request once, and gives up after `timeout` without a reply or progress toward one.
     pub(super) fn send_with_timeout(
         &self,
         request: ControlRequest,
@@ -266,7 +271,17 @@ impl dyn NodeHandle {
     ) -> BoxFuture<'static, ReplyResult> {
         let mut sent = self.send(request, if_unchanged);
         Box::pin(async move {
-            match tokio::time::timeout(timeout, &mut sent).await.ok().or_else(|| sent.give_up()) {
+            let mut wait = timeout;
+            loop {
+                if let Ok(answered) = tokio::time::timeout(wait, &mut sent).await {
+                    return answered;
+                }
+                match sent.progress_at().map(|at| at.elapsed()) {
+                    Some(quiet) if quiet < timeout => wait = timeout.saturating_sub(quiet),
+                    Some(_) | None => break,
+                }
+            }
+            match sent.give_up() {
                 Some(answered) => answered,
                 None => sent.await,
             }

@@ -34,6 +34,10 @@ impl ReplyFuture for PendingReply {
     fn is_unsent(&self) -> bool {
         Self::is_unsent(self)
     }
+
+    fn progress_at(&self) -> Option<Instant> {
+        Self::progress_at(self)
+    }
 }
 
 /// A transport for the control protocol to one node.

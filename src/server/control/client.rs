@@ -9,8 +9,8 @@
 use std::fmt;
 use std::path::PathBuf;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -25,12 +25,13 @@ pub use crate::model::exchange::{ConnectionState, NodeEvent, RequestError};
 use crate::model::operation::Access;
 use crate::transport::net::Net;
 use crate::transport::tls::Tls;
+use crate::util::sync::lock;
 
 /// The timeout for establishing a connection to a node.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for each round trip of the handshake.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The connection is dropped if a node that owes an answer sends no complete frame for this long.
+/// The connection is dropped if a node that owes an answer sends nothing for this long.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The capacity of the queue of received events.
@@ -79,7 +80,7 @@ pub struct NodeSnapshot {
     pub welcome: Option<Arc<Welcome>>,
     /// The last state received from the node. The node may have restarted since.
     pub node_state: Option<Arc<NodeState>>,
-    /// The time at which the last message was received from the node.
+    /// The time at which a message, or a part of a large one, was last received from the node.
     pub last_seen_at: Option<Instant>,
     /// A bound on the age of `node_state`: it was up to date at this time or later.
     pub current_at: Option<Instant>,
@@ -96,8 +97,16 @@ pub struct NodeSnapshot {
 pub(super) struct Outgoing {
     pub(super) request: ControlRequest,
     pub(super) if_unchanged: Option<Precondition>,
-    pub(super) sent: Arc<AtomicBool>,
+    pub(super) delivery: Arc<Delivery>,
     pub(super) reply_tx: oneshot::Sender<Result<ControlReply, RequestError>>,
+}
+
+/// What the connection task tells the caller about a request that has no reply yet.
+#[derive(Default)]
+pub(super) struct Delivery {
+    pub(super) sent: AtomicBool,
+    /// When the link was last seen working through a backlog, which may hold the request or its reply.
+    pub(super) progress_at: Mutex<Option<Instant>>,
 }
 
 /// A handle for sending requests to a node. Clones share the connection.
@@ -110,14 +119,19 @@ pub struct NodeClient {
 /// A future that resolves to the reply to a request. The caller must apply its own timeout.
 pub(crate) struct PendingReply {
     reply_rx: oneshot::Receiver<Result<ControlReply, RequestError>>,
-    sent: Arc<AtomicBool>,
+    delivery: Arc<Delivery>,
     snapshot: watch::Receiver<NodeSnapshot>,
 }
 
 impl PendingReply {
     /// Returns whether the request is still waiting for a connection.
     pub(crate) fn is_unsent(&self) -> bool {
-        !self.sent.load(Ordering::SeqCst)
+        !self.delivery.sent.load(Ordering::SeqCst)
+    }
+
+    /// Returns when a slow link last made progress toward the reply.
+    pub(crate) fn progress_at(&self) -> Option<Instant> {
+        *lock(&self.delivery.progress_at)
     }
 
     /// Stops waiting. Returns the reply if it has just arrived, or else an error that says whether
@@ -135,7 +149,7 @@ impl PendingReply {
             ConnectionState::Connecting => "timed out connecting to the node".into(),
             ConnectionState::Live => "the node did not respond in time".into(),
         };
-        Err(RequestError { was_sent: self.sent.load(Ordering::SeqCst), message })
+        Err(RequestError { was_sent: !self.is_unsent(), message })
     }
 }
 
@@ -152,15 +166,15 @@ impl NodeClient {
     /// the order of these calls, regardless of which reply is awaited first.
     pub(crate) fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> PendingReply {
         let (reply_tx, reply_rx) = oneshot::channel();
-        let sent = Arc::new(AtomicBool::new(false));
+        let delivery = Arc::new(Delivery::default());
         if let Err(error) =
-            self.requests.try_send(Outgoing { request, if_unchanged, sent: Arc::clone(&sent), reply_tx })
+            self.requests.try_send(Outgoing { request, if_unchanged, delivery: Arc::clone(&delivery), reply_tx })
         {
             let message = "too many requests are waiting for this node".into();
             // This send cannot fail, because `reply_rx` is still in scope.
             let _ = error.into_inner().reply_tx.send(Err(RequestError { was_sent: false, message }));
         }
-        PendingReply { reply_rx, sent, snapshot: self.snapshot.clone() }
+        PendingReply { reply_rx, delivery, snapshot: self.snapshot.clone() }
     }
 
     /// Like [`send`](Self::send), but gives up waiting for the reply after `time_limit`.

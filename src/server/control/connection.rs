@@ -4,27 +4,29 @@
 //! Concurrent requests are batched into one write, and a burst of replies updates the node's
 //! last-seen time only once. A request is only resent with its original number, and only to the
 //! incarnation of the node that it was first sent to.
+//!
+//! The task never stops reading to wait for a write. On a slow link that can take minutes, and only
+//! what the node sends shows that it is alive.
 
-use std::collections::BTreeMap;
-use std::pin::pin;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use tokio::sync::{Notify, mpsc, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::client::{
     CONNECT_TIMEOUT, ConnectionSpec, ConnectionState, HANDSHAKE_TIMEOUT, NodeEvent, NodeSnapshot, Outgoing,
     RequestError, SILENCE_TIMEOUT,
 };
-use super::pings::Pings;
+use super::pings::{BACKLOG_FLAG, Pings};
 use super::protocol::{
     Admission, CLIENTS_SINCE, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, FromConsole, FromNode,
     HELLO_BYTES_MAX, Hello, MAGIC, NodeState, Proof, Purpose, Rejection, SubscriptionLevel, VERSIONS, Welcome,
 };
 use super::tokens::{Claim, Holder, Tokens, proof, random_bytes};
+use super::traffic::Traffic;
 use super::{state_parts, validate};
 use crate::model::node_view::ConnectFailure;
 use crate::model::operation::Access;
@@ -33,11 +35,15 @@ use crate::raft::{Epoch, NodeId};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter, frames};
 use crate::transport::net::{RECONNECT_INTERVAL, Wire};
 use crate::transport::tls::{CertificateRejection, Tls};
+use crate::util::sync::lock;
 
 /// What a client subscribes to on a node of an older release, which also reports a new leader at once.
 const OLD_NODE_LEVEL: SubscriptionLevel = SubscriptionLevel::States { interval_ms: 500 };
-/// The timeout for a write to the node.
+/// The connection is dropped if a write waits for this long while the node sends nothing.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Progress counts for a request on this many connections. Each starts the transfer from the beginning,
+/// so a link that keeps breaking could otherwise make progress forever.
+const ATTEMPTS_WITH_PROGRESS: u32 = 3;
 
 /// After a restart of the node, all its clients queue for their handshakes.
 const QUEUED_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -78,6 +84,7 @@ type Incarnation = (u128, NodeId, Epoch);
 struct PendingRequest {
     outgoing: Outgoing,
     sent_to: Option<Incarnation>,
+    attempts: u32,
 }
 
 /// The task that maintains the connection to one node.
@@ -103,6 +110,7 @@ pub(super) struct ConnectionTask {
     pending: BTreeMap<u64, PendingRequest>,
     /// The bytes read and written on earlier connections.
     bytes: (u64, u64),
+    traffic: Arc<Traffic>,
 }
 
 struct Established {
@@ -182,6 +190,7 @@ impl ConnectionTask {
             requests,
             pending: BTreeMap::new(),
             bytes: (0, 0),
+            traffic: Traffic::new(),
         }
     }
 
@@ -283,7 +292,7 @@ impl ConnectionTask {
                 self.fail_sent_requests(|_| true);
                 return Err(io(error).with_failure(ConnectFailure::Refused));
             }
-            Ok(wire) => wire.map_err(io)?,
+            Ok(wire) => self.traffic.record(wire.map_err(io)?),
             Err(_) => return Err(ConnectError::lost("no connection within 2 s").with_failure(ConnectFailure::Timeout)),
         };
         let connection = match tls.clone() {
@@ -416,33 +425,37 @@ impl ConnectionTask {
     /// Exchanges messages with the node until the connection is lost. Returns `Ok` if all client
     /// handles have been dropped.
     async fn run_connection(&mut self, connection: Established) -> Result<(), ConnectError> {
-        let Established { mut reader, mut writer, welcome } = connection;
+        let Established { mut reader, writer, welcome } = connection;
+        let mut output = Output { writer, unsent: VecDeque::new(), must_subscribe: true, unflushed_since: None };
         let (read, written) = self.bytes;
-        let result = self.exchange_messages(&mut reader, &mut writer, &welcome).await;
-        self.bytes = (read + reader.bytes(), written + writer.bytes());
+        let result = self.exchange_messages(&mut reader, &mut output, &welcome).await;
+        self.bytes = (read + reader.bytes(), written + output.writer.bytes());
         result
     }
 
     async fn exchange_messages(
         &mut self,
         reader: &mut FrameReader,
-        writer: &mut FrameWriter,
+        output: &mut Output,
         welcome: &Welcome,
     ) -> Result<(), ConnectError> {
         let incarnation = (welcome.cluster, welcome.node, welcome.epoch);
         self.cluster.get_or_insert(welcome.cluster);
-        self.begin(writer, incarnation).await?;
+        self.fail_requests_to_others(incarnation);
+        output.unsent.extend(self.pending.keys());
         let mut pings = Pings::new();
         let mut published_at = Instant::now();
         let mut subscription = Subscription::default();
         loop {
+            self.fill(output, incarnation).await?;
             tokio::select! {
+                flushed = output.flush(&self.traffic), if output.unflushed_since.is_some() => flushed?,
                 message = reader.next::<FromNode>() => {
                     let Some(message) = message? else { return Err(ConnectError::lost("it closed the connection")) };
                     let received_at = Instant::now();
                     pings.record_message(received_at);
                     let round_trip = match &message {
-                        FromNode::Alive { echo } => pings.round_trip(*echo),
+                        FromNode::Alive { echo } => pings.record_echo(*echo),
                         _ => None,
                     };
                     // Do not wake the watchers of the `NodeSnapshot` for every reply in a burst.
@@ -451,46 +464,65 @@ impl ConnectionTask {
                     let resubscribe = self.handle_message(message, &mut subscription)?;
                     if should_publish {
                         published_at = received_at;
-                        let bytes = (self.bytes.0 + reader.bytes(), self.bytes.1 + writer.bytes());
+                        let bytes = (self.bytes.0 + reader.bytes(), self.bytes.1 + output.writer.bytes());
                         self.snapshot.send_modify(|snapshot| snapshot.record_message(received_at, bytes, round_trip));
                     }
                     if resubscribe {
                         subscription.last = None;
-                        self.follow(writer).await?;
+                        output.must_subscribe = true;
                     }
                 }
-                Ok(()) = self.detail.changed() => self.follow(writer).await?,
+                Ok(()) = self.detail.changed() => output.must_subscribe = true,
                 outgoing = self.requests.recv() => {
                     let Some(outgoing) = outgoing else { return Ok(()) };
                     pings.expect_answer();
-                    self.send_batch(writer, outgoing, incarnation).await?;
+                    self.take_batch(output, outgoing).await;
                 }
                 () = self.check_alive.notified(), if pings.is_idle() => {
                     pings.expect_answer();
-                    self.ping(writer, &mut pings).await?;
+                    self.ping(output, &mut pings).await?;
                 }
-                () = pings.due() => self.ping(writer, &mut pings).await?,
+                () = pings.due() => self.ping(output, &mut pings).await?,
             }
         }
     }
 
     /// Fails if the node is silent, and otherwise pings it unless the connection is idle.
-    async fn ping(&mut self, writer: &mut FrameWriter, pings: &mut Pings) -> Result<(), ConnectError> {
+    async fn ping(&mut self, output: &mut Output, pings: &mut Pings) -> Result<(), ConnectError> {
+        let received_at = self.traffic.received_at();
+        pings.record_bytes(received_at);
         if pings.is_silent() {
             return Err(ConnectError::lost(format!("nothing received for {} s", SILENCE_TIMEOUT.as_secs())));
         }
         self.pending.retain(|_, pending| !pending.outgoing.reply_tx.is_closed());
-        let may_idle = self.pending.is_empty() && *self.detail.borrow() == SubscriptionLevel::Leadership;
-        match pings.next(may_idle) {
-            Some(echo) => send(writer, &FromConsole::Alive { echo }).await,
-            None => Ok(()),
+        let has_backlog = pings.has_backlog(received_at);
+        if has_backlog {
+            self.report_progress(received_at);
+        }
+        // The replies to abandoned requests may still be arriving, and the node must hear that they do.
+        let is_waiting = has_backlog || !self.pending.is_empty();
+        let may_idle = !is_waiting && *self.detail.borrow() == SubscriptionLevel::Leadership;
+        let Some(number) = pings.next(may_idle) else { return Ok(()) };
+        // A ping would add nothing to the bytes that already wait for the node.
+        if output.writer.is_full() {
+            return Ok(());
+        }
+        let echo = if has_backlog { number | BACKLOG_FLAG } else { number };
+        Ok(output.feed(&FromConsole::Alive { echo }).await?)
+    }
+
+    /// Tells the watchers and the callers that the node is still sending.
+    fn report_progress(&self, at: Instant) {
+        self.snapshot.send_modify(|snapshot| snapshot.last_seen_at = snapshot.last_seen_at.max(Some(at)));
+        for pending in self.pending.values() {
+            if pending.attempts <= ATTEMPTS_WITH_PROGRESS {
+                *lock(&pending.outgoing.delivery.progress_at) = Some(at);
+            }
         }
     }
 
-    /// Subscribes to the node's state, and resends the unanswered requests. Requests that were sent
-    /// before the node restarted fail instead.
-    async fn begin(&mut self, writer: &mut FrameWriter, incarnation: Incarnation) -> Result<(), ConnectError> {
-        self.follow(writer).await?;
+    /// Fails the requests that were sent before the node restarted.
+    fn fail_requests_to_others(&mut self, incarnation: Incarnation) {
         let sent_to_other =
             |_: &u64, pending: &mut PendingRequest| pending.sent_to.is_some_and(|sent_to| sent_to != incarnation);
         for (_, pending) in self.pending.extract_if(.., sent_to_other) {
@@ -498,20 +530,10 @@ impl ConnectionTask {
             // Ignore a failed send, because the caller may have stopped waiting.
             let _ = pending.outgoing.reply_tx.send(Err(RequestError { was_sent: true, message }));
         }
-        let numbers: Vec<_> = self.pending.keys().copied().collect();
-        for number in numbers {
-            self.buffer_request(writer, number, incarnation).await?;
-        }
-        flush(writer).await
     }
 
-    /// Sends a request, batched into one write with any other queued requests.
-    async fn send_batch(
-        &mut self,
-        writer: &mut FrameWriter,
-        first: Outgoing,
-        incarnation: Incarnation,
-    ) -> Result<(), ConnectError> {
+    /// Numbers a request and any other queued ones, so that they share one write.
+    async fn take_batch(&mut self, output: &mut Output, first: Outgoing) {
         // Tasks that got their replies together tend to send their next requests together. Yield,
         // so that those requests can join this batch.
         if !self.pending.is_empty() {
@@ -521,26 +543,34 @@ impl ConnectionTask {
         let mut taken = 0;
         while let Some(outgoing) = next {
             let number = NEXT_REQUEST_NUMBER.fetch_add(1, Ordering::Relaxed);
-            self.pending.insert(number, PendingRequest { outgoing, sent_to: None });
-            self.buffer_request(writer, number, incarnation).await?;
+            self.pending.insert(number, PendingRequest { outgoing, sent_to: None, attempts: 0 });
+            output.unsent.push_back(number);
             taken += 1;
             next = if taken < MAX_BATCH { self.requests.try_recv().ok() } else { None };
         }
-        flush(writer).await
     }
 
-    async fn follow(&mut self, writer: &mut FrameWriter) -> Result<(), ConnectError> {
-        let mut detail = *self.detail.borrow_and_update();
-        if detail == SubscriptionLevel::Leadership && self.version < CLIENTS_SINCE {
-            detail = OLD_NODE_LEVEL;
+    /// Buffers the subscription and the unsent requests, as far as they fit without waiting.
+    async fn fill(&mut self, output: &mut Output, incarnation: Incarnation) -> Result<(), ConnectError> {
+        if output.must_subscribe && !output.writer.is_full() {
+            output.must_subscribe = false;
+            let mut detail = *self.detail.borrow_and_update();
+            if detail == SubscriptionLevel::Leadership && self.version < CLIENTS_SINCE {
+                detail = OLD_NODE_LEVEL;
+            }
+            output.feed(&FromConsole::Follow(detail)).await?;
         }
-        send(writer, &FromConsole::Follow(detail)).await
+        while !output.writer.is_full()
+            && let Some(number) = output.unsent.pop_front()
+        {
+            self.buffer_request(output, number, incarnation).await?;
+        }
+        Ok(())
     }
 
-    /// Buffers a request for the next [`flush`].
     async fn buffer_request(
         &mut self,
-        writer: &mut FrameWriter,
+        output: &mut Output,
         number: u64,
         incarnation: Incarnation,
     ) -> Result<(), ConnectError> {
@@ -551,8 +581,8 @@ impl ConnectionTask {
             let _ = pending.outgoing.reply_tx.send(Err(RequestError { was_sent: false, message }));
         }
         let Some(pending) = self.pending.get_mut(&number) else { return Ok(()) };
-        let Outgoing { request, if_unchanged, sent, reply_tx } = &pending.outgoing;
-        sent.store(true, Ordering::SeqCst);
+        let Outgoing { request, if_unchanged, delivery, reply_tx } = &pending.outgoing;
+        delivery.sent.store(true, Ordering::SeqCst);
         // Drop the request if its caller has stopped waiting. The caller may already have been told
         // that it was never sent, and that must stay true.
         if reply_tx.is_closed() {
@@ -572,14 +602,9 @@ impl ConnectionTask {
         }
         let ask = FromConsole::Request { id: number, if_unchanged: *if_unchanged, request: request.clone() };
         pending.sent_to = Some(incarnation);
-        let mut feeding = pin!(writer.feed(&ask));
-        // The buffer usually has space, so avoid creating a timer unless the write blocks.
-        let fed = match feeding.as_mut().now_or_never() {
-            Some(fed) => Ok(fed),
-            None => timeout(WRITE_TIMEOUT, feeding).await,
-        };
-        match fed {
-            Ok(Err(FrameError::TooLong { bytes, max })) => {
+        pending.attempts += 1;
+        match output.feed(&ask).await {
+            Err(FrameError::TooLong { bytes, max }) => {
                 if let Some(pending) = self.pending.remove(&number) {
                     let message = format!("the request is {bytes} bytes; the limit is {max}");
                     let _ = pending
@@ -589,8 +614,7 @@ impl ConnectionTask {
                 }
                 Ok(())
             }
-            Ok(sent) => Ok(sent?),
-            Err(_) => Err(stalled()),
+            fed => Ok(fed?),
         }
     }
 
@@ -672,20 +696,35 @@ impl Subscription {
     }
 }
 
-async fn send(writer: &mut FrameWriter, message: &FromConsole) -> Result<(), ConnectError> {
-    match timeout(WRITE_TIMEOUT, writer.send(message)).await {
-        Ok(sent) => Ok(sent?),
-        Err(_) => Err(stalled()),
-    }
+/// What waits to be written on one connection.
+struct Output {
+    writer: FrameWriter,
+    /// The numbers of the requests that are not in the writer's buffer yet.
+    unsent: VecDeque<u64>,
+    must_subscribe: bool,
+    unflushed_since: Option<Instant>,
 }
 
-async fn flush(writer: &mut FrameWriter) -> Result<(), ConnectError> {
-    match timeout(WRITE_TIMEOUT, writer.flush()).await {
-        Ok(flushed) => Ok(flushed?),
-        Err(_) => Err(stalled()),
+impl Output {
+    /// Buffers a message. This does not wait unless the writer is full.
+    async fn feed(&mut self, message: &FromConsole) -> Result<(), FrameError> {
+        self.unflushed_since.get_or_insert_with(Instant::now);
+        self.writer.feed(message).await
     }
-}
 
-fn stalled() -> ConnectError {
-    ConnectError::lost("it stopped reading")
+    /// Writes the buffer, for as long as the node keeps sending. Cancel safe.
+    async fn flush(&mut self, traffic: &Traffic) -> Result<(), ConnectError> {
+        while let Some(since) = self.unflushed_since {
+            let received_at = traffic.received_at();
+            match timeout_at(since.max(received_at) + WRITE_TIMEOUT, self.writer.flush()).await {
+                Ok(flushed) => {
+                    flushed?;
+                    self.unflushed_since = None;
+                }
+                Err(_) if traffic.received_at() == received_at => return Err(ConnectError::lost("it stopped reading")),
+                Err(_) => {}
+            }
+        }
+        Ok(())
+    }
 }

@@ -16,4 +16,5 @@ pub mod port;
 pub mod protocol;
 pub mod state_parts;
 pub mod tokens;
+mod traffic;
 pub mod validate;

@@ -2,6 +2,9 @@
 //!
 //! A console pings every second. So does a client while it waits for anything. An idle client pings
 //! only often enough to keep its connection open.
+//!
+//! On a slow link, pings and their echoes wait behind large messages. Each end then tells the other that
+//! bytes still arrive, in a way that older releases take for an ordinary ping or echo.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -10,7 +13,12 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::client::SILENCE_TIMEOUT;
 
-const INTERVAL: Duration = Duration::from_secs(1);
+/// Set in the number of a ping while the console is receiving a backlog.
+pub(super) const BACKLOG_FLAG: u64 = 1 << 63;
+/// The echo that a node sends by itself while it is receiving requests. No ping has this number.
+pub(super) const UNSOLICITED_ECHO: u64 = 0;
+
+pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 /// A node closes a connection after three times this long without a message.
 const IDLE_INTERVAL: Duration = Duration::from_secs(20);
 
@@ -21,7 +29,10 @@ pub(super) struct Pings {
     echo: u64,
     sent_at: Instant,
     is_answered: bool,
-    /// The last message from the node, or the end of the idle time if that is later.
+    /// Whether any ping has been echoed since the latest was sent.
+    has_echo: bool,
+    message_at: Instant,
+    /// The last bytes from the node, or the end of the idle time if that is later.
     silent_since: Instant,
 }
 
@@ -34,6 +45,8 @@ impl Pings {
             echo: 0,
             sent_at: now,
             is_answered: false,
+            has_echo: true,
+            message_at: now,
             silent_since: now,
         }
     }
@@ -72,18 +85,33 @@ impl Pings {
         self.expect_answer();
         self.timer.as_mut().reset(now + INTERVAL);
         self.sent_at = now;
+        self.has_echo = false;
         self.echo += 1;
         Some(self.echo)
     }
 
     pub(super) const fn record_message(&mut self, at: Instant) {
-        self.silent_since = at;
+        self.message_at = at;
         self.is_answered = true;
     }
 
+    pub(super) fn record_bytes(&mut self, received_at: Instant) {
+        self.silent_since = self.silent_since.max(received_at);
+    }
+
     /// Returns the round-trip time if `echo` answers the latest ping.
-    pub(super) fn round_trip(&self, echo: u64) -> Option<Duration> {
-        (echo == self.echo).then(|| self.sent_at.elapsed())
+    pub(super) fn record_echo(&mut self, echo: u64) -> Option<Duration> {
+        if echo == UNSOLICITED_ECHO {
+            return None;
+        }
+        self.has_echo = true;
+        (echo & !BACKLOG_FLAG == self.echo).then(|| self.sent_at.elapsed())
+    }
+
+    /// Returns whether the link is working through a backlog: bytes have arrived since the latest ping,
+    /// but they hold no echo, or the last of them completed no message.
+    pub(super) fn has_backlog(&self, received_at: Instant) -> bool {
+        received_at > self.sent_at && (!self.has_echo || received_at > self.message_at)
     }
 }
 
@@ -101,6 +129,7 @@ mod tests {
             assert!(!pings.is_silent());
             if pings.next(true).is_some() {
                 sent_at_s.push(started.elapsed().as_secs());
+                pings.record_bytes(Instant::now());
                 pings.record_message(Instant::now());
             }
         }

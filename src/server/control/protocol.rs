@@ -205,7 +205,7 @@ pub enum FromConsole {
     /// A ping, which the node echoes. Pings keep the session alive. If a session goes silent, the
     /// node removes the faults that it injected.
     Alive {
-        /// An arbitrary number that the node sends back.
+        /// A number that the node sends back. Its highest bit says that the console is receiving a backlog.
         echo: u64,
     },
 }
@@ -348,7 +348,7 @@ pub enum FromNode {
     Missed { count: u64 },
     /// The reply to the request with the given ID.
     Reply { id: u64, reply: ControlReply },
-    /// The reply to a ping.
+    /// The reply to a ping. With the number 0, it says that the console's requests are still arriving.
     Alive { echo: u64 },
     /// Like [`Self::State`], but also carries the fields that the encoding of `NodeState` omits.
     /// Added in version 4.

@@ -8,12 +8,12 @@
 //! again after a reconnection has the same content.
 
 use std::io::{self, Write};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Mutex, mpsc};
+use tokio::time::{Instant, sleep_until};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::state::ServerState;
@@ -31,16 +31,13 @@ pub(super) const PIECE_BYTES: usize = 256 << 10;
 /// The maximum number of backup pieces queued for the console.
 const QUEUE_CAPACITY: usize = 8;
 
-/// A backup is abandoned if no piece is read for this long.
+/// A backup is abandoned if no piece is requested or on its way for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The interval at which the backup thread checks for space in the queue.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A backup that a console is downloading.
 pub(super) struct BackupStream {
     parts: Mutex<Parts>,
-    /// The time at which a piece was last read, or `None` once all pieces have been read.
+    /// The time at which a piece was last read or on its way, or `None` once all pieces have been read.
     read_at: std::sync::Mutex<Option<Instant>>,
 }
 
@@ -82,7 +79,9 @@ impl ServerState {
         }
         let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
         let parts = Mutex::new(Parts { receiver, next: 0, last: None });
-        *current = Some((session, Arc::new(BackupStream { parts, read_at: Some(Instant::now()).into() })));
+        let stream = Arc::new(BackupStream { parts, read_at: Some(Instant::now()).into() });
+        tokio::spawn(cancel_when_abandoned(Arc::downgrade(&stream)));
+        *current = Some((session, stream));
         drop(current);
         let thread = std::thread::Builder::new().name("backup".into());
         let started = thread.spawn(move || {
@@ -102,6 +101,17 @@ impl ServerState {
             checksum: Digest::default(),
         });
         Ok(BackupPart::Begun { meta: covers, summary })
+    }
+
+    /// Postpones the timeout of the session's backup, if it has one, because a slow link is still delivering.
+    pub(super) fn keep_backup(&self, session: u128) {
+        if let Some((owner, stream)) = &*lock(&self.backup)
+            && *owner == session
+            && stream.is_active()
+            && let Some(read_at) = &mut *lock(&stream.read_at)
+        {
+            *read_at = Instant::now();
+        }
     }
 
     /// Waits for the backup piece with the given number.
@@ -144,6 +154,21 @@ impl BackupStream {
     }
 }
 
+/// Ends the thread of a backup that nobody reads, which frees the frozen state.
+async fn cancel_when_abandoned(stream: Weak<BackupStream>) {
+    while let Some(stream) = stream.upgrade() {
+        let mut parts = stream.parts.lock().await;
+        let Some(read_at) = *lock(&stream.read_at) else { return };
+        if !stream.is_active() {
+            return parts.receiver.close();
+        }
+        // A backup that is replaced meanwhile must be freed at once.
+        drop(parts);
+        drop(stream);
+        sleep_until(read_at + IDLE_TIMEOUT).await;
+    }
+}
+
 /// Serializes the frozen state into the queue of backup pieces.
 fn send(body: Frozen, sender: &mpsc::Sender<BackupPart>) -> io::Result<()> {
     let mut pieces = PieceWriter { sender, buffer: Vec::with_capacity(PIECE_BYTES), hash: Xxh3::new(), size_bytes: 0 };
@@ -153,18 +178,9 @@ fn send(body: Frozen, sender: &mpsc::Sender<BackupPart>) -> io::Result<()> {
     enqueue(sender, end)
 }
 
-/// Queues a backup part, waiting for space. Fails on timeout or if the receiver is gone.
-fn enqueue(sender: &mpsc::Sender<BackupPart>, mut part: BackupPart) -> io::Result<()> {
-    let began = Instant::now();
-    loop {
-        part = match sender.try_send(part) {
-            Ok(()) => return Ok(()),
-            Err(TrySendError::Full(part)) if began.elapsed() < IDLE_TIMEOUT => part,
-            Err(TrySendError::Full(_)) => return Err(io::ErrorKind::TimedOut.into()),
-            Err(TrySendError::Closed(_)) => return Err(io::ErrorKind::BrokenPipe.into()),
-        };
-        std::thread::sleep(POLL_INTERVAL);
-    }
+/// Queues a backup part, waiting for space. Fails if the backup was canceled.
+fn enqueue(sender: &mpsc::Sender<BackupPart>, part: BackupPart) -> io::Result<()> {
+    sender.blocking_send(part).map_err(|_| io::ErrorKind::BrokenPipe.into())
 }
 
 struct PieceWriter<'a> {

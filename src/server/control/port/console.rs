@@ -11,11 +11,12 @@ use std::time::Duration;
 
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::budget::{Budget, Charge};
 use super::events::Listener;
 use super::handshake::Peer;
+use super::inbox::{Inbox, KEPT_BUFFER_BYTES};
 use super::outbox::{Outbox, OutboxItem};
 use super::reply::Waiter;
 use super::routing::Routing;
@@ -24,6 +25,7 @@ use crate::model::FailureReason;
 use crate::model::event::ClusterEvent;
 use crate::model::native_report::NodeEnvironment;
 use crate::node::ClientOutcome;
+use crate::server::control::pings;
 use crate::server::control::protocol::{
     ALARM_KINDS_SINCE, ControlReply, DELAYS_SINCE, ENVIRONMENT_SINCE, FromConsole, FromNode, NodeState, SENT_SINCE,
     SubscriptionLevel,
@@ -31,6 +33,7 @@ use crate::server::control::protocol::{
 use crate::server::control::state_parts::{
     ALARM_KINDS_PART, DELAYS_PART, FIRST_EXTENSION_PART, PARTS, SENT_PART, changes,
 };
+use crate::server::control::traffic::Traffic;
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter};
 
 /// A console that reads nothing for this long is disconnected.
@@ -38,21 +41,6 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The same while the budget is tight.
 const TIGHT_STALL_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A connection frees its buffer after it has read or written this much at once. A buffer keeps its
-/// largest size, which thousands of connections cannot afford.
-const KEPT_BUFFER_BYTES: u64 = 32 << 10;
-
-/// The time within which a partially received frame must be complete.
-const FRAME_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// A console that sends nothing for this long is disconnected.
-const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
-
-/// The interval at which the frame and idle timeouts are checked.
-const TIMEOUT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The same for a client. Thousands of idle ones must not keep the node awake.
-const CLIENT_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The minimum and maximum interval between state updates, in milliseconds of real time.
 const STATE_INTERVAL_MS: (u32, u32) = (20, 60_000);
@@ -70,13 +58,19 @@ const YIELD_AFTER: Duration = Duration::from_micros(200);
 const YIELD_AFTER_BYTES: u64 = 256 << 10;
 
 /// Serves a console until it disconnects, violates the protocol, or has its token revoked.
-pub(super) async fn serve(state: Arc<ServerState>, peer: Peer, reader: FrameReader, writer: FrameWriter) {
+pub(super) async fn serve(
+    state: Arc<ServerState>,
+    peer: Peer,
+    traffic: &Traffic,
+    reader: FrameReader,
+    writer: FrameWriter,
+) {
     let (outbox, outbox_rx) = Outbox::new(state.budget.clone());
     let outbox = Arc::new(outbox);
     tokio::select! {
         () = revoked(&state, &peer) => tracing::info!(who = %peer.name, "disconnected a console whose token was revoked"),
-        () = read_loop(&state, &peer, reader, &outbox) => {}
-        result = write_loop(&state, peer.version, writer, outbox_rx, &outbox) => {
+        () = read_loop(&state, &peer, traffic, reader, &outbox) => {}
+        result = write_loop(&state, peer.version, traffic, writer, outbox_rx, &outbox) => {
             if let Err(error) = result {
                 tracing::debug!(from = %peer.address, %error, "cannot write to a console");
             }
@@ -92,62 +86,30 @@ async fn revoked(state: &ServerState, peer: &Peer) {
     }
 }
 
-async fn read_loop(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReader, outbox: &Arc<Outbox>) {
-    let mut last_seen = Instant::now();
-    let mut frame_started: Option<Instant> = None;
-    let mut counted = 0;
-    let mut timeout_check =
-        tokio::time::interval(if peer.is_client { CLIENT_CHECK_INTERVAL } else { TIMEOUT_CHECK_INTERVAL });
-    timeout_check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+async fn read_loop(
+    state: &Arc<ServerState>,
+    peer: &Peer,
+    traffic: &Traffic,
+    reader: FrameReader,
+    outbox: &Arc<Outbox>,
+) {
+    let mut inbox = Inbox::new(state, peer, outbox, traffic, reader);
     let mut busy = Duration::ZERO;
     let mut bytes_at_yield = 0;
     loop {
-        if busy >= YIELD_AFTER || reader.bytes() - bytes_at_yield >= YIELD_AFTER_BYTES {
+        if busy >= YIELD_AFTER || inbox.bytes() - bytes_at_yield >= YIELD_AFTER_BYTES {
             busy = Duration::ZERO;
-            bytes_at_yield = reader.bytes();
+            bytes_at_yield = inbox.bytes();
             // Yield so that the runtime polls sockets and timers. One yield is not enough: a reply
             // that was just queued wakes this task again before that happens.
             tokio::task::yield_now().await;
             tokio::task::yield_now().await;
         }
-        // Backpressure: stop reading requests while the console is not reading its replies.
-        let has_capacity = outbox.has_capacity();
-        let bytes_before = reader.bytes();
-        let message = tokio::select! {
-            biased;
-            message = reader.next::<FromConsole>(), if has_capacity => match message {
-                Ok(Some(message)) => message,
-                Ok(None) => return,
-                Err(error) => {
-                    tracing::debug!(from = %peer.address, %error, "a console sent a malformed message");
-                    return;
-                }
-            },
-            () = outbox.drained(), if !has_capacity => continue,
-            _ = timeout_check.tick() => {
-                state.add_bytes(reader.bytes() - counted);
-                counted = reader.bytes();
-                let now = Instant::now();
-                frame_started = reader.has_partial_frame().then(|| frame_started.unwrap_or(now));
-                let is_frame_late = frame_started.is_some_and(|started| now - started >= FRAME_TIMEOUT);
-                if is_frame_late || (has_capacity && now - last_seen >= IDLE_TIMEOUT) {
-                    return;
-                }
-                continue;
-            }
-        };
-        last_seen = Instant::now();
-        frame_started = None;
-        if reader.bytes() - bytes_before > KEPT_BUFFER_BYTES {
-            reader.shrink();
-        }
-        state.keep_alive(peer.session);
+        let Some(message) = inbox.next().await else { return };
+        let began = Instant::now();
         match message {
             FromConsole::Follow(detail) => outbox.follow(detail),
-            FromConsole::Alive { echo } => {
-                reader.shrink();
-                outbox.send(FromNode::Alive { echo });
-            }
+            FromConsole::Alive { echo } => outbox.send(FromNode::Alive { echo }),
             // Too many requests are in flight, so reject this one without starting it. The
             // reply is not cached, so a retry with the same ID can still run.
             FromConsole::Request { id, .. } if outbox.is_busy() => {
@@ -158,7 +120,7 @@ async fn read_loop(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReade
                 state.handle_request(peer, id, if_unchanged, request, Waiter::console(outbox, id));
             }
         }
-        busy += last_seen.elapsed();
+        busy += began.elapsed();
     }
 }
 
@@ -189,6 +151,7 @@ type ReceivedEvent = Result<Arc<ClusterEvent>, RecvError>;
 async fn write_loop(
     state: &Arc<ServerState>,
     version: u16,
+    traffic: &Traffic,
     mut writer: FrameWriter,
     mut outbox_rx: mpsc::UnboundedReceiver<OutboxItem>,
     outbox: &Outbox,
@@ -237,7 +200,7 @@ async fn write_loop(
                                 unwritten.push(charge);
                                 write_message(&mut writer, message).await?;
                                 if writer.is_full() {
-                                    flush(&mut writer, &mut unwritten, &state.budget).await?;
+                                    flush(&mut writer, &mut unwritten).await?;
                                 }
                             }
                             OutboxItem::Follow(detail) => subscription.follow(state, detail),
@@ -250,10 +213,10 @@ async fn write_loop(
                 }
                 Next::Event(first) => subscription.send_events(Some(first), &mut writer).await?,
             }
-            flush(&mut writer, &mut unwritten, &state.budget).await?;
+            flush(&mut writer, &mut unwritten).await?;
             Ok(true)
         };
-        if !timeout(STALL_TIMEOUT, written).await.map_err(|_| stalled())?? {
+        if !unless_stalled(written, traffic, outbox, &state.budget).await? {
             return Ok(());
         }
         if writer.bytes() - counted > KEPT_BUFFER_BYTES {
@@ -264,23 +227,41 @@ async fn write_loop(
     }
 }
 
-/// Writes the buffered messages, and then drops their charges. Fails if the console has stopped reading
-/// while others wait for that memory.
-async fn flush(writer: &mut FrameWriter, charges: &mut Vec<Charge>, budget: &Budget) -> Result<(), FrameError> {
-    loop {
-        let before = writer.buffered_bytes();
-        if let Ok(flushed) = timeout(TIGHT_STALL_TIMEOUT, writer.flush()).await {
-            charges.clear();
-            return flushed;
-        }
-        if writer.buffered_bytes() == before && budget.is_tight() {
-            return Err(stalled());
-        }
-    }
+/// Writes the buffered messages, and then drops their charges.
+async fn flush(writer: &mut FrameWriter, charges: &mut Vec<Charge>) -> Result<(), FrameError> {
+    writer.flush().await?;
+    charges.clear();
+    Ok(())
 }
 
-fn stalled() -> FrameError {
-    FrameError::Wire(std::io::ErrorKind::TimedOut.into())
+/// Waits for a write however long it takes, and fails if the console stops reading.
+///
+/// Accepted bytes show that it reads. On a slow link they are not enough: the operating system accepts
+/// more only after a large part of its buffer has been sent. So the console's own word counts too.
+async fn unless_stalled<T>(
+    write: impl Future<Output = Result<T, FrameError>>,
+    traffic: &Traffic,
+    outbox: &Outbox,
+    budget: &Budget,
+) -> Result<T, FrameError> {
+    let stalled = async {
+        let began = Instant::now();
+        // The console gives its word with its next ping.
+        sleep(pings::INTERVAL).await;
+        loop {
+            sleep(TIGHT_STALL_TIMEOUT).await;
+            let read_at = began.max(traffic.written_at()).max(outbox.reads_until());
+            let limit = if budget.is_tight() { TIGHT_STALL_TIMEOUT } else { STALL_TIMEOUT };
+            if read_at.elapsed() >= limit {
+                return;
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        written = write => written,
+        () = stalled => Err(FrameError::Wire(std::io::ErrorKind::TimedOut.into())),
+    }
 }
 
 async fn routing_changed(routing: Option<&mut watch::Receiver<Option<Routing>>>) {
@@ -421,16 +402,19 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn slow_reader_is_not_disconnected_while_the_budget_is_tight() {
         let (near, mut far) = tokio::io::duplex(1_000);
-        let (_reader, mut writer) = frames(Box::new(near), 1 << 20);
+        let traffic = Traffic::new();
+        let (_reader, mut writer) = frames(traffic.record(Box::new(near)), 1 << 20);
         writer.feed(&vec![7_u8; 10_000]).await.unwrap();
         tokio::spawn(async move {
             while far.read_exact(&mut [0; 1_000]).await.is_ok() {
-                tokio::time::sleep(TIGHT_STALL_TIMEOUT / 3).await;
+                sleep(TIGHT_STALL_TIMEOUT / 3).await;
             }
         });
         let budget = Budget::default();
+        let _others = budget.charge(BYTES_MAX);
+        let (outbox, _queue) = Outbox::new(budget.clone());
         let began = Instant::now();
-        flush(&mut writer, &mut vec![budget.charge(BYTES_MAX)], &budget).await.unwrap();
+        unless_stalled(writer.flush(), &traffic, &outbox, &budget).await.unwrap();
         assert!(began.elapsed() > 2 * TIGHT_STALL_TIMEOUT);
     }
 }

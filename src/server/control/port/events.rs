@@ -124,7 +124,7 @@ impl EventBus {
     }
 
     /// Requests the newest journal entries. Returns `None` if there is no journal.
-    pub(super) fn journal(&self) -> Option<oneshot::Receiver<JournalPart>> {
+    pub(crate) fn journal(&self) -> Option<oneshot::Receiver<JournalPart>> {
         lock(&self.0.journal).as_ref().map(Journal::read)
     }
 

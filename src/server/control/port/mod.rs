@@ -15,6 +15,7 @@ mod dispatch;
 mod events;
 mod faults;
 mod handshake;
+mod inbox;
 mod local;
 mod outbox;
 mod reply;
@@ -34,6 +35,7 @@ use tokio::time::Instant;
 use super::audit::Audit;
 use super::live_tokens::LiveTokens;
 use super::protocol::{ControlReply, Member, NodeState, Precondition, ReadLevel};
+use super::traffic::Traffic;
 use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
 use crate::model::operation::{ClockRate, LinkRule, Links};
@@ -220,9 +222,11 @@ pub async fn serve(mut listener: Box<dyn net::Listener>, state: Arc<ServerState>
         let handshake = pending.admit(from.ip());
         let state = Arc::clone(&state);
         consoles.spawn(async move {
+            let traffic = Traffic::new();
+            let wire = traffic.record(wire);
             if let Ok(Some((peer, reader, writer))) = handshake.run(handshake::accept(&state, wire, from)).await {
                 handshake.record_success();
-                console::serve(state, peer, reader, writer).await;
+                console::serve(state, peer, &traffic, reader, writer).await;
             }
         });
     }

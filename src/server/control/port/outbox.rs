@@ -1,20 +1,24 @@
 //! The queue of messages for one console, and the count of its in-flight requests.
 //!
-//! Both are bounded. The server stops reading requests from a console that does not read its
+//! Both are bounded. The server stops handling the requests of a console that does not read its
 //! replies; see [`Outbox::has_capacity`].
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::sync::{Notify, mpsc};
+use tokio::time::Instant;
 
 use super::budget::{Budget, Charge, OVERHEAD_BYTES, SMALL_BYTES};
 use crate::node::ClientOutcome;
+use crate::server::control::pings;
 use crate::server::control::protocol::{BackupPart, ControlReply, FromNode, SubscriptionLevel};
+use crate::util::sync::lock;
 
 /// The maximum number of in-flight requests per connection.
 const IN_FLIGHT_MAX: usize = 1_024;
 
-/// The size of queued and expected replies at which the server stops reading from a console.
+/// The size of queued and expected replies at which the server stops handling a console's requests.
 const QUEUED_BYTES_MAX: usize = 4 << 20;
 
 /// An instruction for a connection's write loop.
@@ -33,6 +37,8 @@ pub(super) struct Outbox {
     expected_bytes: AtomicUsize,
     in_flight: AtomicUsize,
     drained: Notify,
+    /// Until this time, the console counts as reading even if no write completes.
+    reads_until: Mutex<Instant>,
 }
 
 impl Outbox {
@@ -45,6 +51,7 @@ impl Outbox {
             expected_bytes: AtomicUsize::new(0),
             in_flight: AtomicUsize::new(0),
             drained: Notify::new(),
+            reads_until: Mutex::new(Instant::now()),
         };
         (outbox, receiver)
     }
@@ -104,6 +111,15 @@ impl Outbox {
     /// Completes when the total size of the queued messages has fallen below one of the limits.
     pub(super) async fn drained(&self) {
         self.drained.notified().await;
+    }
+
+    /// Records that the console is reading, which holds until its next ping is due.
+    pub(super) fn confirm_reading(&self) {
+        *lock(&self.reads_until) = Instant::now() + pings::INTERVAL;
+    }
+
+    pub(super) fn reads_until(&self) -> Instant {
+        *lock(&self.reads_until)
     }
 
     /// Counts a request as in flight.
