@@ -26,6 +26,9 @@ const STARTUP_WINDOW_US: u64 = 10_000_000;
 /// The delay before a failed journal request is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
+/// A node that still sends this long after its last report is sending something large.
+const LARGE_REPLY_AFTER: Duration = Duration::from_millis(500);
+
 /// Tracks the requests for the nodes' journals.
 #[derive(Default)]
 pub(super) struct Journals {
@@ -86,6 +89,22 @@ impl Hub {
     /// Returns whether status requests should wait for an outstanding journal request.
     pub(super) fn awaits_journals(&self) -> bool {
         !self.config.follow_events && self.journals.in_flight > 0
+    }
+
+    /// Returns when a slow link last delivered a part of a journal that status requests wait for.
+    pub(super) fn journal_progress_at(&self) -> Option<Instant> {
+        if !self.awaits_journals() {
+            return None;
+        }
+        let mut progress_at = None;
+        for node in self.nodes.all() {
+            if let (Some(seen_at), Some(reported_at)) = (node.snapshot.last_seen_at, node.snapshot.current_at)
+                && seen_at > reported_at + LARGE_REPLY_AFTER
+            {
+                progress_at = progress_at.max(Some(seen_at));
+            }
+        }
+        progress_at
     }
 
     /// Remembers a milestone event seen during `STARTUP_WINDOW_US`. A node's journal may contain

@@ -147,6 +147,12 @@ impl Hub {
         let timeout = if view.stopped { VIEW_INTERVAL } else { STATUS_TIMEOUT };
         let running: Vec<_> = view.nodes.iter().filter(|node| node.is_running()).map(|node| node.id).collect();
         let has_journals = !self.awaits_journals();
+        // A node's reports wait behind its journal, so the wait for them starts again while that arrives.
+        if let Some(progress_at) = self.journal_progress_at() {
+            for status in &mut self.pending.statuses {
+                status.requested_at = status.requested_at.max(progress_at);
+            }
+        }
         let (ready, waiting): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.pending.statuses).into_iter().partition(|status| {
                 now.saturating_duration_since(status.requested_at) >= timeout
