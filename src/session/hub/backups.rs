@@ -4,7 +4,7 @@
 //! leaves no file behind.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::clients::Clients;
@@ -33,6 +33,8 @@ impl std::fmt::Debug for Backups {
 #[derive(Clone)]
 struct Source {
     clients: Clients,
+    /// Tells the hub that a backup is running.
+    token: Weak<()>,
     masks_values: bool,
 }
 
@@ -44,7 +46,7 @@ pub struct BackupSpec<'a> {
     pub overwrite: bool,
     /// The node to take the backup from, or `None` for the leader.
     pub via: Option<NodeId>,
-    /// The timeout for starting the backup, and for downloading each piece.
+    /// The timeout for starting the backup, and for any pause in its download.
     pub timeout: Duration,
     /// The timestamp to record in the backup, in seconds since the Unix epoch.
     pub taken_at_s: u64,
@@ -74,13 +76,13 @@ impl From<Refused> for BackupError {
 impl Backups {
     /// Creates a backup handle. If `masks_values` is set, all backups are refused, because a backup
     /// would reveal the masked values.
-    pub(super) const fn new(clients: Clients, masks_values: bool) -> Self {
-        Self(Some(Source { clients, masks_values }))
+    pub(super) fn new(clients: Clients, token: &Arc<()>, masks_values: bool) -> Self {
+        Self(Some(Source { clients, token: Arc::downgrade(token), masks_values }))
     }
 
     /// Writes the state of the cluster to a file.
     pub async fn save(&self, spec: BackupSpec<'_>) -> Result<Backup, BackupError> {
-        let Some(Source { clients, masks_values }) = &self.0 else {
+        let Some(Source { clients, token, masks_values }) = &self.0 else {
             return Err(Refused::new(RefusalCode::Unsupported, "this cluster does not support backups").into());
         };
         if *masks_values {
@@ -93,6 +95,7 @@ impl Backups {
         let mut file = BackupWriter::new(spec.file)?;
         let (node, handle, begun) = begin(clients, &spec).await?;
         let BackupPart::Begun { meta: mut covers, summary } = begun else { return Err(unexpected(node).into()) };
+        let _running = token.upgrade();
         for piece in 0.. {
             match part(node, handle.send_with_timeout(ControlRequest::ReadBackup { piece }, None, spec.timeout).await)?
             {

@@ -21,6 +21,8 @@ const IDLE_AFTER: Duration = Duration::from_secs(3);
 const IDLE_VIEW_INTERVAL_US: u64 = 1_000_000;
 /// The interval at which idle nodes report their state without being polled.
 const IDLE_REPORT_INTERVAL: Duration = Duration::from_secs(5);
+/// The same during a backup. At the full rate, three nodes would take half of a link of 256 kbit/s.
+const BACKUP_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to wait for the nodes' states after polling them.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
 /// How often to check whether the polled nodes have replied.
@@ -75,8 +77,12 @@ impl Hub {
             self.refresh().await;
             self.on_tick();
         }
-        self.nodes.set_report_interval(VIEW_INTERVAL);
+        self.nodes.set_report_interval(if self.only_backs_up() { BACKUP_REPORT_INTERVAL } else { VIEW_INTERVAL });
         request
+    }
+
+    fn only_backs_up(&self) -> bool {
+        Arc::strong_count(&self.backup_token) > 1 && !self.pending.prevents_idle()
     }
 
     /// Asks all nodes for their states, and waits for the replies.

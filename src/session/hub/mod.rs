@@ -162,6 +162,8 @@ pub(crate) struct Hub {
     pending: PendingOperations,
     continuations: Continuations,
     journals: Journals,
+    /// Each backup holds a clone of this while it runs.
+    backup_token: Arc<()>,
     alarms: AlarmLog,
     signals: Signals,
     safety: SafetyMonitor,
@@ -219,6 +221,7 @@ impl Hub {
             pending: PendingOperations::default(),
             continuations: Continuations::new(),
             journals,
+            backup_token: Arc::default(),
             alarms: AlarmLog::default(),
             safety,
             rollback,
@@ -247,7 +250,7 @@ impl Hub {
         if has_all_clients && commands.name() == machine::default_commands().name() {
             lock(self.safety.checker()).enable_value_checks();
         }
-        let backups = Backups::new(self.clients.clone(), self.config.mask_values == Some(true));
+        let backups = Backups::new(self.clients.clone(), &self.backup_token, self.config.mask_values == Some(true));
         let view = self.publisher.subscribe();
         let session = Session::new(Channels { requests: operations, observations }, view, capabilities, commands)
             .with_clients(self.clients.clone(), backups);

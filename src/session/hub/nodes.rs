@@ -386,13 +386,18 @@ impl Nodes {
         }
     }
 
-    /// Sets the interval at which nodes report their state, if the session subscribes to events.
+    /// Sets the interval at which nodes report their state, unless the session follows only the leadership.
     pub(super) fn set_report_interval(&mut self, interval: Duration) {
         let wanted_ms = interval.as_millis() as u32;
-        if let SubscriptionLevel::Events { interval_ms } = &mut self.detail
-            && std::mem::replace(interval_ms, wanted_ms) != wanted_ms
-        {
-            self.choose_reporter();
+        match self.detail {
+            SubscriptionLevel::Events { interval_ms } if interval_ms != wanted_ms => {
+                self.detail = SubscriptionLevel::Events { interval_ms: wanted_ms };
+                self.choose_reporter();
+            }
+            SubscriptionLevel::States { interval_ms } if interval_ms != wanted_ms => {
+                self.follow(SubscriptionLevel::States { interval_ms: wanted_ms });
+            }
+            _ => {}
         }
     }
 
