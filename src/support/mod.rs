@@ -24,6 +24,7 @@ pub(crate) mod scripted;
 pub(crate) mod second_machine;
 #[path = "../../tests/it/support/session.rs"]
 pub(crate) mod session;
+pub(crate) mod slow_link;
 #[path = "../../tests/it/support/trace_checker.rs"]
 pub(crate) mod trace_checker;
 pub(crate) mod turmoil_net;

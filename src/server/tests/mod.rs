@@ -8,5 +8,6 @@ mod lease_expiry;
 mod leases;
 mod policy;
 mod readers;
+mod slow_links;
 mod state_parts;
 mod timed_crashes;

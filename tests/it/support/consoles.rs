@@ -51,6 +51,11 @@ pub struct FakeNode {
     pub reads: AtomicU64,
     /// Why the node would not come back after a timed crash.
     pub obstacle: Option<raft_tui::model::Refused>,
+    /// Whether the node's state names it as the leader, so that a session sends requests to it.
+    pub reports_leading: bool,
+    pub state_bytes: usize,
+    /// How much of a backup has been written, while one is being written.
+    pub backup_bytes: Arc<Mutex<Option<usize>>>,
 }
 
 pub fn clean() -> Rules {
@@ -73,6 +78,9 @@ impl Default for FakeNode {
             state_count: AtomicU64::new(0),
             reads: AtomicU64::new(0),
             obstacle: None,
+            reports_leading: false,
+            state_bytes: STATE_BYTES,
+            backup_bytes: Arc::default(),
         }
     }
 }
@@ -100,13 +108,17 @@ impl NodeService for FakeNode {
 
     fn node_state(&self) -> NodeState {
         let number = self.state_count.fetch_add(1, Ordering::Relaxed);
+        let mut own = views::report(3);
+        if self.reports_leading {
+            own.status.role = Role::Leader;
+        }
         NodeState {
             data_bytes: None,
             delays: None,
             alarm_kinds: Vec::new(),
             id: NodeId(3),
             run_state: RunState::Running,
-            own: Some(views::report(3)),
+            own: Some(own),
             now_us: number,
             up_us: number,
             links: Vec::new(),
@@ -174,7 +186,18 @@ impl NodeService for FakeNode {
             configuration: Configuration::first(3),
             proposed_at_us: 7,
         };
-        let body: Frozen = Box::new(|to| to.write_all(&vec![7; STATE_BYTES]));
+        let state = vec![7; self.state_bytes];
+        let written = Arc::clone(&self.backup_bytes);
+        *lock(&written) = Some(0);
+        let body: Frozen = Box::new(move |to| {
+            let result = state.chunks(64 << 10).try_for_each(|chunk| {
+                to.write_all(chunk)?;
+                *lock(&written).get_or_insert(0) += chunk.len();
+                Ok(())
+            });
+            *lock(&written) = None;
+            result
+        });
         Box::pin(std::future::ready(Ok(FrozenState { covers, digest: Digest(7), summary: "7 keys".into(), body })))
     }
 
