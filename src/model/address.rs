@@ -49,6 +49,11 @@ pub(crate) fn host(address: &str) -> &str {
     split(address).map_or(address, |(host, _)| host)
 }
 
+/// Whether the host is a name, and not an IP address.
+pub(crate) fn is_name(address: &str) -> bool {
+    ip(host(address)).is_none()
+}
+
 /// Whether only this machine can reach the address.
 pub(crate) fn is_loopback(address: &str) -> bool {
     let host = host(address);

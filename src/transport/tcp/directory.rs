@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 
 use crate::raft::{Configuration, NodeId};
+use crate::transport::address;
 use crate::util::mutants::mutant;
 
 /// The maximum number of addresses kept from other peers' reports.
@@ -91,6 +92,8 @@ impl ConfiguredAddress {
     pub(super) fn advice(&self, peer: NodeId, fallback: &str, error: &str) -> String {
         let (source, advice) = if self.is_in_log {
             ("the cluster's log", format!("start it there, or run `member move {peer} {fallback}`"))
+        } else if address::is_name(&self.address) {
+            ("--peers", "check what that name resolves to, and --peers on this node".to_owned())
         } else {
             ("--peers", "correct --peers on this node".to_owned())
         };

@@ -20,9 +20,9 @@ use super::node_info::NodeInfo;
 use super::send_queue::SendQueue;
 use super::{KnownPeer, PeerView};
 use crate::raft::NodeId;
-use crate::transport::Dropped;
 use crate::transport::alarm::{AlarmKind, Problem};
 use crate::transport::probes::Prober;
+use crate::transport::{Dropped, address};
 use crate::util::sync::lock;
 use crate::util::text::sanitize_str;
 
@@ -42,6 +42,9 @@ const REFUSED_MAX: usize = 4;
 const LIVENESS_TIMEOUT: Duration = Duration::from_millis(1_400);
 /// How long data from a process may keep arriving after that process has exited.
 const LATE_DATA_GRACE: Duration = Duration::from_millis(300);
+/// A peer that has started on a new IP address keeps the old one in DNS caches. Kubernetes often has
+/// them keep an answer for 30 s, and there may be two in a row.
+const STALE_NAME_GRACE: Duration = Duration::from_secs(90);
 /// How long nodes may run different versions without an alarm, to allow for a rolling upgrade.
 const MIXED_VERSIONS_GRACE: Duration = Duration::from_hours(24);
 
@@ -77,14 +80,20 @@ impl DialError {
     }
 }
 
+/// A configured address that fails while a fallback address works.
+#[derive(Debug)]
+struct Bypass {
+    configured: ConfiguredAddress,
+    is_logged: bool,
+    alarm: Option<String>,
+}
+
 /// The recent connection failures of one peer.
 #[derive(Debug, Default)]
 struct Errors {
     /// The error of the last attempt to dial the peer.
     last_dial: Option<DialError>,
-    /// Set if the configured address failed but a fallback address worked. Holds the configured
-    /// address and an optional alarm text.
-    bypassed: Option<(ConfiguredAddress, Option<String>)>,
+    bypassed: Option<Bypass>,
     /// The number of consecutive failures to dial the peer while the peer's own connection to this
     /// node was open.
     one_way_failures: u32,
@@ -127,6 +136,8 @@ pub(super) struct Peer {
     /// Held while a hello is compared with the peer's recorded identity and the record is updated.
     pub(super) identity_lock: tokio::sync::Mutex<()>,
     incarnation: Mutex<PeerIdentity>,
+    /// When this node started, or last saw that the peer had.
+    started_at: Mutex<Instant>,
     info: Mutex<Option<(NodeInfo, Instant)>>,
     errors: Mutex<Errors>,
     control: Mutex<Option<String>>,
@@ -154,6 +165,7 @@ impl Peer {
             prober: Mutex::default(),
             identity_lock: tokio::sync::Mutex::default(),
             incarnation: Mutex::new(incarnation),
+            started_at: Mutex::new(Instant::now()),
             info: Mutex::default(),
             errors: Mutex::default(),
             control: Mutex::new(record.map(|record| record.control)),
@@ -178,7 +190,7 @@ impl Peer {
     /// Sets the peer's addresses. An open connection stays in use until dialing a higher-priority
     /// address succeeds.
     pub(super) fn set_route(&self, route: Route) {
-        lock(&self.errors).bypassed.take_if(|(failed, _)| Some(&*failed) != route.configured.as_ref());
+        lock(&self.errors).bypassed.take_if(|bypass| Some(&bypass.configured) != route.configured.as_ref());
         let is_new = self.route.send_if_modified(|current| std::mem::replace(current, route) != *current);
         if is_new && self.outbound_count.load(Relaxed) == 0 {
             self.dial_now.notify_one();
@@ -188,15 +200,20 @@ impl Peer {
     /// Records that the peer's configured address failed and that another address worked.
     ///
     /// This raises an alarm if the failed address comes from the Raft log, or if a different server
-    /// responds there. Otherwise it only logs a warning.
+    /// responds there. Otherwise it only logs a warning. A name gets time to follow a peer that has moved.
     pub(super) fn record_fallback_used(&self, configured: ConfiguredAddress, error: &str, is_misdirected: bool) {
         let advice = sanitize_str(&configured.advice(self.id, &self.address(), error));
+        let may_be_stale = address::is_name(&configured.address) && lock(&self.started_at).elapsed() < STALE_NAME_GRACE;
         let bypassed = &mut lock(&self.errors).bypassed;
-        if bypassed.is_none() {
+        if may_be_stale {
+            *bypassed = Some(Bypass { configured, is_logged: false, alarm: None });
+            return;
+        }
+        if !bypassed.as_ref().is_some_and(|bypass| bypass.is_logged) {
             tracing::warn!("{advice}");
         }
         let is_alarm = configured.is_in_log || is_misdirected;
-        *bypassed = Some((configured, is_alarm.then_some(advice)));
+        *bypassed = Some(Bypass { configured, is_logged: true, alarm: is_alarm.then_some(advice) });
     }
 
     /// Returns the last negotiated protocol version.
@@ -294,6 +311,7 @@ impl Peer {
     pub(super) fn record_restart(&self, hello: &PeerHello) {
         let mut incarnation = lock(&self.incarnation);
         incarnation.replace(hello);
+        *lock(&self.started_at) = Instant::now();
         self.disconnect();
     }
 
@@ -352,7 +370,7 @@ impl Peer {
         self.outbound_count.fetch_add(1, Relaxed);
         *lock(&self.reached_at) = Some(address.to_owned());
         let errors = &mut *lock(&self.errors);
-        errors.bypassed.take_if(|(configured, _)| configured.address == address);
+        errors.bypassed.take_if(|bypass| bypass.configured.address == address);
         if std::mem::take(&mut errors.is_lost) {
             tracing::info!("{} is reachable again", self.id);
         }
@@ -431,7 +449,8 @@ impl Peer {
         }
         let errors = lock(&self.errors);
         let bypassed = errors.bypassed.as_ref().filter(|_| self.outbound_count.load(Relaxed) > 0);
-        problems.extend(bypassed.and_then(|(_, alarm)| alarm.clone()).map(|text| about_peer(AlarmKind::Address, text)));
+        problems
+            .extend(bypassed.and_then(|bypass| bypass.alarm.clone()).map(|text| about_peer(AlarmKind::Address, text)));
         match &errors.last_dial {
             Some(DialError::Alarm(problem)) => problems.push(problem.clone()),
             Some(DialError::Transient(reason)) if errors.one_way_failures >= ONE_WAY_DIALS => {
@@ -490,5 +509,31 @@ pub(super) struct OutboundGuard<'a>(&'a Peer);
 impl Drop for OutboundGuard<'_> {
     fn drop(&mut self) {
         self.0.outbound_count.fetch_sub(1, Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::support::wire::{N1, N2, hello};
+
+    fn has_alarm_after_failure(peer: &Peer, address: &str) -> bool {
+        let _open = peer.open_outbound("10.0.0.12:7001");
+        peer.record_fallback_used(ConfiguredAddress { address: address.into(), is_in_log: true }, "no response", false);
+        let has_alarm = !peer.problems(&NodeInfo::default()).is_empty();
+        assert_eq!(lock(&peer.errors).bypassed.as_ref().unwrap().is_logged, has_alarm);
+        has_alarm
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn name_may_lag_behind_a_restarted_peer_for_a_while() {
+        let peer = Peer::new(N2, Route::default(), None);
+        for _ in 0..2 {
+            assert!(!has_alarm_after_failure(&peer, "raft-1.raft:7001"));
+            sleep(STALE_NAME_GRACE).await;
+            assert!(has_alarm_after_failure(&peer, "raft-1.raft:7001"));
+            peer.record_restart(&hello(N2, N1));
+        }
+        assert!(has_alarm_after_failure(&peer, "10.0.0.2:7001"));
     }
 }
