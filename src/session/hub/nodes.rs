@@ -43,6 +43,8 @@ pub(super) struct Node {
     ahead_us: Option<(Option<Epoch>, i64)>,
     /// The last state that had a report. A node that a fault keeps down sends none.
     last_reported: Option<Arc<MemberState>>,
+    /// Whether the address comes from another node.
+    is_discovered: bool,
 }
 
 impl Node {
@@ -136,6 +138,9 @@ pub(super) struct Nodes {
     /// The addresses that the user listed.
     listed: Vec<String>,
     open: Vec<Node>,
+    /// The listed addresses that were closed because another one led to the same node. They may be
+    /// names that outlast that other address.
+    spare: BTreeSet<String>,
     members: BTreeMap<NodeId, Member>,
     labels: BTreeMap<NodeId, MemberLabel>,
     /// The newest configuration that the nodes have reported.
@@ -172,6 +177,7 @@ impl Nodes {
             started,
             listed: addresses.to_vec(),
             open: Vec::new(),
+            spare: BTreeSet::new(),
             members: BTreeMap::new(),
             labels: BTreeMap::new(),
             configuration: None,
@@ -195,13 +201,18 @@ impl Nodes {
     }
 
     pub(super) fn open(&mut self, address: &str) {
+        self.connect(address, false);
+    }
+
+    fn connect(&mut self, address: &str, is_discovered: bool) {
         if self.open.iter().any(|node| node.address == address) || self.open.len() >= cluster_view::MEMBERS_MAX {
             return;
         }
         let handle = (self.dial)(address);
         handle.follow(self.detail);
         let snapshot = handle.snapshot();
-        self.open.push(Node { address: address.to_owned(), handle, snapshot, ahead_us: None, last_reported: None });
+        let address = address.to_owned();
+        self.open.push(Node { address, handle, snapshot, ahead_us: None, last_reported: None, is_discovered });
     }
 
     pub(super) fn listed(&self) -> &[String] {
@@ -347,11 +358,7 @@ impl Nodes {
             self.labels.extend(state.labels.iter().cloned());
         }
         self.labels.retain(|id, _| self.members.contains_key(id));
-        for (id, address) in wanted {
-            if self.direct(id).is_none() && !self.foreign.contains_key(&address) {
-                self.open(&address);
-            }
-        }
+        self.follow_addresses(&wanted);
         let gone: Vec<_> = self.members.extract_if(.., |id, _| is_outside(*id)).collect();
         let is_gone = |node: &Node| {
             let is_address_of = |(_, member): &(NodeId, Member)| member.control_address.as_ref() == Some(&node.address);
@@ -362,6 +369,26 @@ impl Nodes {
         });
         self.close_duplicates();
         self.choose_reporter();
+    }
+
+    /// Connects to the addresses that the nodes give for members without a connection. Those change
+    /// whenever a pod is replaced, so it also drops the outdated ones, and returns to the listed
+    /// addresses if no other works.
+    fn follow_addresses(&mut self, wanted: &BTreeSet<(NodeId, String)>) {
+        self.open.retain(|node| {
+            let is_wanted = wanted.iter().any(|(_, address)| *address == node.address);
+            is_wanted || !node.is_discovered || node.snapshot.identity.is_some()
+        });
+        for (id, address) in wanted {
+            if self.direct(*id).is_none() && !self.foreign.contains_key(address) {
+                self.connect(address, !self.listed.contains(address));
+            }
+        }
+        if self.alone_since.is_some() {
+            for address in std::mem::take(&mut self.spare) {
+                self.open(&address);
+            }
+        }
     }
 
     /// Chooses the one node that reports applied commands. Prefers the leader, because it applies
@@ -462,10 +489,15 @@ impl Nodes {
         for node in self.open.iter().filter(|node| node.is_direct() && !other_clusters::is_comparable(node)) {
             live.retain(|id| Some(*id) != node.id());
         }
-        self.open.retain(|node| match node.id() {
-            Some(id) if live.contains(&id) && !node.is_shared() => node.is_live() && served.insert(id),
-            Some(_) | None => true,
+        let duplicates = self.open.extract_if(.., |node| match node.id() {
+            Some(id) if live.contains(&id) && !node.is_shared() => !(node.is_live() && served.insert(id)),
+            Some(_) | None => false,
         });
+        for node in duplicates {
+            if node.polled().is_none() && self.listed.contains(&node.address) {
+                self.spare.insert(node.address);
+            }
+        }
     }
 
     /// Returns the subset of `addresses` that belong to another cluster.
