@@ -62,9 +62,9 @@ spec:
             - name: RAFT_TUI_NODE_ID
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
-            - name: NAMESPACE
+            - name: POD_IP
               valueFrom:
-                fieldRef: { fieldPath: metadata.namespace }
+                fieldRef: { fieldPath: status.podIP }
             # New ids for pods whose volume was lost.
             - name: RAFT_TUI_NODE_ID_MAP
               valueFrom:
@@ -79,7 +79,12 @@ spec:
             - name: RAFT_TUI_NODE_BOOTSTRAP_ONCE
               valueFrom:
                 configMapKeyRef: { name: raft-bootstrap, key: enabled, optional: true }
-            - { name: RAFT_TUI_NODE_ADVERTISE_CONTROL, value: "$(RAFT_TUI_NODE_ID).raft.$(NAMESPACE):7101" }
+            # Not the pod's name, which DNS caches may resolve to the address of the pod that it replaces.
+            - { name: RAFT_TUI_NODE_ADVERTISE_CONTROL, value: "$(POD_IP):7101" }
+            # The image listens on IPv4. If pods have IPv6 addresses, add these:
+            # - { name: RAFT_TUI_NODE_LISTEN, value: "[::]:7001" }
+            # - { name: RAFT_TUI_NODE_CONTROL, value: "[::]:7101" }
+            # - { name: RAFT_TUI_NODE_METRICS, value: "[::]:9464" }
             - { name: RAFT_TUI_NODE_TOKEN_FILE, value: /etc/raft-tui/tokens }
             - { name: RAFT_TUI_NODE_TLS_CA, value: /etc/raft-tui/ca.pem }
             - { name: RAFT_TUI_NODE_TLS_CERT, value: "/etc/raft-tui/n{id}.pem" }

@@ -49,6 +49,14 @@ pub(crate) fn host(address: &str) -> &str {
     split(address).map_or(address, |(host, _)| host)
 }
 
+/// Puts an IPv6 host in brackets. A manifest that fills in the host cannot know whether it needs them.
+pub(crate) fn with_brackets(address: &str) -> String {
+    match split(address) {
+        Some((host, port)) if host.contains(':') => format!("[{}]:{port}", without_brackets(host)),
+        _ => address.to_owned(),
+    }
+}
+
 /// Whether the host is a name, and not an IP address.
 pub(crate) fn is_name(address: &str) -> bool {
     ip(host(address)).is_none()
@@ -94,7 +102,7 @@ fn is_host(host: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{Purpose, check, is_loopback, is_same};
+    use super::{Purpose, check, is_loopback, is_same, with_brackets};
 
     #[test]
     fn port_zero_is_only_for_listening_and_wildcard_host_cannot_be_advertised() {
@@ -111,6 +119,14 @@ mod tests {
         }
         assert_eq!(accepted("a:0"), [true, false, false]);
         assert_eq!([accepted("0.0.0.0:1"), accepted("[::]:1")], [[true, true, false]; 2]);
+    }
+
+    #[test]
+    fn only_a_bare_ipv6_host_gets_brackets() {
+        assert_eq!(with_brackets("fd00::1:7101"), "[fd00::1]:7101");
+        for address in ["[fd00::1]:7101", "10.0.0.1:7101", "raft-0.raft:7101"] {
+            assert_eq!(with_brackets(address), address);
+        }
     }
 
     #[test]

@@ -346,7 +346,9 @@ impl Sources<'_> {
     }
 
     fn advertise_control(&self) -> Result<Option<String>, ConfigError> {
-        let check = |text: &String| address::check(text.trim(), Purpose::Advertise).map(|()| text.trim().to_owned());
+        let check = |text: &String| {
+            address::check(text.trim(), Purpose::Advertise).map(|()| address::with_brackets(text.trim()))
+        };
         self.parse("--advertise-control", |args| &args.advertise_control, check)
     }
 

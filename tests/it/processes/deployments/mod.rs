@@ -2,6 +2,7 @@
 //! environment variables, in a network namespace. A shared hosts file replaces DNS.
 
 mod containers;
+mod moving_pods;
 mod pasting;
 mod systemd;
 
@@ -79,7 +80,16 @@ fn compose_variables(host: u64, dotenv: &str) -> Variables {
 
 /// Returns the environment of a node's pod. `config_map` looks up a config map's name and key.
 fn pod_variables(host: u64, config_map: impl Fn(&str, &str) -> Option<String>) -> Variables {
-    let documents = YamlLoader::load_from_str(KUBERNETES).expect("the YAML should parse");
+    pod_variables_at(KUBERNETES, host, &address(host), config_map)
+}
+
+fn pod_variables_at(
+    manifest: &str,
+    host: u64,
+    ip: &str,
+    config_map: impl Fn(&str, &str) -> Option<String>,
+) -> Variables {
+    let documents = YamlLoader::load_from_str(manifest).expect("the YAML should parse");
     let container = &documents[2]["spec"]["template"]["spec"]["containers"][0];
     let mut all = image().1;
     for variable in container["env"].as_vec().expect("the field should be an array") {
@@ -88,7 +98,7 @@ fn pod_variables(host: u64, config_map: impl Fn(&str, &str) -> Option<String>) -
                 all.iter().fold(value.to_owned(), |value, (name, to)| value.replace(&format!("$({name})"), to))
             }
             (_, Some("metadata.name")) => format!("raft-{}", host - 1),
-            (_, Some("metadata.namespace")) => "default".to_owned(),
+            (_, Some("status.podIP")) => ip.to_owned(),
             _ => {
                 let source = &variable["valueFrom"]["configMapKeyRef"];
                 let Some(value) = config_map(&text(&source["name"]), &text(&source["key"])) else { continue };
@@ -198,6 +208,9 @@ impl Deployment {
         let new = address(33);
         self.eventually(3, &format!("ip addr flush dev eth0; ip addr add {new}/24 dev eth0"));
         self.shell.write("hosts", self.shell.read("hosts").replace(&old, &new));
+        for value in self.variables.entry(3).or_default().values_mut() {
+            *value = value.replace(&old, &new);
+        }
         self.start(3);
         write(self, "moved");
 
