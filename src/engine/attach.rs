@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::dial::Dialer;
+use super::dial::{Dialer, Kube};
 use super::native::member;
 use crate::machine::CommandSet;
 use crate::model::signal::SignalTable;
@@ -19,7 +19,7 @@ use crate::server::control::tokens::{Token, random_session};
 use crate::session::clock::SessionClock;
 use crate::session::groups::SurveyGroups;
 use crate::session::hub::{FaultDuration, Hub, HubConfig};
-use crate::session::launcher::{ClusterInfo, Launcher};
+use crate::session::launcher::{ClusterInfo, Launcher, Pods};
 use crate::session::member::Dial;
 use crate::session::past_file::PastFile;
 use crate::session::{ClusterError, Guard, Session};
@@ -241,7 +241,8 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
     } else {
         "Check that a node is running there, and that this is its control address".to_owned()
     };
-    let launcher = RemoteCluster { dial, addresses: spec.addresses, clock: ClusterClock::new(1, 1) };
+    let launcher =
+        RemoteCluster { dial, route: spec.route.clone(), addresses: spec.addresses, clock: ClusterClock::new(1, 1) };
     let mut hub = Hub::new(hub, Box::new(launcher));
     hub.fall_back_to(&spec.fallback_addresses).await;
     hub.wait_for_first_response(spec.extra_time).await.map_err(|error| match error {
@@ -252,6 +253,11 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
             if hub.has_failure(ConnectFailure::Tls) || hub.has_failure(ConnectFailure::Denied) =>
         {
             ClusterError::Unreachable { reason: format!("{reason}. {SERVER_RESPONDS}") }
+        }
+        ClusterError::Unreachable { reason }
+            if let Some(trouble) = spec.route.kube().and_then(Kube::describe_stopped) =>
+        {
+            ClusterError::Unreachable { reason: format!("{reason}. {trouble}") }
         }
         ClusterError::Unreachable { reason } if was_there && hub.has_failure(ConnectFailure::NoAnswer) => {
             let step = if is_external { PASS_LOGS } else { "the server is frozen or overloaded" };
@@ -272,6 +278,7 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
 /// Implements `Launcher` for a cluster that is already running, so it has nothing to launch.
 struct RemoteCluster {
     dial: Dial,
+    route: Dialer,
     addresses: Vec<String>,
     clock: ClusterClock,
 }
@@ -301,6 +308,11 @@ impl Launcher for RemoteCluster {
 
     fn addresses(&self) -> Vec<String> {
         self.addresses.clone()
+    }
+
+    fn pods(&self) -> Option<Arc<dyn Pods>> {
+        let Dialer::Kube(kube) = &self.route else { return None };
+        Some(Arc::<Kube>::clone(kube))
     }
 
     fn shutdown(&mut self) -> BoxFuture<'_, String> {

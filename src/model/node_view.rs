@@ -282,6 +282,9 @@ pub struct ConnectionInfo {
     /// `Record::Indirect`.
     #[serde(skip)]
     pub indirect: IndirectEvidence,
+    /// What is wrong with the node's pod, if the console lists pods. Recordings omit it.
+    #[serde(skip)]
+    pub pod: Option<super::PodTrouble>,
 }
 
 /// Indirect information about a polled member that does not respond to this console.
@@ -458,6 +461,11 @@ impl NodeView {
     /// Whether the console has not yet sampled a polled member for long enough to judge it.
     pub(crate) fn is_warming_up(&self) -> bool {
         self.vitals.polling.as_ref().is_some_and(|polling| !polling.is_warm)
+    }
+
+    /// Returns what is wrong with the node's pod, if the console lists pods.
+    pub(crate) fn pod(&self) -> Option<&super::PodTrouble> {
+        self.connection.as_ref()?.pod.as_ref()
     }
 
     /// Returns the connection error if this console cannot reach the node.

@@ -86,6 +86,7 @@ impl From<OldNode> for NodeView {
             age_us,
             round_trip_us,
             version,
+            pod: None,
             chaos,
             failure: None,
         });

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use super::clock::SessionClock;
 use super::member::Dial;
-use crate::model::{Capabilities, Hosting, NodeView, Pace, RunState, StoredFile};
+use crate::model::exchange::Member;
+use crate::model::{Capabilities, Hosting, NodeView, Pace, PodTrouble, RunState, StoredFile};
 use crate::node::driver::HaltReason;
 use crate::raft::{Epoch, NodeId};
 use crate::transport::net::BoxFuture;
@@ -47,6 +48,10 @@ pub(crate) trait Launcher: Send + 'static {
     /// Stops the nodes that should not outlive the session, and returns a message for the user.
     fn shutdown(&mut self) -> BoxFuture<'_, String>;
 
+    fn pods(&self) -> Option<Arc<dyn Pods>> {
+        None
+    }
+
     fn process_status(&self) -> Option<&dyn ProcessStatus> {
         None
     }
@@ -78,6 +83,15 @@ impl dyn Launcher {
     pub(super) fn is_alive(&self, node: NodeId) -> bool {
         self.process_status().is_some_and(|status| status.is_alive(node))
     }
+}
+
+/// The pods through which a session reaches the members.
+pub(crate) trait Pods: Send + Sync {
+    /// Returns a control address of a native node that stays the same when its pod is replaced.
+    fn control_address(&self, member: &Member) -> Option<String>;
+
+    /// Returns what is wrong with the pod of the first of these addresses and names that has one.
+    fn trouble(&self, names: &[&str]) -> Option<PodTrouble>;
 }
 
 /// Reports the state of the nodes that a launcher has started.

@@ -31,6 +31,7 @@ pub(super) fn troubled() -> ClusterView {
     view.session.mode = SessionMode::Observe;
     for node in &mut view.nodes {
         node.connection = Some(ConnectionInfo {
+            pod: None,
             is_waiting: false,
             indirect: crate::model::IndirectEvidence::default(),
             peer_address: String::new(),

@@ -6,12 +6,15 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Once, Weak};
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::forward::{self, Forward};
 use super::pod::Pod;
 use super::{DialError, KubeCluster, ROUTE_TIMEOUT, bare_host, kubectl, port};
+use crate::model::PodTrouble;
 use crate::model::cluster_view::MEMBERS_MAX;
+use crate::model::exchange::Member;
+use crate::session::launcher::Pods;
 use crate::transport::net::{Net as _, Tcp, Wire};
 use crate::util::sync::lock;
 use crate::util::text::{safe, shell_word};
@@ -50,15 +53,21 @@ impl PodSelector {
         let list = kubectl::read_json("get pods", started, limit).await?;
         let pods: Vec<_> =
             list["items"].as_array().into_iter().flatten().filter_map(|item| Pod::parse(item, namespace)).collect();
-        let found = match pods.len() {
-            0 => "no",
-            1..=MEMBERS_MAX => return Ok(pods),
-            _ => "too many",
-        };
-        Err(DialError::route(format!(
-            "{found} pods match {labels} in {cluster}: see `kubectl get pods -n {namespace} --show-labels`"
-        )))
+        if pods.len() > MEMBERS_MAX { Err(self.mismatch("too many", cluster)) } else { Ok(pods) }
     }
+
+    fn mismatch(&self, found: &str, cluster: &KubeCluster) -> DialError {
+        let Self { namespace, labels } = self;
+        DialError::route(format!(
+            "{found} pods match {labels} in {cluster}: see `kubectl get pods -n {namespace} --show-labels`"
+        ))
+    }
+}
+
+/// The last attempt to list the pods.
+struct Listing {
+    ended_at: Instant,
+    result: Result<(), DialError>,
 }
 
 /// The selected pods and their port forwards, which end when this is dropped.
@@ -66,6 +75,8 @@ pub struct Kube {
     cluster: KubeCluster,
     selector: PodSelector,
     pods: Mutex<Vec<Pod>>,
+    /// Locked while the pods are being listed.
+    listing: tokio::sync::Mutex<Listing>,
     is_list_stale: AtomicBool,
     refresher: Once,
     /// The forward for each pod name and port.
@@ -84,10 +95,14 @@ impl Kube {
             return Ok(open);
         }
         let pods = kubectl::block_on(selector.list(&cluster, limit))?;
+        if pods.is_empty() {
+            return Err(selector.mismatch("no", &cluster));
+        }
         let kube = Arc::new(Self {
             cluster,
             selector,
             pods: Mutex::new(pods),
+            listing: tokio::sync::Mutex::new(Listing { ended_at: Instant::now(), result: Ok(()) }),
             is_list_stale: AtomicBool::new(false),
             refresher: Once::new(),
             forwards: Mutex::default(),
@@ -101,15 +116,32 @@ impl Kube {
         &self.cluster
     }
 
+    /// Returns the flags that select this cluster and namespace in a shell command.
+    fn flags(&self) -> String {
+        let context = self.cluster.context().map(|name| format!("--context={} ", shell_word(name))).unwrap_or_default();
+        format!("{context}-n {}", self.selector.namespace)
+    }
+
     /// Returns the shell command that prints the recent logs of these pods.
     pub fn logs_command(&self) -> String {
-        let context = self.cluster.context().map(|name| format!(" --context={}", shell_word(name))).unwrap_or_default();
-        let PodSelector { namespace, labels } = &self.selector;
-        format!("kubectl logs{context} -n {namespace} -l {} --prefix --tail=5000", shell_word(labels))
+        format!("kubectl logs {} -l {} --prefix --tail=5000", self.flags(), shell_word(&self.selector.labels))
+    }
+
+    /// Says which pods do not run, and what to do about the first. Returns `None` if all run.
+    pub(in crate::engine) fn describe_stopped(&self) -> Option<String> {
+        let mut stopped: Vec<_> = lock(&self.pods).iter().filter_map(|pod| self.trouble_of(pod)).collect();
+        stopped.retain(|trouble| trouble.step.is_some());
+        let step = stopped.first()?.step.as_ref()?;
+        let summaries: Vec<_> = stopped.iter().map(|trouble| trouble.summary.as_str()).collect();
+        Some(format!("Kubernetes reports that {}. Next, {step}", summaries.join(", and that ")))
+    }
+
+    fn trouble_of(&self, pod: &Pod) -> Option<PodTrouble> {
+        Some(pod.status.as_ref()?.trouble(&pod.name, &self.flags()))
     }
 
     async fn refresh(this: Weak<Self>) {
-        let mut sound_at = tokio::time::Instant::now();
+        let mut sound_at = Instant::now();
         loop {
             sleep(if sound_at.elapsed() < forward::EAGER_TIME {
                 LIST_INTERVAL
@@ -118,31 +150,43 @@ impl Kube {
             })
             .await;
             let Some(kube) = this.upgrade() else { return };
-            let is_stale = kube.is_list_stale.swap(false, Relaxed);
-            if !is_stale {
-                sound_at = tokio::time::Instant::now();
-            }
-            if is_stale
-                && let Ok(mut pods) = kube.selector.list(&kube.cluster, LIST_TIMEOUT.max(kube.cluster.limit)).await
-            {
-                // Remember a deleted pod, so that its member is reported as not running.
-                let mut known = lock(&kube.pods);
-                known.retain(|old| pods.iter().all(|new| new.name != old.name));
-                for old in known.iter_mut() {
-                    old.ips.retain(|ip| pods.iter().all(|new| !new.ips.contains(ip)));
-                }
-                pods.extend(known.drain(..).take(MEMBERS_MAX));
-                *known = pods;
+            if kube.is_list_stale.swap(false, Relaxed) {
+                let mut listing = kube.listing.lock().await;
+                *listing = kube.list_again().await;
+            } else {
+                sound_at = Instant::now();
             }
         }
     }
 
-    /// Returns the only pod that a host, an address or a URL names.
+    async fn list_again(&self) -> Listing {
+        let listed = self.selector.list(&self.cluster, LIST_TIMEOUT.max(self.cluster.limit)).await;
+        Listing { ended_at: Instant::now(), result: listed.map(|pods| self.set_pods(pods)) }
+    }
+
+    /// Remembers the deleted pods too, so that their members are reported as not running.
+    fn set_pods(&self, mut pods: Vec<Pod>) {
+        let mut known = lock(&self.pods);
+        known.retain(|old| pods.iter().all(|new| new.name != old.name));
+        for old in known.iter_mut() {
+            old.ips.retain(|ip| pods.iter().all(|new| !new.ips.contains(ip)));
+            old.status = None;
+        }
+        pods.extend(known.drain(..).take(MEMBERS_MAX));
+        *known = pods;
+    }
+
+    /// Returns the pods that a host, an address or a URL names.
+    fn pods_at(&self, address: &str) -> Vec<Pod> {
+        let authority = address.rsplit("://").next().unwrap_or_default();
+        let host = bare_host(authority.trim_end_matches('/')).to_ascii_lowercase();
+        lock(&self.pods).iter().filter(|pod| pod.has_host(&host)).cloned().collect()
+    }
+
+    /// Returns the pod at `address`, if there is exactly one.
     fn pod(&self, address: &str) -> Option<Pod> {
-        let host = bare_host(address.rsplit("://").next()?.trim_end_matches('/')).to_ascii_lowercase();
-        let pods = lock(&self.pods);
-        let mut matches = pods.iter().filter(|pod| pod.has_host(&host));
-        matches.next().filter(|_| matches.next().is_none()).cloned()
+        let mut pods = self.pods_at(address);
+        if pods.len() == 1 { pods.pop() } else { None }
     }
 
     /// Returns the address of `port` on every pod.
@@ -199,8 +243,35 @@ impl Kube {
     }
 
     /// Returns the failure of the forward to `address`, after a connection through it was lost.
-    pub(super) async fn check(self: &Arc<Self>, address: &str) -> Result<(), DialError> {
+    pub(super) async fn check(self: &Arc<Self>, address: &str, lost_at: Instant) -> Result<(), DialError> {
         sleep(REPORT_DELAY).await;
+        if self.pods_at(address).is_empty() && self.is_absent(address, lost_at).await? {
+            let PodSelector { namespace, labels } = &self.selector;
+            return Err(DialError::refused(format!("no pod in {namespace} that matches {labels} has this address")));
+        }
         self.forward(address)?.local_port().await.map(drop)
+    }
+
+    /// Whether no pod has `address`. A list from long before the loss may only lack a new pod.
+    async fn is_absent(&self, address: &str, lost_at: Instant) -> Result<bool, DialError> {
+        let mut listing = self.listing.lock().await;
+        if listing.ended_at + LIST_INTERVAL < lost_at {
+            *listing = self.list_again().await;
+        }
+        listing.result.clone()?;
+        Ok(self.pods_at(address).is_empty())
+    }
+}
+
+impl Pods for Kube {
+    fn control_address(&self, member: &Member) -> Option<String> {
+        let advertised = member.control_address.as_deref()?;
+        // The peer address is usually a name, while an IP address may have passed to another pod.
+        let pod = self.pod(&member.peer_address).or_else(|| self.pod(advertised))?;
+        Some(pod.address(port(advertised)?))
+    }
+
+    fn trouble(&self, names: &[&str]) -> Option<PodTrouble> {
+        self.trouble_of(&names.iter().find_map(|name| self.pod(name))?)
     }
 }

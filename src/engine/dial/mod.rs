@@ -13,6 +13,7 @@ mod kube_cluster;
 mod kubectl;
 mod member;
 mod pod;
+mod pod_status;
 mod proxy;
 
 use std::sync::Arc;
@@ -138,7 +139,7 @@ impl Dialer {
     async fn diagnose(&self, address: &str, lost_at: Instant) -> Option<DialError> {
         let recent = match self {
             Self::Direct => return None,
-            Self::Kube(kube) => return kube.check(address).await.err(),
+            Self::Kube(kube) => return kube.check(address, lost_at).await.err(),
             Self::Proxy(proxy) => proxy.attempts.recent(address, lost_at),
             Self::Environment(proxy) => proxy.attempts.recent(address, lost_at),
         };

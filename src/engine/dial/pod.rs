@@ -2,10 +2,14 @@
 
 use serde_json::Value;
 
+use super::pod_status::PodStatus;
+
 #[derive(Clone, Debug)]
 pub(super) struct Pod {
     pub(super) name: String,
     pub(super) ips: Vec<String>,
+    /// `None` if the list shows nothing wrong.
+    pub(super) status: Option<PodStatus>,
     namespace: String,
     hostname: String,
     /// The headless service that gives the pod a DNS name.
@@ -24,6 +28,7 @@ impl Pod {
         let other_ips = status["podIPs"].as_array().into_iter().flatten().skip(1).filter_map(|it| text(&it["ip"]));
         Some(Self {
             ips: text(&status["podIP"]).into_iter().chain(other_ips).collect(),
+            status: PodStatus::parse(status),
             namespace: namespace.to_owned(),
             hostname: text(&spec["hostname"]).unwrap_or_else(|| name.clone()),
             subdomain: text(&spec["subdomain"]),

@@ -66,6 +66,15 @@ pub(super) fn address(node: &NodeView) -> &str {
         .unwrap_or("HOST:PORT")
 }
 
+/// Returns advice for a member whose pod does not run. Kubernetes is already trying to start it.
+pub(crate) fn pod_step(member: &NodeView) -> Option<NextStep> {
+    // A port that accepts connections shows that it is another container that has stopped.
+    if !matches!(member.failure(), None | Some(ConnectFailure::Refused)) {
+        return None;
+    }
+    Some(NextStep::new(member.pod()?.step.as_ref()?))
+}
+
 /// Whether neither deleting the history nor defragmenting would free a tenth of a database.
 fn is_full_of_live_data(member: &NodeView) -> bool {
     let figures = [Figure::Revision, Figure::CompactedRevision, Figure::Keys].map(|it| member.vitals.figures.get(&it));
@@ -316,7 +325,9 @@ impl Evidence<'_> {
         } else {
             format!("start {nodes}")
         };
-        let first = self.logs_step(&nodes).after(&format!("{first}. If that does not help, "));
+        let of_pod = absent.iter().find_map(|node| pod_step(self.view.node(*node)?));
+        let first =
+            of_pod.unwrap_or_else(|| self.logs_step(&nodes).after(&format!("{first}. If that does not help, ")));
         if let [(_, NodeProblem::NotJoined)] = problems
             && self.view.nodes.len() == 2
             && let Some(alone) =
@@ -353,6 +364,9 @@ impl Evidence<'_> {
     }
 
     pub(crate) fn reconnect_step(&self, node: &NodeView) -> NextStep {
+        if let Some(step) = pod_step(node) {
+            return step;
+        }
         let is_closed = matches!(node.failure(), None | Some(ConnectFailure::Refused));
         self.procedure(Repair::Expose, node.id)
             .filter(|_| is_closed)
@@ -361,6 +375,9 @@ impl Evidence<'_> {
 
     /// Returns advice for a member that seems to have exited.
     fn restart_step(&self, member: &NodeView) -> NextStep {
+        if let Some(step) = pod_step(member) {
+            return step;
+        }
         let node = member.id;
         let start = self.procedure(Repair::Start, node).map_or_else(|| format!("start {node}"), |step| step.text);
         match member.failure() {
@@ -444,7 +461,9 @@ impl Evidence<'_> {
             NodeProblem::Silent { .. } if member.vitals.polling.is_some() && self.is_reporting(member) => {
                 self.peer_logs_step(node)
             }
-            NodeProblem::NoData | NodeProblem::Silent { .. } => self.unreachable_step(node),
+            NodeProblem::NoData | NodeProblem::Silent { .. } => {
+                pod_step(member).unwrap_or_else(|| self.unreachable_step(node))
+            }
             NodeProblem::Broken { from, to } | NodeProblem::Blocked { from, to } => {
                 self.link_step(&format!("from {from} to {to}, on their peer ports"), [*from, *to])
             }

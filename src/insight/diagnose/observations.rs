@@ -53,6 +53,11 @@ impl Evidence<'_> {
     pub(crate) fn evidence_of(&self, node: NodeId, problem: &NodeProblem) -> Vec<String> {
         let Some(member) = self.view.node(node) else { return Vec::new() };
         let mut lines = self.observations(member, problem);
+        if let Some(pod) = member.pod()
+            && (!self.is_reporting(member) || matches!(problem, NodeProblem::Restarts { .. }))
+        {
+            lines.push(pod.summary.clone());
+        }
         lines.extend(self.alarms_about(node, |kind| match problem {
             NodeProblem::Reported(cause) => kind.cause() == Some(*cause),
             NodeProblem::Excluded { .. } => kind.excludes_node(),

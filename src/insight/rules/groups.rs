@@ -1,7 +1,7 @@
 //! Adds what the survey of all Raft groups has found to the findings of the session's own group.
 
 use crate::insight::diagnose::diagnose_topic;
-use crate::insight::diagnose::next_step::NextStep;
+use crate::insight::diagnose::next_step::{NextStep, pod_step};
 use crate::insight::evidence::Evidence;
 use crate::insight::finding::{Finding, Severity, Subject, describe_groups};
 use crate::insight::group_list::{GroupList, SurveyResult};
@@ -27,6 +27,7 @@ pub(in crate::insight) fn add(found: &mut Vec<Finding>, view: &ClusterView, grou
         if let (Kind::Unreachable, Some((node, problem))) = (finding.kind, finding.problems.first()) {
             finding.resource = Evidence::of(view).resource_of(*node, problem);
         }
+        add_pods(&mut finding, view);
         let own = found.iter_mut().find(|own| (own.kind, &own.subjects) == (finding.kind, &finding.subjects));
         match own {
             // The session has watched for longer, so its words and evidence are better.
@@ -43,6 +44,19 @@ pub(in crate::insight) fn add(found: &mut Vec<Finding>, view: &ClusterView, grou
         }
     }
     found.extend(unreplicated(found, list));
+}
+
+/// Adds what only the session knows about the pods of the servers that do not respond.
+fn add_pods(finding: &mut Finding, view: &ClusterView) {
+    for id in finding.members() {
+        let Some(member) = view.node(id).filter(|member| member.failure().is_some()) else { continue };
+        finding.add_evidence(member.pod().map(|pod| pod.summary.clone()));
+        if finding.kind == Kind::Unreachable
+            && let Some(step) = pod_step(member)
+        {
+            finding.next_step = step;
+        }
+    }
 }
 
 /// The survey numbers the members by itself. Returns the finding with the session's numbers.

@@ -50,7 +50,8 @@ pub(super) fn hidden_from_console(evidence: &Evidence<'_>) -> Vec<Finding> {
         let is_expected = !is_up_by_peers(evidence.view, node) && node.failure() != Some(ConnectFailure::Route);
         if is_expected && evidence.presence(node) == Presence::Up && !evidence.is_in_other_cluster(node.id) {
             let text = format!("this console cannot reach {}: {reason}", node.id);
-            found.push(Finding::new(Kind::OnlyHere, Subject::Member(node.id), text, evidence.reconnect_step(node)));
+            let finding = Finding::new(Kind::OnlyHere, Subject::Member(node.id), text, evidence.reconnect_step(node));
+            found.push(finding.with_evidence(node.pod().map(|pod| pod.summary.clone())));
         }
     }
     found

@@ -7,7 +7,7 @@ use crate::raft::NodeId;
 
 /// Fills in the `IndirectEvidence` of an unreachable member. The evidence says whether peers are in
 /// contact with the member, and whether the console expects to reach it at all.
-pub(super) fn add_indirect_evidence(member: &mut NodeView, open: &[Node], listed: &[String]) {
+pub(super) fn add_indirect_evidence(member: &mut NodeView, open: &[Node], listed: &[String], lists_pods: bool) {
     let (RunState::Unreachable { reason, .. }, Some(reach), Some(_)) =
         (&mut member.run_state, &mut member.connection, &member.label)
     else {
@@ -17,9 +17,11 @@ pub(super) fn add_indirect_evidence(member: &mut NodeView, open: &[Node], listed
     reach.indirect.peers = live().filter_map(|node| node.snapshot.state.as_ref()?.contact_with(member.id)).min();
 
     let discovery_works = open.iter().any(|node| node.polled().is_some() && !listed.contains(&node.address));
+    // A member without a pod is down, unless its peers show that the selector has only missed it.
+    let needs_pod = lists_pods && reach.indirect.peers != Some(PeerContact::Connected);
     let is_expected = reach.failure == Some(ConnectFailure::Route)
         || listed.contains(&reach.address)
-        || (discovery_works && !reach.address.is_empty());
+        || ((discovery_works || needs_pod) && !reach.address.is_empty());
     let has_responded = reach.age_us.is_some() || matches!(reach.failure, Some(ConnectFailure::Reported(_)));
     reach.indirect.is_out_of_reach = !is_expected && !has_responded;
 

@@ -195,7 +195,7 @@ impl Hub {
         let publisher = Publisher::new(started);
         let safety = SafetyMonitor::default();
         let rollback = Arc::new(Rollback::new(launcher.info().hosting == Hosting::Attached));
-        let nodes = Nodes::new(launcher.dial(), detail, &addresses, started);
+        let nodes = Nodes::new(launcher.dial(), launcher.pods(), detail, &addresses, started);
         Self {
             capabilities: nodes.all().iter().fold(launcher.capabilities(), |all, node| node.handle.restrict(all)),
             rules: rules::Rules::new(config.rules),

@@ -21,6 +21,7 @@ use crate::model::{
 };
 use crate::node::meters::Rate;
 use crate::raft::{Configuration, Epoch, NodeId, Role};
+use crate::session::launcher::Pods;
 use crate::session::member::{Dial, MemberSnapshot, MemberState, NodeHandle, PolledState};
 
 /// The delay before reconnecting to an address that belongs to another cluster.
@@ -133,6 +134,7 @@ pub(super) struct Taken {
 /// The connections to all known members.
 pub(super) struct Nodes {
     dial: Dial,
+    pods: Option<Arc<dyn Pods>>,
     detail: SubscriptionLevel,
     started: Instant,
     /// The addresses that the user listed.
@@ -170,9 +172,16 @@ pub(super) struct Nodes {
 
 impl Nodes {
     /// Connects to the given addresses.
-    pub(super) fn new(dial: Dial, detail: SubscriptionLevel, addresses: &[String], started: Instant) -> Self {
+    pub(super) fn new(
+        dial: Dial,
+        pods: Option<Arc<dyn Pods>>,
+        detail: SubscriptionLevel,
+        addresses: &[String],
+        started: Instant,
+    ) -> Self {
         let mut nodes = Self {
             dial,
+            pods,
             detail,
             started,
             listed: addresses.to_vec(),
@@ -338,6 +347,8 @@ impl Nodes {
             let of_identity = node.snapshot.identity.iter().flat_map(|identity| &identity.members);
             let of_state = node.snapshot.state.iter().flat_map(|state| &state.members);
             for member in of_identity.chain(of_state).filter(|member| !is_outside(member.id)) {
+                let in_pod = self.in_pod(member).filter(|_| !is_polled);
+                let member = in_pod.as_ref().unwrap_or(member);
                 if let Some(address) = &member.control_address {
                     wanted.insert((member.id, address.clone()));
                 }
@@ -369,6 +380,12 @@ impl Nodes {
         });
         self.close_duplicates();
         self.choose_reporter();
+    }
+
+    /// Returns a native node with the address of its pod, which outlasts the one that it advertises.
+    fn in_pod(&self, member: &Member) -> Option<Member> {
+        let address = self.pods.as_ref()?.control_address(member)?;
+        Some(Member { control_address: Some(address), ..member.clone() })
     }
 
     /// Connects to the addresses that the nodes give for members without a connection. Those change
@@ -653,7 +670,13 @@ impl Nodes {
         let labeled = |id| NodeView { label: self.labels.get(&id).cloned(), ..self.view_of(id, now) };
         let mut views: Vec<_> = ids.into_iter().map(labeled).collect();
         for view in &mut views {
-            endpoints::add_indirect_evidence(view, &self.open, &self.listed);
+            endpoints::add_indirect_evidence(view, &self.open, &self.listed, self.pods.is_some());
+            if let Some(pods) = &self.pods
+                && let Some(connection) = &mut view.connection
+            {
+                let name = view.label.as_ref().map_or("", |label| &label.name);
+                connection.pod = pods.trouble(&[&connection.address, &connection.peer_address, name]);
+            }
         }
         views
     }

@@ -46,6 +46,7 @@ mod netns;
 mod nightly;
 mod node;
 mod outages;
+mod pods;
 #[cfg(target_os = "linux")]
 mod power_failure;
 mod printed_steps;

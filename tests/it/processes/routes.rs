@@ -31,7 +31,7 @@ fn console(dir: &Path, line: &str) -> Command {
     command
 }
 
-fn expect(dir: &Path, line: &str, exit: i32, text: &str) {
+pub(super) fn expect(dir: &Path, line: &str, exit: i32, text: &str) {
     retry(|| {
         let output = console(dir, line).output().expect("the program should start");
         let all = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -41,10 +41,10 @@ fn expect(dir: &Path, line: &str, exit: i32, text: &str) {
 }
 
 /// A `watch` process, which gets SIGKILL when it is dropped.
-struct Watch(Child);
+pub(super) struct Watch(Child);
 
 impl Watch {
-    fn start(dir: &Path) -> Self {
+    pub(super) fn start(dir: &Path) -> Self {
         let log = fs::File::create(dir.join("watch")).expect("the file should be created");
         Self(console(dir, "watch").stdout(log).stderr(Stdio::null()).spawn().expect("the program should start"))
     }
@@ -57,7 +57,7 @@ impl Drop for Watch {
     }
 }
 
-fn wait_for_status(dir: &Path, text: &str) {
+pub(super) fn wait_for_status(dir: &Path, text: &str) {
     retry(|| {
         let log = fs::read_to_string(dir.join("watch")).unwrap_or_default();
         let has_text = log.lines().rfind(|line| line.starts_with('=')).is_some_and(|line| line.contains(text));

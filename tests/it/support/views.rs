@@ -465,6 +465,7 @@ fn reach(number: u64, age_us: u64) -> ConnectionInfo {
         is_waiting: false,
         indirect: raft_tui::model::IndirectEvidence::default(),
         peer_address: String::new(),
+        pod: None,
         failure: None,
         address: format!("10.0.0.{number}:7300"),
         age_us: Some(age_us),
