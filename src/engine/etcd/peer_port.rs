@@ -95,8 +95,14 @@ impl PeerPort {
             others().filter_map(|member| member.address.as_ref()).all(|other| address::host(other) != host);
         let other = &others().next().filter(|_| has_own_host)?.peer_address;
         let expected = format!("{}://{host}:{}", other.split_once("://")?.0, authority(other).rsplit_once(':')?.1);
-        (expected != listed && self.contact(other).await.is_ok() && self.contact(&expected).await.is_ok())
-            .then_some(expected)
+        let has_same_scheme = expected.starts_with("https:") == listed.starts_with("https:");
+        if has_same_scheme && self.member.cluster.options.dialer.is_same(authority(&expected), authority(listed)) {
+            return None;
+        }
+        self.contact(other).await.ok()?;
+        self.contact(&expected).await.ok()?;
+        // The member may have started only since the listed URL was tried.
+        self.contact(listed).await.is_err().then_some(expected)
     }
 
     async fn probe(&self, url: &str, is_silent: bool) -> Result<SourceReading, SourceError> {
