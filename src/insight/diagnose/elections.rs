@@ -39,7 +39,7 @@ const TOGETHER_US: u64 = 10_000_000;
 /// The winner and the age of one election.
 #[derive(Clone, Copy)]
 pub(super) struct Election {
-    leader: NodeId,
+    pub(super) leader: NodeId,
     pub(super) ago_us: u64,
     /// False if the election preceded the session, in which case `ago_us` is a lower bound.
     is_exact: bool,
@@ -69,15 +69,12 @@ impl Evidence<'_> {
             .collect()
     }
 
-    /// Returns how long ago each leader change in the last `window_us` happened, unless somebody
-    /// provoked it. The first known election does not count as a change.
-    fn changes_within(&self, window_us: u64) -> Vec<u64> {
-        let mut changes = Vec::new();
-        for (term, election) in self.elections().into_iter().skip(1) {
-            if election.ago_us < window_us && !self.is_provoked(term) {
-                changes.push(election.ago_us);
-            }
-        }
+    /// Returns the leader changes in the last `window_us` that this console did not see somebody
+    /// provoke. The first known election does not count as a change.
+    fn changes_within(&self, window_us: u64) -> BTreeMap<Term, Election> {
+        let mut changes = self.elections();
+        changes.pop_first();
+        changes.retain(|term, election| election.ago_us < window_us && !self.is_provoked(*term));
         changes
     }
 
@@ -130,20 +127,25 @@ impl Evidence<'_> {
         let counted = self.counted_changes();
         let frequent = counted.filter(|(times, us)| *times >= FREQUENT_CHANGES && us / times < FREQUENT_INTERVAL_US);
         let (times, within_us) = match frequent {
-            _ if recent.len() >= 2 => (recent.len(), recent.iter().copied().max()?),
+            _ if recent.len() >= 2 => (recent.len(), recent.values().map(|election| election.ago_us).max()?),
             Some((times, within_us)) => (times as usize, within_us),
             None => {
-                let (_, last) = self.elections().pop_last()?;
+                let (term, last) = self.elections().pop_last()?;
                 let leads = self.leader().is_some_and(|leader| leader.id == last.leader);
                 let leader = last.leader;
                 let for_us = last.ago_us;
                 let at_least = !last.is_exact;
-                return leads.then_some(Reason::LeaderStable { leader, for_us, at_least, counted });
+                let handover = self.handover(term);
+                return leads.then_some(Reason::LeaderStable { leader, for_us, at_least, counted, handover });
             }
         };
+        let handovers: Vec<_> = recent.keys().filter_map(|term| self.handover(*term)).collect();
+        if handovers.len() == times {
+            return Some(Reason::LeaderFlapping { times, within_us, cause: None, problems: Vec::new(), handovers });
+        }
         let cause = self.lost_terms().first().map(|(_, _, cause)| *cause);
         let problems = cause.map_or_else(|| self.election_triggers(), |cause| self.step_down_causes(cause));
-        Some(Reason::LeaderFlapping { times, within_us, cause, problems })
+        Some(Reason::LeaderFlapping { times, within_us, cause, problems, handovers })
     }
 
     /// Returns the link and disk problems that can trigger elections.
@@ -251,10 +253,9 @@ impl Evidence<'_> {
 /// Returns the number of recent unplanned elections, if it reaches a flapping threshold.
 pub(crate) fn flapping(view: &ClusterView) -> Option<usize> {
     let evidence = Evidence::of(view);
-    let handed_over = EventKind::SteppedDown { why: StepDownReason::HandedOver };
     FLAPPING.into_iter().find_map(|(limit, window_us)| {
-        let planned = evidence.journal().filter(|(_, event, ago_us)| event.kind == handed_over && *ago_us < window_us);
-        let unplanned = evidence.changes_within(window_us).len().saturating_sub(planned.count());
+        let unplanned =
+            evidence.changes_within(window_us).keys().filter(|term| evidence.handover(**term).is_none()).count();
         let counted = evidence.counted_changes().filter(|(_, within_us)| *within_us < window_us);
         Some(unplanned.max(counted.map_or(0, |(times, _)| times as usize))).filter(|times| *times >= limit)
     })

@@ -5,6 +5,7 @@
 mod causes;
 pub(super) mod elections;
 pub(super) mod entries;
+mod handovers;
 pub(super) mod integrity;
 mod leaderless;
 pub(super) mod links;

@@ -208,6 +208,7 @@ impl Evidence<'_> {
             Reason::Disrupted { .. } => Some(NextStep::new("wait for the next election")),
             // In a demo, elections fail by chance, or because of a fault that the user has healed since.
             Reason::SplitVotes { .. } if self.view.is_demo() => Some(NextStep::new("wait for the next election")),
+            Reason::LeaderFlapping { times, handovers, .. } if handovers.len() == *times => None,
             Reason::LeaderFlapping { .. } | Reason::LeadersStepDown { .. } | Reason::SplitVotes { .. } => {
                 Some(of_nodes().unwrap_or_else(|| self.elections_step()))
             }

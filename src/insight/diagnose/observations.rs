@@ -18,6 +18,9 @@ impl Evidence<'_> {
         for (node, problem) in reason.problems() {
             lines.extend(self.evidence_of(*node, problem));
         }
+        if let Reason::LeaderFlapping { handovers, .. } = reason {
+            lines.extend(handovers.iter().map(|handover| format!("term {}: {handover}", handover.term)));
+        }
         if self.is_overdue() && matches!(reason, Reason::NoLeader { .. } | Reason::NoLeaderUnexplained) {
             for member in self.reporting() {
                 if let Some((role, term)) = member.role_name().zip(member.term) {

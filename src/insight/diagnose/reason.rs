@@ -150,6 +150,27 @@ pub enum VoterSet {
     New,
 }
 
+/// An election that the previous leader caused itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Handover {
+    /// The term that `to` won.
+    pub term: Term,
+    pub from: NodeId,
+    pub to: NodeId,
+    pub kind: HandoverKind,
+}
+
+/// How a leader made way for the next one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HandoverKind {
+    /// It handed over, and is not known to have stopped.
+    Transfer,
+    /// It was asked to stop, and handed over first.
+    BeforeShutdown,
+    /// It was asked to stop, and did not hand over.
+    Shutdown,
+}
+
 /// The diagnosis of a cluster, node, link or log entry.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reason {
@@ -410,10 +431,14 @@ pub enum Reason {
         cause: Option<StepDownReason>,
         /// The nodes with faulty links or disks.
         problems: Vec<(NodeId, NodeProblem)>,
+        /// The changes that the previous leader caused itself.
+        handovers: Vec<Handover>,
     },
     /// The leadership is stable.
     LeaderStable {
         leader: NodeId,
+        /// Set if the previous leader caused the election itself.
+        handover: Option<Handover>,
         /// Whether `for_us` is only a lower bound, because the election preceded the session.
         at_least: bool,
         /// The highest number of leader changes that any member's process has counted, and that

@@ -4,6 +4,7 @@ mod advice;
 mod diagnoses;
 mod findings;
 mod forecast;
+mod handovers;
 mod hindered_voters;
 mod links;
 mod outages;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::insight::diagnose::reason::{NodeProblem, Reason, VoterSet};
+use crate::insight::diagnose::reason::{Handover, HandoverKind, NodeProblem, Reason, VoterSet};
 use crate::insight::maintenance::describe_database;
 use crate::model::{AlarmKind, ConnectFailure, LinkRule};
 use crate::raft::event::{StepDownReason, VoteRefusal};
@@ -363,6 +363,26 @@ fn describe_election(candidate: NodeId, pre_vote: bool, votes: usize, needed: us
     format!("no leader, {candidate} has {votes} of {needed} {votes_of}")
 }
 
+/// A leader also hands over by itself if it lacks disk space, so only a shutdown is known to be planned.
+fn describe_handovers(handovers: &[Handover]) -> &'static str {
+    match handovers.iter().filter(|handover| handover.kind == HandoverKind::Transfer).count() {
+        0 => "for a planned shutdown of the leader",
+        transfers if transfers == handovers.len() => "by a handover",
+        _ => "by a handover or for a planned shutdown",
+    }
+}
+
+impl fmt::Display for Handover {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { from, to, .. } = self;
+        match self.kind {
+            HandoverKind::Transfer => write!(f, "{from} handed over to {to}"),
+            HandoverKind::BeforeShutdown => write!(f, "{from} handed over to {to} and shut down on request"),
+            HandoverKind::Shutdown => write!(f, "{from} shut down on request and {to} was elected"),
+        }
+    }
+}
+
 impl fmt::Display for Reason {
     #[expect(clippy::too_many_lines, reason = "one match, so that the compiler demands a message for each variant")]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -522,13 +542,21 @@ impl fmt::Display for Reason {
                 write!(f, "commands are accepted; members can change again when entry {index} is committed")
             }
             Self::CommandsAccepted => f.write_str("commands are accepted"),
-            Self::LeaderFlapping { times, within_us, cause: reason, problems } => {
+            Self::LeaderFlapping { times, within_us, cause: reason, problems, handovers } => {
                 write!(f, "leadership moved {times} times in {}", age(*within_us))?;
+                if handovers.len() == *times {
+                    return write!(f, ", each time {}", describe_handovers(handovers));
+                }
                 reason.map_or(Ok(()), |reason| write!(f, ", mostly because {}", describe_step_down(reason)))?;
-                f.write_str(&problem_suffix(problems))
+                f.write_str(&problem_suffix(problems))?;
+                if handovers.is_empty() {
+                    return Ok(());
+                }
+                write!(f, "; {} it moved {}", counted(handovers.len(), "time", "times"), describe_handovers(handovers))
             }
-            Self::LeaderStable { leader, for_us, at_least, counted: changes } => {
+            Self::LeaderStable { leader, for_us, at_least, counted: changes, handover } => {
                 write!(f, "{leader} has led for {}{}", if *at_least { "at least " } else { "" }, age(*for_us))?;
+                handover.map_or(Ok(()), |handover| write!(f, ", since {handover}"))?;
                 changes.map_or(Ok(()), |(times, within_us)| {
                     let times = counted(times as usize, "change", "changes");
                     write!(f, "; a member has seen {times} of leader in the {} since it started", age(within_us))

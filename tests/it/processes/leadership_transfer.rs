@@ -42,6 +42,9 @@ fn leader_transfers_leadership_on_sigterm() {
     assert!(nodes.log(first).contains("leadership was transferred"));
     let next = leader(&mut console);
     assert_ne!(next, first);
+    let why = || nodes.command("why").arg("elections").output().expect("the command should run").stdout;
+    let cause = format!("n{first} handed over to n{next}");
+    eventually!(String::from_utf8_lossy(&why()).contains(&cause), "`why elections` should name the handover");
     // A follower does not attempt a transfer when it is terminated.
     let other = 6 - first - next;
     assert!(nodes.terminate(other).success());
