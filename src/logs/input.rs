@@ -151,7 +151,9 @@ impl Reader {
         let mut report = Report::new(&cluster, &leaderships, &offsets, window.since, warnings);
         if has_own_lines && library.is_none() {
             report.summary.clear();
-            report.next_step = Some(format!("{OWN_LOGS_STEP}."));
+            if report.findings.is_empty() {
+                report.next_step = Some(format!("{OWN_LOGS_STEP}."));
+            }
         }
         Ok(report)
     }

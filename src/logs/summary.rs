@@ -14,8 +14,8 @@ use super::report::{Complaint, Period, Report, Time};
 use super::text::{duration, wording};
 use crate::util::units::counted;
 
-pub(super) const OWN_LOGS_STEP: &str = "raft-tui's own nodes keep a history that says more than their logs: run \
-    `raft-tui why` and `raft-tui why elections` on the cluster";
+pub(super) const OWN_LOGS_STEP: &str = "raft-tui's own nodes record their elections, handovers and restarts in a \
+    journal: run `raft-tui journal -d DIR` on the data directory of each";
 
 pub(super) fn conclude(report: &mut Report, cluster: &Cluster, timelines: &Timelines) {
     let last = report.leaderships.last();

@@ -192,3 +192,12 @@ fn advice_for_lost_data_prefers_an_intact_member_to_a_backup() {
         assert!(step.contains("\"Restore a backup\" in docs/guide/etcd.md"), "{report}");
     }
 }
+
+#[test]
+fn own_logs_lead_to_the_journal_and_not_back_to_why() {
+    let line =
+        |level: &str| format!("2027-01-04T10:00:00.000000Z  {level} raft_tui::transport: lost contact with n2\n");
+    for step in [analyze(&[line("WARN")]).next_step.unwrap(), try_analyze(&[line("INFO")]).unwrap_err().to_string()] {
+        assert!(step.contains("`raft-tui journal") && !step.contains("why"), "{step}");
+    }
+}
