@@ -59,7 +59,7 @@ async fn fetch_cluster_id(net: &dyn Net, tls: Option<&Tls>, config: &NodeConfig)
     loop {
         let mut failures = Vec::new();
         for address in &config.join {
-            match request_cluster_id(net, tls, config.id, address).await {
+            match request_cluster_id(net, tls, config.id, &config.listen, address).await {
                 Ok(cluster) if config.chaos && !cluster_id::allows_faults(cluster) => {
                     return Err(HostError::NoChaos { path: config.data_dir.clone() });
                 }
@@ -123,7 +123,7 @@ async fn query_until(
 ) -> Result<(), NodeId> {
     let query = async {
         loop {
-            match check_bootstrap(net, tls, config.id, &config.peers[&peer]).await {
+            match check_bootstrap(net, tls, config.id, &config.listen, &config.peers[&peer]).await {
                 Some(reply) => return lock(evidence).on_reply(peer, &reply),
                 None => sleep(QUERY_RETRY_INTERVAL).await,
             }

@@ -17,7 +17,7 @@ use super::handshake::{self, HELLO_BYTES_MAX, HandshakeError, Negotiated, NonceP
 use super::node_info::NodeInfo;
 use super::peer::{Peer, increment};
 use super::redial::HANDSHAKE_TIMEOUT;
-use super::{LocalNode, Shared};
+use super::{LocalNode, Shared, listen_address};
 use crate::raft::{Envelope, NodeId};
 use crate::transport::admission::{Handshake, HandshakeAborted, HandshakeLimits};
 use crate::transport::frame::{FrameReader, FrameWriter, frames};
@@ -29,6 +29,13 @@ pub const HANDSHAKE_LIMITS: HandshakeLimits =
 
 /// The pause after a failed accept, which usually means that file descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// Where an incoming handshake comes from.
+pub(super) struct Origin {
+    pub(super) from: SocketAddr,
+    /// The peer address of the calling process, if its hello has one.
+    pub(super) listens: Option<String>,
+}
 
 /// Accepts connections of peers for as long as the node is attached.
 pub(super) async fn run(shared: Arc<Shared>, local: Arc<LocalNode>) {
@@ -53,13 +60,15 @@ pub(super) async fn run(shared: Arc<Shared>, local: Arc<LocalNode>) {
 }
 
 async fn serve(shared: Arc<Shared>, local: Arc<LocalNode>, wire: Wire, from: SocketAddr, handshake: Handshake) {
-    match handshake.run(accept_handshake(&shared, &local, wire, from, &handshake)).await {
+    let mut origin = Origin { from, listens: None };
+    let result = handshake.run(accept_handshake(&shared, &local, wire, &mut origin, &handshake)).await;
+    match result {
         Ok(Ok((reader, writer, negotiated))) => {
             if let Some(peer) = shared.roster.get(negotiated.peer.from) {
                 receive(&shared, &local, &peer, reader, writer, &negotiated).await;
             }
         }
-        Ok(Err((error, claimed))) => shared.record_failed_handshake(&error, claimed, from),
+        Ok(Err((error, claimed))) => shared.record_failed_handshake(&error, claimed, &origin),
         Err(HandshakeAborted::TimedOut) => increment(&shared.malformed, 1),
         Err(HandshakeAborted::Evicted) => {}
     }
@@ -71,9 +80,10 @@ async fn accept_handshake(
     shared: &Arc<Shared>,
     local: &LocalNode,
     wire: Wire,
-    from: SocketAddr,
+    origin: &mut Origin,
     handshake: &Handshake,
 ) -> Result<Accepted, (HandshakeError, Option<NodeId>)> {
+    let host = origin.from.ip().to_string();
     let (wire, name) = match &shared.spec.tls {
         Some(tls) => {
             let accepted = tls.accept_peer(wire).await;
@@ -86,6 +96,7 @@ async fn accept_handshake(
     let (mut reader, mut writer) = frames(wire, HELLO_BYTES_MAX);
     let ours = local.hello(shared, shared.spec.node);
     let check = |theirs: &PeerHello| {
+        origin.listens = listen_address(theirs, &host);
         if theirs.is_bootstrap_check() {
             if shared.roster.has_seen(theirs.from) {
                 return Err(PeerRefusal::StartedBefore);
@@ -104,7 +115,6 @@ async fn accept_handshake(
         Ok(())
     };
     let identify = async |theirs: PeerHello| {
-        let host = from.ip().to_string();
         let peer = shared.get_or_add_peer(&theirs, &host);
         shared.identify(&peer, &theirs, &host).await
     };

@@ -237,6 +237,21 @@ impl PeerRefusal {
         }
     }
 
+    /// Explains this refusal for the case that `peer` itself is connected meanwhile. Returns `None`
+    /// if the same process could be both connected and refused.
+    pub(super) fn explain_second_process(self, peer: NodeId, address: &str) -> Option<String> {
+        let flaw = match self {
+            Self::Store | Self::StartedBefore => "has an empty or different data directory",
+            Self::OldEpoch { .. } => "runs on an older copy of its data directory",
+            Self::Cluster => "belongs to another cluster",
+            _ => return None,
+        };
+        Some(format!(
+            "a second process at {address} uses the id {peer}, and was refused because it {flaw}; the member {peer} \
+             needs no repair: stop that process, or give it an empty directory and an id that was never used"
+        ))
+    }
+
     /// Explains why `peer` at `address` refused this node, and what to do.
     pub(crate) fn explain_refused_by_peer(self, peer: NodeId, address: &str) -> String {
         let peer_at_address = format!("{peer} at {address}");

@@ -7,11 +7,11 @@
 //! A node id that was used before is refused, because its previous holder may have cast votes and
 //! acknowledged entries that the new node knows nothing about.
 
-use bytes::Bytes;
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
 use super::handshake::{HELLO_BYTES_MAX, HandshakeError, HelloReply, MAGIC, PeerHello, PeerRefusal, VERSIONS};
+use super::node_info::NodeInfo;
 use super::redial::HANDSHAKE_TIMEOUT;
 use crate::raft::{Epoch, MEMBERS_SINCE, NodeId};
 use crate::transport::frame::{FrameError, frames};
@@ -31,8 +31,10 @@ pub(crate) enum ClusterIdError {
     Refused(String),
 }
 
-/// Builds the hello of a node that has no cluster yet.
-fn request(node: NodeId, nonce: u128) -> PeerHello {
+/// Builds the hello of a node that has no cluster yet. `listen` lets a member that refuses it say where it runs.
+fn request(node: NodeId, listen: &str) -> PeerHello {
+    let mut info = NodeInfo::default();
+    info.listens = Some(listen.to_owned());
     PeerHello {
         magic: MAGIC,
         versions: (MEMBERS_SINCE, VERSIONS.1),
@@ -43,8 +45,8 @@ fn request(node: NodeId, nonce: u128) -> PeerHello {
         epoch: Epoch::ZERO,
         boot: 0,
         control: String::new(),
-        nonce,
-        metadata: Bytes::new(),
+        nonce: random::id(),
+        metadata: info.encode(),
     }
 }
 
@@ -53,9 +55,10 @@ pub(crate) async fn request_cluster_id(
     net: &dyn Net,
     tls: Option<&Tls>,
     node: NodeId,
+    listen: &str,
     address: &str,
 ) -> Result<u128, ClusterIdError> {
-    let reason = match exchange(net, tls, request(node, random::id()), address).await {
+    let reason = match exchange(net, tls, request(node, listen), address).await {
         Ok(Ok(cluster)) => return Ok(cluster),
         Ok(Err(HandshakeError::RefusedThere(refusal))) => match refusal {
             PeerRefusal::Store => {
@@ -119,9 +122,10 @@ pub(crate) async fn check_bootstrap(
     net: &dyn Net,
     tls: Option<&Tls>,
     node: NodeId,
+    listen: &str,
     address: &str,
 ) -> Option<BootstrapReply> {
-    match exchange(net, tls, PeerHello { boot: 1, ..request(node, random::id()) }, address).await.ok()? {
+    match exchange(net, tls, PeerHello { boot: 1, ..request(node, listen) }, address).await.ok()? {
         Ok(cluster) => Some(BootstrapReply::New { cluster }),
         Err(HandshakeError::RefusedThere(PeerRefusal::StartedBefore)) => Some(BootstrapReply::Remembered),
         Err(_) => None,

@@ -46,9 +46,10 @@ use crate::raft::{Conditions, Configuration, Envelope, Epoch, Incarnation, Messa
 use crate::util::mutants::mutant;
 use crate::util::random;
 use crate::util::sync::lock;
+use acceptor::Origin;
 use handshake::{HandshakeError, MAGIC, PeerHello, PeerRefusal, VERSIONS};
 use node_info::{MemberIds, NodeInfo};
-use peer::{Peer, increment};
+use peer::{InboundRefusal, Peer, increment};
 use refusals::Exclusion;
 use roster::Roster;
 
@@ -375,8 +376,8 @@ impl Shared {
     }
 
     /// Records why an incoming handshake failed. `claimed` is the node id that the dialer claimed.
-    fn record_failed_handshake(&self, error: &HandshakeError, claimed: Option<NodeId>, from: SocketAddr) {
-        let remote = from.to_string();
+    fn record_failed_handshake(&self, error: &HandshakeError, claimed: Option<NodeId>, origin: &Origin) {
+        let remote = origin.from.to_string();
         if matches!(error, HandshakeError::Introduced) {
             return tracing::info!("sent the cluster id to a new node at {remote}");
         }
@@ -409,10 +410,12 @@ impl Shared {
                 // that it accepts. So dial the peer to confirm the rejection.
                 peer.dial_now.notify_one();
             }
-            peer.record_refusal(
-                (from.ip(), refused_here, std::mem::discriminant(refusal)),
-                refusal.problem(node, refused_here, reason),
-            );
+            let address = origin.listens.as_ref().unwrap_or(&remote);
+            peer.record_refusal(InboundRefusal {
+                key: (origin.from.ip(), refused_here, std::mem::discriminant(refusal)),
+                problem: refusal.problem(node, refused_here, reason),
+                second_process: if refused_here { refusal.explain_second_process(node, address) } else { None },
+            });
             return;
         }
         let reason = if node == self.spec.node {
@@ -426,6 +429,12 @@ impl Shared {
         let excess = non_members.len().saturating_sub(NON_MEMBERS_MAX);
         non_members.drain(..excess);
     }
+}
+
+/// Returns the peer address of the process that sent `hello` from `host`, if it gives one.
+fn listen_address(hello: &PeerHello, host: &str) -> Option<String> {
+    let listens: SocketAddr = NodeInfo::decode(&hello.metadata).listens?.parse().ok()?;
+    Some(resolve_wildcard(&listens.to_string(), host))
 }
 
 /// Makes a peer's announced address dialable, by replacing a wildcard with the peer's actual host.

@@ -30,6 +30,8 @@ use crate::util::text::sanitize_str;
 /// this period, and each refusal renews the alarm. The alarm therefore stays active until the cause
 /// is fixed.
 const REFUSAL_ALARM_TTL: Duration = Duration::from_secs(100);
+/// The same for a second process with a peer's id. If it keeps running, it retries within seconds.
+const SECOND_PROCESS_ALARM_TTL: Duration = Duration::from_secs(20);
 /// The number of failed dials after which a one-way link raises an alarm (about three seconds). On
 /// such a link, the peer can connect to this node, but not the reverse.
 const ONE_WAY_DIALS: u32 = 5;
@@ -100,12 +102,29 @@ struct Errors {
     /// Whether the log says that the peer was lost, and not yet that it is back.
     is_lost: bool,
     /// The most recent refused incoming handshake for each `RefusalKey`, oldest first.
-    refused_inbound: VecDeque<(RefusalKey, Problem, Instant)>,
+    refused_inbound: VecDeque<RecordedRefusal>,
 }
 
 /// Identifies a group of similar handshake refusals: `(source address, whether this node was the
 /// refusing side, reason)`.
-pub(super) type RefusalKey = (IpAddr, bool, Discriminant<PeerRefusal>);
+type RefusalKey = (IpAddr, bool, Discriminant<PeerRefusal>);
+
+/// A refused incoming handshake in the name of a peer.
+#[derive(Debug)]
+pub(super) struct InboundRefusal {
+    pub(super) key: RefusalKey,
+    pub(super) problem: Problem,
+    /// The alarm text to use instead if the peer turns out to be running elsewhere.
+    pub(super) second_process: Option<String>,
+}
+
+#[derive(Debug)]
+struct RecordedRefusal {
+    refusal: InboundRefusal,
+    at: Instant,
+    /// How much the peer's accepted process had sent by then.
+    bytes_in: u64,
+}
 
 #[derive(Debug)]
 pub(super) struct Peer {
@@ -397,12 +416,35 @@ impl Peer {
 
     /// Records a refused incoming handshake of this peer, replacing any earlier one with the same
     /// `key`.
-    pub(super) fn record_refusal(&self, key: RefusalKey, problem: Problem) {
+    pub(super) fn record_refusal(&self, refusal: InboundRefusal) {
         let refused_inbound = &mut lock(&self.errors).refused_inbound;
-        refused_inbound.retain(|(previous, ..)| *previous != key);
-        refused_inbound.push_back((key, problem, Instant::now()));
+        let mut bytes_in = self.counts.bytes_in.load(Relaxed);
+        for previous in refused_inbound.iter().filter(|previous| previous.refusal.key == refusal.key) {
+            // A retry must not interrupt the alarm about a second process.
+            if self.is_connected() {
+                bytes_in = previous.bytes_in;
+            }
+        }
+        refused_inbound.retain(|previous| previous.refusal.key != refusal.key);
+        refused_inbound.push_back(RecordedRefusal { refusal, at: Instant::now(), bytes_in });
         let excess = refused_inbound.len().saturating_sub(REFUSED_MAX);
         refused_inbound.drain(..excess);
+    }
+
+    /// Returns the alarm about a refusal. An open connection may only linger, so it takes data from
+    /// the accepted process to show that the refused one is not its successor.
+    fn refusal_problem(&self, RecordedRefusal { refusal, at, bytes_in }: &RecordedRefusal) -> Option<Problem> {
+        if let Some(text) = &refusal.second_process {
+            if self.counts.bytes_in.load(Relaxed) > *bytes_in {
+                // As for a non-member, no member is at fault.
+                return (at.elapsed() < SECOND_PROCESS_ALARM_TTL)
+                    .then(|| Problem::local(AlarmKind::Access, text.clone()));
+            }
+            if self.is_connected() {
+                return None;
+            }
+        }
+        (at.elapsed() < REFUSAL_ALARM_TTL).then(|| refusal.problem.clone())
     }
 
     /// Whether the peer's settings equal `ours`. Also true if the peer has not reported its
@@ -460,13 +502,12 @@ impl Peer {
             }
             _ => {}
         }
-        let recent = errors.refused_inbound.iter().filter(|(.., time)| time.elapsed() < REFUSAL_ALARM_TTL);
+        let recent = errors.refused_inbound.iter().filter_map(|refusal| self.refusal_problem(refusal));
         // One refusal can show up on both the incoming and the outgoing connection. The two error
         // texts then differ only in the address. Compare them without it, so that the refusal is
         // reported once.
         let dialed = errors.last_dial.as_ref().and_then(|error| self.strip_peer_prefix(error.text()));
-        let others = recent.filter(|(_, reason, _)| dialed.is_none() || self.strip_peer_prefix(&reason.text) != dialed);
-        problems.extend(others.map(|(_, reason, _)| reason.clone()));
+        problems.extend(recent.filter(|problem| dialed.is_none() || self.strip_peer_prefix(&problem.text) != dialed));
         problems
     }
 

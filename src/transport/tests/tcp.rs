@@ -24,6 +24,7 @@ use crate::support::wire::{
 use crate::transport::faults::{LinkRule, Links, Rules};
 use crate::transport::net::{Net as _, Tcp};
 use crate::transport::tcp::handshake::{HandshakeError, PROBES_SINCE, PeerHello, PeerRefusal, VERSIONS};
+use crate::transport::tcp::introduction::{check_bootstrap, request_cluster_id};
 use crate::transport::tcp::{KnownPeer, KnownPeers, QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX, TcpSpec, open};
 
 type Ids = Vec<(NodeId, u64)>;
@@ -320,6 +321,40 @@ async fn two_processes_with_same_identity_are_refused_until_restart() {
     until_async("n1 reports the old copy", || one.has_alarm("an older copy of its data directory")).await;
     copy.send_to(N1);
     wait_for_delivery(&mut two, &mut one).await;
+}
+
+#[tokio::test]
+async fn second_process_is_named_by_its_address_and_the_member_is_not_blamed() {
+    let book = AddressBook::default();
+    let mut one = Endpoint::plain(&book, N1).await;
+    let mut two = Endpoint::start(&book, spec(book.clone(), N2), Epoch(2)).await;
+    wait_for_delivery(&mut two, &mut one).await;
+    wait_for_delivery(&mut one, &mut two).await;
+    let other_book = AddressBook::default();
+    other_book.put("n1", one.peers.address());
+    for (epoch, store, flaw) in [(1, 5, "different data directory"), (1, store(N2), "older copy")] {
+        let twin = open(spec(other_book.clone(), N2)).await.unwrap();
+        let _link = twin.attach(Epoch(epoch), store);
+        let named = format!("a second process at {} uses the id n2", twin.address());
+        until_async(flaw, || {
+            assert!(one.peers.problems().iter().all(|it| it.about.is_none()), "{:?}", one.peers.problems());
+            one.peers.alarms().iter().any(|alarm| alarm.contains(&named) && alarm.contains(flaw))
+        })
+        .await;
+    }
+    assert!(check_bootstrap(&other_book, None, N2, "0.0.0.0:7009", "n1").await.is_some());
+    until_async("the first start is named", || one.has_alarm("a second process at 127.0.0.1:7009 ")).await;
+    assert!(request_cluster_id(&other_book, None, N2, "127.0.0.9:7001", "n1").await.is_err());
+    until_async("the joining node is named", || one.has_alarm("a second process at 127.0.0.9:7001 ")).await;
+    wait_for_delivery(&mut two, &mut one).await;
+
+    // A restart of the member does not turn the refusals against it, and they soon expire.
+    drop(two);
+    until_async("n2 is gone", || !one.is_connected(N2)).await;
+    assert!(one.peers.problems().iter().all(|it| it.about.is_none()), "{:?}", one.peers.problems());
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(21)).await;
+    assert_eq!(one.peers.alarms(), [""; 0]);
 }
 
 /// Starts a node on the given data directory, which increments its epoch (start count).

@@ -30,6 +30,21 @@ fn second_process_on_same_data_dir_is_refused() {
 
 #[test]
 #[ignore = "real time"]
+fn second_process_on_an_empty_directory_is_not_blamed_on_the_member() {
+    let cluster = Cluster::start();
+    let dir = cluster.root.path().join("twin");
+    let twin = Member { dir, listen: free_port(), control: free_port(), ..cluster.members[&3].clone() };
+    let named = format!("a second process at 127.0.0.1:{} uses the id n3", twin.listen);
+    let said = until("the warning", || {
+        assert_eq!(twin.run_to_exit(&["--bootstrap-once"]).0, Some(76));
+        let output = run_subcommand("why", &cluster.controls(), &[]);
+        Some(String::from_utf8_lossy(&output.stdout).into_owned()).filter(|said| said.contains(&named))
+    });
+    assert!(!said.contains("replace") && !said.contains("start n3"), "{said}");
+}
+
+#[test]
+#[ignore = "real time"]
 fn duplicate_node_raises_alarm_and_loses_no_writes() {
     let mut cluster = Cluster::start();
     cluster.terminate(3);
