@@ -278,12 +278,12 @@ impl<'a> Evidence<'a> {
     /// If an alarm explains why `node` cannot talk to its peers, returns the alarm's kind.
     pub(super) fn exclusion(&self, node: NodeId) -> Option<AlarmKind> {
         let alarms = || self.view.alarms.iter().filter(|alarm| alarm.about == node && alarm.kind.excludes_node());
-        let lost_data = alarms().find(|alarm| alarm.kind == AlarmKind::DataDirectory);
+        let of_directory = alarms().find(|alarm| matches!(alarm.kind, AlarmKind::DataDirectory | AlarmKind::Duplicate));
         // After a failed handshake, each node raises an alarm about the other. Trust the leader's
         // alarm.
         let of_leader =
             || self.leader().and_then(|leader| alarms().find(|alarm| alarm.node == leader.id && node != leader.id));
-        lost_data.or_else(of_leader).map(|alarm| alarm.kind.clone())
+        of_directory.or_else(of_leader).map(|alarm| alarm.kind.clone())
     }
 
     /// Returns why a node cannot communicate with its peers, and which of them say so.

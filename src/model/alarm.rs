@@ -51,7 +51,7 @@ pub enum AlarmKind {
     /// The alarm has no known kind, because it comes from an older or a newer release.
     #[default]
     Other,
-    /// A data directory was wiped, restored from an old copy, or duplicated.
+    /// A data directory was wiped, or restored from an old copy. Up to release 0.6.0, it may also be duplicated.
     DataDirectory,
     /// Two nodes cannot complete a TLS handshake.
     Tls,
@@ -109,6 +109,8 @@ pub enum AlarmKind {
     NoConnection,
     /// A node's memory has no room for more data. Consoles up to release 0.6.0 get `LowMemory` instead.
     FullMemory,
+    /// Two processes run on copies of one data directory.
+    Duplicate,
 }
 
 impl AlarmKind {
@@ -116,7 +118,7 @@ impl AlarmKind {
     pub(crate) const fn name(&self) -> &'static str {
         match self {
             Self::Other => "other",
-            Self::DataDirectory => "data-directory",
+            Self::DataDirectory | Self::Duplicate => "data-directory",
             Self::Tls => "tls",
             Self::Certificate | Self::CertificateExpiry => "certificate",
             Self::Identity => "identity",
@@ -154,6 +156,6 @@ impl AlarmKind {
 
     /// Whether this kind of problem keeps the affected node from communicating with its peers.
     pub(crate) const fn excludes_node(&self) -> bool {
-        matches!(self, Self::DataDirectory | Self::Tls | Self::Identity | Self::Address)
+        matches!(self, Self::DataDirectory | Self::Duplicate | Self::Tls | Self::Identity | Self::Address)
     }
 }

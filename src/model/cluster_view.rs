@@ -425,8 +425,13 @@ impl ClusterView {
             let is_same = |known: &&Alarm| {
                 known.kind == alarm.kind && (alarm.kind.stops_writes() || (is_shared && known.about == alarm.about))
             };
-            if !distinct.iter().any(is_same) {
-                distinct.push(alarm);
+            match distinct.iter().position(is_same) {
+                None => distinct.push(alarm),
+                // Only the peers of a duplicated node know the addresses of both processes.
+                Some(index) if alarm.kind == AlarmKind::Duplicate && distinct[index].node == alarm.about => {
+                    distinct[index] = alarm;
+                }
+                Some(_) => {}
             }
         }
         distinct

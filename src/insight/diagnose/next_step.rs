@@ -75,6 +75,13 @@ pub(crate) fn pod_step(member: &NodeView) -> Option<NextStep> {
     Some(NextStep::new(member.pod()?.step.as_ref()?))
 }
 
+/// The peers refuse both processes until one of them restarts.
+pub(crate) fn duplicate_step(node: NodeId) -> NextStep {
+    NextStep::new(format!(
+        "stop the process that runs on a copy of the data directory of {node}, and restart the original"
+    ))
+}
+
 /// Whether neither deleting the history nor defragmenting would free a tenth of a database.
 fn is_full_of_live_data(member: &NodeView) -> bool {
     let figures = [Figure::Revision, Figure::CompactedRevision, Figure::Keys].map(|it| member.vitals.figures.get(&it));
@@ -475,6 +482,7 @@ impl Evidence<'_> {
                 self.link_step(&format!("between {node} and {leader}, on their peer ports"), [node, *leader])
             }
             NodeProblem::Excluded { kind: AlarmKind::DataDirectory, .. } => self.refused_directory_step(node),
+            NodeProblem::Excluded { kind: AlarmKind::Duplicate, .. } => duplicate_step(node),
             NodeProblem::Excluded { kind: AlarmKind::Address, .. } => self.procedure(Repair::MoveMember, node)?,
             NodeProblem::Excluded { .. } => {
                 NextStep::new(format!("correct the certificate or the settings of {node}; see its alarm for details"))

@@ -1,7 +1,7 @@
 //! Reports the alarms that no other rule interprets. Their texts come from the nodes.
 
 use crate::insight::diagnose::integrity::SPLIT_STEP;
-use crate::insight::diagnose::next_step::NextStep;
+use crate::insight::diagnose::next_step::{NextStep, duplicate_step};
 use crate::insight::evidence::Evidence;
 use crate::insight::finding::{Finding, Subject};
 use crate::insight::kind::Kind;
@@ -18,6 +18,7 @@ pub(super) fn of_nodes(evidence: &Evidence<'_>) -> Vec<Finding> {
         let Alarm { node, about, .. } = *alarm;
         let (kind, step) = match alarm.kind {
             AlarmKind::DataDirectory => (Kind::PeerAlarm, Some(evidence.refused_directory_step(about))),
+            AlarmKind::Duplicate => (Kind::PeerAlarm, Some(duplicate_step(about))),
             AlarmKind::Address => (Kind::PeerAlarm, evidence.procedure(Repair::MoveMember, about)),
             AlarmKind::Tls | AlarmKind::Identity => (Kind::PeerAlarm, None),
             AlarmKind::Certificate => (Kind::Certificate, None),

@@ -32,7 +32,8 @@ pub(super) fn finding(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProbl
     let mut text = describe_problems(&problems);
     // The alarm says which of several things is wrong, and `check` prints no evidence.
     if let NodeProblem::Excluded { kind, .. } = problem
-        && let Some(alarm) = evidence.view.alarms.iter().find(|alarm| alarm.about == node && alarm.kind == *kind)
+        && let Some(alarm) =
+            evidence.view.distinct_alarms().into_iter().find(|alarm| alarm.about == node && alarm.kind == *kind)
     {
         let _ = write!(text, " ({})", alarm.text);
     }

@@ -65,6 +65,7 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
         Some(NodeProblem::Excluded { kind: AlarmKind::DataDirectory, by }) => {
             describe_refused_directory(&names, by, is_singular)
         }
+        Some(NodeProblem::Excluded { kind: AlarmKind::Duplicate, .. }) => format!("{names} {are} running twice"),
         Some(NodeProblem::Excluded { kind: AlarmKind::Tls, .. }) => format!("TLS fails between {names} and the leader"),
         Some(NodeProblem::Excluded { kind: AlarmKind::Address, .. }) => {
             format!("the leader cannot connect to the address of {names}")

@@ -108,6 +108,7 @@ pub(super) fn obstacle(view: &ClusterView) -> Option<Refused> {
     view.alarms.iter().find_map(|alarm| {
         let cause = match alarm.kind {
             AlarmKind::DataDirectory => format!("peers refuse the data directory of {}", alarm.about),
+            AlarmKind::Duplicate => format!("two processes are running as {}", alarm.about),
             AlarmKind::OtherCluster { is_member: true } => {
                 format!("another cluster answers at the address of {}", alarm.about)
             }

@@ -177,9 +177,8 @@ impl PeerRefusal {
     /// Builds the alarm for a refused handshake with `peer`, attributed to the side at fault.
     pub(super) fn problem(self, peer: NodeId, refused_here: bool, text: String) -> Problem {
         let (kind, is_fault_of_refused) = match self {
-            Self::Store | Self::StartedBefore | Self::OldEpoch { .. } | Self::Duplicate => {
-                (AlarmKind::DataDirectory, true)
-            }
+            Self::Store | Self::StartedBefore | Self::OldEpoch { .. } => (AlarmKind::DataDirectory, true),
+            Self::Duplicate => (AlarmKind::Duplicate, true),
             Self::Certificate => (AlarmKind::Tls, true),
             Self::NotRemembered => (AlarmKind::Disk, false),
             Self::NotAMember | Self::Replayed | Self::Version { .. } => (AlarmKind::Identity, true),
@@ -226,8 +225,8 @@ impl PeerRefusal {
                  only with its latest directory"
             ),
             Self::Duplicate => format!(
-                "two processes are running as {peer} on copies of one data directory, most recently at {address}: \
-                 stop both, remove the copy, and restart one"
+                "{peer_at_address} is one of two processes on copies of one data directory: stop both, and restart \
+                 only the original"
             ),
             Self::NotRemembered => {
                 format!(

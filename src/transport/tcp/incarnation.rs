@@ -84,11 +84,6 @@ impl PeerIdentity {
     pub(super) fn recorded(&self) -> Option<(u128, Option<Incarnation>)> {
         Some((self.store?, self.newest))
     }
-
-    /// Whether two processes run on copies of the peer's data directory.
-    pub(super) const fn is_duplicated(&self) -> bool {
-        self.duplicate.is_some()
-    }
 }
 
 /// Lets the simulator run the handshake's check for wiped or outdated data directories, without a

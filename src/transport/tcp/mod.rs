@@ -312,9 +312,10 @@ impl Shared {
     /// identity. The hello must already be authenticated. `host` is the host that it came from.
     async fn identify(self: &Arc<Self>, peer: &Peer, hello: &PeerHello, host: &str) -> Result<(), PeerRefusal> {
         let _guard = peer.identity_lock.lock().await;
-        let is_new = peer.compare(hello)?;
+        let address = listen_address(hello, host).unwrap_or_else(|| host.to_owned());
+        let is_new = peer.compare(hello, &address)?;
         if is_new && peer.is_old_process_alive().await {
-            return Err(peer.refuse_duplicate(hello));
+            return Err(peer.refuse_duplicate(hello, &address));
         }
         // A peer's control address does not change until the peer restarts. Reuse the known address
         // to avoid rewriting the record on disk.
@@ -331,6 +332,7 @@ impl Shared {
             peer.record_restart(hello);
         }
         peer.set_control(control);
+        peer.set_listen_address(address);
         let info = NodeInfo::decode(&hello.metadata);
         let claimed = info.membership.iter().map(|membership| &membership.address).chain(&info.listens);
         self.roster.record_announced(peer.id, claimed.map(|address| resolve_wildcard(address, host)).collect());

@@ -96,6 +96,8 @@ struct Errors {
     /// The error of the last attempt to dial the peer.
     last_dial: Option<DialError>,
     bypassed: Option<Bypass>,
+    /// The alarm text while two processes run on copies of the peer's data directory.
+    duplicate: Option<String>,
     /// The number of consecutive failures to dial the peer while the peer's own connection to this
     /// node was open.
     one_way_failures: u32,
@@ -160,6 +162,8 @@ pub(super) struct Peer {
     info: Mutex<Option<(NodeInfo, Instant)>>,
     errors: Mutex<Errors>,
     control: Mutex<Option<String>>,
+    /// The peer address that the accepted process gives for itself.
+    listen_address: Mutex<String>,
 }
 
 impl Peer {
@@ -188,6 +192,7 @@ impl Peer {
             info: Mutex::default(),
             errors: Mutex::default(),
             control: Mutex::new(record.map(|record| record.control)),
+            listen_address: Mutex::default(),
         }
     }
 
@@ -281,20 +286,28 @@ impl Peer {
 
     /// Checks an authenticated hello against the peer's recorded identity, and returns `true` if
     /// the peer has restarted. After a restart, the caller must save the new identity to disk and
-    /// then call [`Self::record_restart`].
-    pub(super) fn compare(&self, hello: &PeerHello) -> Result<bool, PeerRefusal> {
+    /// then call [`Self::record_restart`]. `address` is that of the process that sent the hello.
+    pub(super) fn compare(&self, hello: &PeerHello, address: &str) -> Result<bool, PeerRefusal> {
         let compared = lock(&self.incarnation).compare(hello, self.is_connected());
         match compared {
             Comparison::Current => Ok(false),
             Comparison::Newer => Ok(true),
             Comparison::Refused(refusal) => Err(refusal),
-            Comparison::Duplicate => Err(self.refuse_duplicate(hello)),
+            Comparison::Duplicate => Err(self.refuse_duplicate(hello, address)),
         }
     }
 
     /// Handles a second process that connects with this peer's identity. Both processes are
     /// disconnected and refused.
-    pub(super) fn refuse_duplicate(&self, hello: &PeerHello) -> PeerRefusal {
+    pub(super) fn refuse_duplicate(&self, hello: &PeerHello, address: &str) -> PeerRefusal {
+        let text = format!(
+            "two processes are running as {} on copies of one data directory: a second one appeared at {address} while \
+             the one at {} was connected; stop both, and restart only the original",
+            self.id,
+            lock(&self.listen_address)
+        );
+        tracing::warn!("{text}");
+        lock(&self.errors).duplicate = Some(text);
         let mut incarnation = lock(&self.incarnation);
         incarnation.record_duplicate(hello);
         self.disconnect();
@@ -328,6 +341,7 @@ impl Peer {
     /// Records that the peer has restarted, and that `hello` comes from its new process. Closes the
     /// connections to its old process.
     pub(super) fn record_restart(&self, hello: &PeerHello) {
+        lock(&self.errors).duplicate = None;
         let mut incarnation = lock(&self.incarnation);
         incarnation.replace(hello);
         *lock(&self.started_at) = Instant::now();
@@ -360,6 +374,10 @@ impl Peer {
     /// Sets the peer's control address, in a form that is reachable from this node.
     pub(super) fn set_control(&self, control: String) {
         *lock(&self.control) = Some(control);
+    }
+
+    pub(super) fn set_listen_address(&self, address: String) {
+        *lock(&self.listen_address) = address;
     }
 
     /// Makes a new connection from the peer the active one, and returns its sequence number.
@@ -483,12 +501,6 @@ impl Peer {
                 format!("{late} of the last {total} probes from {id} arrived late: look for packet loss or overload");
             problems.push(about_peer(AlarmKind::LateMessages, text));
         }
-        if lock(&self.incarnation).is_duplicated() {
-            problems.push(about_peer(
-                AlarmKind::DataDirectory,
-                PeerRefusal::Duplicate.explain_refused_peer(id, &self.address()),
-            ));
-        }
         let errors = lock(&self.errors);
         let bypassed = errors.bypassed.as_ref().filter(|_| self.outbound_count.load(Relaxed) > 0);
         problems
@@ -508,6 +520,9 @@ impl Peer {
         // reported once.
         let dialed = errors.last_dial.as_ref().and_then(|error| self.strip_peer_prefix(error.text()));
         problems.extend(recent.filter(|problem| dialed.is_none() || self.strip_peer_prefix(&problem.text) != dialed));
+        // The refusal of either process names only that one.
+        problems.retain(|problem| problem.kind != AlarmKind::Duplicate || problem.about.is_none());
+        problems.extend(errors.duplicate.clone().map(|text| about_peer(AlarmKind::Duplicate, text)));
         problems
     }
 

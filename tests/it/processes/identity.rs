@@ -55,15 +55,17 @@ fn duplicate_node_raises_alarm_and_loses_no_writes() {
     cluster.wait_converged();
 
     let clone = Member { dir: copied, listen: free_port(), control: free_port(), ..cluster.members[&3].clone() };
+    let both = format!(
+        "two processes are running as n3 on copies of one data directory: a second one appeared at 127.0.0.1:{} while the one at 127.0.0.1:{} was",
+        clone.listen, cluster.members[&3].listen
+    );
     let clone = clone.start();
     for reporter in [1, 2] {
-        wait_for_alarm(
-            &cluster.controls()[..2],
-            reporter,
-            "two processes are running as n3 on copies of one data directory",
-        );
+        wait_for_alarm(&cluster.controls()[..2], reporter, &both);
     }
-    cluster.wait_for_warning("two processes are running as n3");
+    cluster.wait_for_warning(&both);
+    let why = String::from_utf8_lossy(&run_subcommand("why", &cluster.controls(), &[]).stdout).into_owned();
+    assert!(why.contains("and restart the original") && !why.contains("replace"), "{why}");
     // The cluster ignores both n3 processes, but n1 and n2 still form a majority.
     cluster.write("third");
     cluster.assert_has_keys(&["first", "second", "third"]);
