@@ -12,6 +12,8 @@ COPY --from=build /layout /
 COPY --from=build /source/target/dist/raft-tui /usr/bin/raft-tui
 COPY --from=build --chown=65532:65532 /data /var/lib/raft-tui
 USER 65532:65532
+# Without a UTF-8 locale, the dashboard draws in ASCII.
+ENV LANG=C.UTF-8
 # The data is in a subdirectory, because the root of a volume may be writable by everyone.
 ENV RAFT_TUI_NODE_DATA_DIR=/var/lib/raft-tui/data
 ENV RAFT_TUI_NODE_LISTEN=0.0.0.0:7001
