@@ -12,6 +12,12 @@ x-node: &node
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   restart: unless-stopped
+  # Healthy means that this node answers. `raft-tui check` judges the cluster.
+  healthcheck:
+    test: [CMD, raft-tui, status, --endpoints, "127.0.0.1:7101"]
+    interval: 10s
+    timeout: 10s
+    start_period: 1m
 
 x-environment: &environment
   # A restore or a recovery sets these three in .env; see docs/operating/backup.md.
@@ -24,6 +30,10 @@ x-environment: &environment
   RAFT_TUI_NODE_TLS_CA: /etc/raft-tui/ca.pem
   RAFT_TUI_NODE_TLS_CERT: /etc/raft-tui/n{id}.pem
   RAFT_TUI_NODE_TLS_KEY: /etc/raft-tui/n{id}.key
+  # For the health check, and `docker compose exec raft1 raft-tui status`.
+  RAFT_TUI_ENDPOINTS: raft1:7101,raft2:7101,raft3:7101
+  RAFT_TUI_TOKEN_FILE: /etc/raft-tui/tokens
+  RAFT_TUI_TLS_CA: /etc/raft-tui/ca.pem
 
 services:
   raft1:

@@ -322,6 +322,17 @@ fn compose_cluster_works_through_mapped_ports() {
         .shell
         .ok("raft-tui context set compose --endpoints 127.0.0.1:7101 --token-file pki/tokens --tls-ca pki/ca.pem");
     cluster.eventually(OPERATOR, "raft-tui member list | grep 'running.*127.0.0.1:7103'");
+    let compose = YamlLoader::load_from_str(COMPOSE).expect("the YAML should parse");
+    let test = compose[0]["x-node"]["healthcheck"]["test"].as_vec().expect("the field should be an array");
+    let health_check = test[1..].iter().map(text).collect::<Vec<_>>().join(" ");
+    for host in 1..=3 {
+        cluster.eventually(host, "raft-tui status | grep '3 of 3 nodes up'");
+        cluster.eventually(host, &health_check);
+    }
+    cluster.running.remove(&2);
+    assert_ne!(finish(&mut cluster.on(2, &health_check)).code, 0);
+    cluster.eventually(3, &health_check);
+    cluster.start(2);
     cluster.assert_survives_failures(OPERATOR, &[("RAFT_TUI_NODE_ID", "4"), (BOOTSTRAP, "true")], "raft2:7001");
 }
 
