@@ -130,9 +130,16 @@ pub(super) const CAUSES: &[Fault] = &[
     },
     Fault {
         kind: Kind::MissingData,
-        patterns: &["has already been bootstrapped"],
+        patterns: &["has already been bootstrapped", "shows that this cluster was founded before"],
         text: "{node} started without its data, although it was already a member",
         step: REPLACE,
+    },
+    Fault {
+        kind: Kind::MissingData,
+        patterns: &["contains no node data*must not rejoin"],
+        text: "{node} could not start, because its data directory was empty",
+        step: "check that the volume of {node} is mounted. If it was a member and its data is lost, see \"A lost disk\" in \
+            docs/operating/backup.md. Bootstrap only a new cluster",
     },
     Fault {
         kind: Kind::DiskAlarm,

@@ -35,8 +35,9 @@ pub(crate) enum HostError {
     },
     /// The data directory is empty, and bootstrapping was not requested.
     #[error(
-        "{path} contains no node data: pass --bootstrap to create a new node there. If this node was a \
-         member before, its data is lost and it must not rejoin under its old id"
+        "{path} contains no node data: check that its volume is mounted. If this node was a member and its data is \
+         lost, it must not rejoin under its old id: start it with a new id and run `member replace`. Only for a new \
+         cluster, pass --bootstrap"
     )]
     NotBootstrapped { path: PathBuf },
     /// The data directory is empty, but the cluster has run before.

@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use serde_json::Value;
 
+use crate::support::command::{clean_command, finish};
 use crate::support::members::{Member, copy_dir, node, run_subcommand, status, wait_for_alarm, write};
+use crate::support::nodes::PROGRAM;
 use crate::support::ports::free_port;
 use crate::support::three_nodes::Cluster;
 use crate::support::wait::until;
@@ -140,6 +142,13 @@ fn node_restored_from_old_copy_cannot_form_majority() {
     cluster.assert_has_keys(&["first", "second"]);
 }
 
+fn assert_logs_finds_missing_data(cluster: &Cluster, log: &str) {
+    let file = cluster.root.path().join("wiped.log");
+    std::fs::write(&file, log).expect("the file should be written");
+    let report = finish(clean_command(PROGRAM).args(["logs", "-o", "json"]).arg(file)).json();
+    assert_eq!(report["findings"][0]["kind"], "missing-data", "{report}");
+}
+
 #[test]
 #[ignore = "real time"]
 fn wiped_node_is_refused_even_with_bootstrap_flag() {
@@ -155,7 +164,10 @@ fn wiped_node_is_refused_even_with_bootstrap_flag() {
         let (code, stderr) = cluster.members[&3].run_to_exit(&[]);
         assert_eq!(code, Some(76), "{stderr}");
         assert!(stderr.contains("--bootstrap") && stderr.contains("must not rejoin"), "{stderr}");
+        assert!(stderr.find("member replace").is_some_and(|at| Some(at) < stderr.find("--bootstrap")), "{stderr}");
+        assert_logs_finds_missing_data(&cluster, &stderr);
     }
+    assert_logs_finds_missing_data(&cluster, &cluster.members[&3].run_to_exit(&["--bootstrap-once"]).1);
     std::fs::remove_dir_all(&cluster.members[&3].dir).expect("the directory should be removed");
 
     // Start the wiped node with `--bootstrap`, against the advice of the error message.
