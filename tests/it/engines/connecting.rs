@@ -1,13 +1,19 @@
 //! Routes, certificates and forks with which an engine's own client works.
 
 use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use serde_json::Value;
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt as _, BufReader, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
 
-use super::mock_cluster::{MockCluster, Setup};
+use super::mock_cluster::{MEMBERS, MockCluster, Setup};
 use super::secrets::{Route, open_route, write_files_for};
 use crate::support::command::{clean_command, finish, run_with};
 use crate::support::nodes::PROGRAM;
+use crate::support::ports::accept;
 use crate::support::proxy;
 
 #[test]
@@ -62,4 +68,103 @@ fn standbys_keep_their_indices_if_false_fields_are_omitted() {
         run_with(&["status", "--timeout", "1m", "-o", "json", "--endpoints", &endpoints], &[("VAULT_TOKEN", "word")])
             .json();
     assert!((0..3).all(|member| status["nodes"][member]["applied"].is_u64()), "{status}");
+}
+
+/// Installs a `kubectl` with a pod for each member. `peer_port` gives the local port that stands for a member's second port.
+fn install_pods(cluster: &MockCluster, dir: &Path, pods: &[Value], peer_port: impl Fn(u8) -> u16) -> String {
+    let [api, peer] = cluster.ports.advertised();
+    let mut cases = Vec::new();
+    for member in MEMBERS {
+        cases.push(format!("*\"db-{member} :{api}\") port={};;", cluster.ports.hidden(member, api)));
+        cases.push(format!("*\"db-{member} :{peer}\") port={};;", peer_port(member)));
+    }
+    let script = format!(
+        r#"case "$*" in config*) exec echo {{}};; get*) exec echo '{}';; esac
+        name=$(echo "$*" | grep -o 'db-.')
+        [ ! -e "{}/stopped-$name" ] || {{ echo 'error: pod is not running' >&2; exit 1; }}
+        case "$*" in {} *) exit 1;; esac
+        echo "Forwarding from 127.0.0.1:$port -> 1"
+        exec sleep 200"#,
+        json!({"items": pods}),
+        dir.display(),
+        cases.join(" ")
+    );
+    proxy::install_kubectl(dir, &script)
+}
+
+fn pod(member: u8) -> Value {
+    json!({"metadata": {"name": format!("db-{member}")}, "status": {"podIP": format!("127.0.0.{member}")}})
+}
+
+fn through_pods(cluster: &MockCluster, engine: &str, path: &str, subcommand: &str) -> String {
+    let port = cluster.ports.advertised()[0];
+    let line = format!("{subcommand} --timeout 1m --endpoints {engine}://:{port} --kube lab/app=db");
+    finish(clean_command(PROGRAM).env("PATH", path).env("VAULT_TOKEN", "word").args(line.split(' '))).text
+}
+
+#[test]
+#[ignore = "real time"]
+fn forward_to_a_replaced_pod_is_not_taken_for_a_wrong_peer_url() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    // The members advertise names. Each is as long as the IP address, so the encoding stays valid.
+    let cluster = MockCluster::start_edited("etcd", Setup { is_hidden: true, ..Setup::default() }, |replies| {
+        for (_, reply) in replies.iter_mut().filter(|((_, path), _)| path.ends_with("/MemberList")) {
+            let mut body = reply.body.to_vec();
+            while let Some(at) = body.windows(8).position(|bytes| bytes == b"127.0.0.") {
+                let name = format!("db-{}.pods", char::from(body[at + 8]));
+                body[at..at + name.len()].copy_from_slice(name.as_bytes());
+            }
+            reply.body = body.into();
+        }
+    });
+    let replaced = cluster.follower();
+    let peer_port = |member| cluster.ports.hidden(member, cluster.ports.advertised()[1]);
+    let target = peer_port(replaced);
+    let forward = cluster.runtime.block_on(TcpListener::bind("127.0.0.1:0")).expect("a port should be free");
+    let forward_port = forward.local_addr().expect("the port should be bound").port();
+    let failures = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&failures);
+    // It fails every request that has the peer URL's own name for the pod.
+    cluster.runtime.spawn(async move {
+        loop {
+            let mut client = BufReader::new(accept(&forward).await);
+            let counter = Arc::clone(&counter);
+            tokio::spawn(async move {
+                if String::from_utf8_lossy(client.fill_buf().await?).contains(".pods") {
+                    counter.fetch_add(1, Relaxed);
+                    return Ok((0, 0));
+                }
+                copy_bidirectional(&mut client, &mut TcpStream::connect(("127.0.0.1", target)).await?).await
+            });
+        }
+    });
+    let local_port = |member| if member == replaced { forward_port } else { peer_port(member) };
+    let path = install_pods(&cluster, dir.path(), &MEMBERS.map(pod), local_port);
+    let why = through_pods(&cluster, "etcd", &path, "why");
+    assert!(failures.load(Relaxed) > 0 && !why.contains("peer URL"), "{why}");
+}
+
+#[test]
+#[ignore = "real time"]
+fn failing_or_missing_pod_is_no_failure_of_the_route_on_any_engine() {
+    for engine in ["etcd", "nats", "vault", "nomad", "consul"] {
+        let dir = tempfile::tempdir().expect("the temp dir should be created");
+        let cluster = MockCluster::start(engine, Setup { is_hidden: true, ..Setup::default() });
+        let peer_port = |member| cluster.ports.hidden(member, cluster.ports.advertised()[1]);
+        let index = usize::from(cluster.follower() - 1);
+        let mut pods = MEMBERS.map(pod).to_vec();
+        pods[index]["status"]["containerStatuses"] = json!([{
+            "name": "db",
+            "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+            "lastState": {"terminated": {"exitCode": 137, "reason": "OOMKilled"}},
+        }]);
+        fs::write(dir.path().join(format!("stopped-db-{}", index + 1)), "").expect("the file should be written");
+        let why = through_pods(&cluster, engine, &install_pods(&cluster, dir.path(), &pods, peer_port), "why");
+        assert!(why.contains("(CrashLoopBackOff)") && why.contains("exit code 137 (OOMKilled)"), "{engine}: {why}");
+
+        pods.remove(index);
+        let check =
+            through_pods(&cluster, engine, &install_pods(&cluster, dir.path(), &pods, peer_port), "check --expect 3");
+        assert!(!check.contains("UNKNOWN") && !check.contains("the route to"), "{engine}: {check}");
+    }
 }
