@@ -143,6 +143,8 @@ pub(super) struct Nodes {
     /// The listed addresses that were closed because another one led to the same node. They may be
     /// names that outlast that other address.
     spare: BTreeSet<String>,
+    /// The node that answered at each advertised address that was closed as a duplicate.
+    answered_by: BTreeMap<String, NodeId>,
     members: BTreeMap<NodeId, Member>,
     labels: BTreeMap<NodeId, MemberLabel>,
     /// The newest configuration that the nodes have reported.
@@ -187,6 +189,7 @@ impl Nodes {
             listed: addresses.to_vec(),
             open: Vec::new(),
             spare: BTreeSet::new(),
+            answered_by: BTreeMap::new(),
             members: BTreeMap::new(),
             labels: BTreeMap::new(),
             configuration: None,
@@ -392,10 +395,9 @@ impl Nodes {
     /// whenever a pod is replaced, so it also drops the outdated ones, and returns to the listed
     /// addresses if no other works.
     fn follow_addresses(&mut self, wanted: &BTreeSet<(NodeId, String)>) {
-        self.open.retain(|node| {
-            let is_wanted = wanted.iter().any(|(_, address)| *address == node.address);
-            is_wanted || !node.is_discovered || node.snapshot.identity.is_some()
-        });
+        let is_wanted = |address: &String| wanted.iter().any(|(_, wanted)| wanted == address);
+        self.open.retain(|node| is_wanted(&node.address) || !node.is_discovered || node.snapshot.identity.is_some());
+        self.answered_by.retain(|address, _| is_wanted(address));
         for (id, address) in wanted {
             if self.direct(*id).is_none() && !self.foreign.contains_key(address) {
                 self.connect(address, !self.listed.contains(address));
@@ -510,8 +512,11 @@ impl Nodes {
             Some(id) if live.contains(&id) && !node.is_shared() => !(node.is_live() && served.insert(id)),
             Some(_) | None => false,
         });
-        for node in duplicates {
-            if node.polled().is_none() && self.listed.contains(&node.address) {
+        for node in duplicates.filter(|node| node.polled().is_none()) {
+            if let Some(id) = node.id().filter(|_| node.is_live()) {
+                self.answered_by.insert(node.address.clone(), id);
+            }
+            if self.listed.contains(&node.address) {
                 self.spare.insert(node.address);
             }
         }
@@ -754,6 +759,9 @@ impl Nodes {
         let foreign =
             address.as_ref().and_then(|address| self.foreign.get(address)).map(|foreign| foreign.alarm.text.clone());
         let failure = tried.and_then(|node| node.snapshot.connection.failure());
+        let polled = tried.filter(|node| node.polled().is_some() && !node.is_shared()).and_then(Node::id);
+        let native = address.as_ref().and_then(|address| self.answered_by.get(address)).filter(|other| **other != id);
+        let other = polled.or_else(|| native.copied());
         let run_state = match (tried.map(|node| &node.snapshot.connection), &address) {
             _ if let Some(reason) = foreign => {
                 let since = *self.unreached_since.entry(id).or_insert(now);
@@ -762,9 +770,7 @@ impl Nodes {
             (Some(ConnectionState::Lost { message: reason, since, .. }), _) => {
                 RunState::Unreachable { since_us: self.since_us(*since), reason: reason.clone() }
             }
-            _ if let Some(other) =
-                tried.filter(|node| node.polled().is_some() && !node.is_shared()).and_then(Node::id) =>
-            {
+            _ if let Some(other) = other => {
                 let since = *self.unreached_since.entry(id).or_insert(now);
                 RunState::Unreachable {
                     since_us: self.since_us(since),

@@ -329,10 +329,12 @@ fn compose_cluster_works_through_mapped_ports() {
         cluster.eventually(host, "raft-tui status | grep '3 of 3 nodes up'");
         cluster.eventually(host, &health_check);
     }
-    cluster.running.remove(&2);
-    assert_ne!(finish(&mut cluster.on(2, &health_check)).code, 0);
+    cluster.running.remove(&1);
+    assert_ne!(finish(&mut cluster.on(1, &health_check)).code, 0);
     cluster.eventually(3, &health_check);
-    cluster.start(2);
+    // Inside a container, the address that n1 advertises leads to that container's own node.
+    cluster.eventually(3, "raft-tui status -o json | grep 'n3 responds at its address'");
+    cluster.start(1);
     cluster.assert_survives_failures(OPERATOR, &[("RAFT_TUI_NODE_ID", "4"), (BOOTSTRAP, "true")], "raft2:7001");
 }
 
