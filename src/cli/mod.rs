@@ -460,7 +460,7 @@ pub fn main(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Exit
         restrict_permissions();
     }
     if matches!(arguments.command, Some(Command::Node(_))) {
-        commands::node::allocator::use_one_arena_if_limited(&line);
+        node::allocator::use_one_arena_if_limited(&line);
     }
     crate::util::process::raise_open_file_limit();
     // After a panic, the panic hook has already printed the message.
