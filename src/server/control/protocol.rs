@@ -50,7 +50,7 @@ pub const VERSIONS: (u16, u16) = (3, 9);
 /// The protocol version that added [`NodeState::sent`].
 pub(crate) const SENT_SINCE: u16 = 9;
 
-/// The protocol version that added [`AlarmKind::FullMemory`].
+/// The protocol version that added [`AlarmKind::FullMemory`] and [`AlarmKind::Duplicate`].
 const FULL_MEMORY_SINCE: u16 = 9;
 
 /// The protocol version that added [`AlarmKind::FullDisk`].
@@ -300,6 +300,7 @@ impl NodeState {
             let known = match self.alarm_kind(index).0 {
                 AlarmKind::FullDisk if version < FULL_DISK_SINCE => AlarmKind::LowSpace,
                 AlarmKind::FullMemory if version < FULL_MEMORY_SINCE => AlarmKind::LowMemory,
+                AlarmKind::Duplicate if version < FULL_MEMORY_SINCE => AlarmKind::DataDirectory,
                 _ => continue,
             };
             Arc::make_mut(&mut self).alarm_kinds[index].0 = encode_alarm_kind(&known);

@@ -35,7 +35,7 @@ impl Routing {
             is_configuration_committed: status.commit >= status.configuration.index(),
             log_version: status.log_version.version,
             has_refused_directory: (0..state.alarms.len())
-                .any(|index| state.alarm_kind(index).0 == AlarmKind::DataDirectory),
+                .any(|index| matches!(state.alarm_kind(index).0, AlarmKind::DataDirectory | AlarmKind::Duplicate)),
         })
     }
 }
