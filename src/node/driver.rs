@@ -471,7 +471,7 @@ impl<A: Responder> Driver<A> {
         let ClientRequest::InSession(SessionRequest::Submit { stamp, command }) = request else {
             return inputs.push(self.responders.add_request(request, responder, None));
         };
-        let has_reply = self.node.has_reply(stamp);
+        let has_reply = || self.node.has_reply(stamp);
         self.windows.offer(Command { stamp, command, responder }, has_reply, self.node.leaders_table_bytes());
         self.execute_verdicts(inputs);
     }

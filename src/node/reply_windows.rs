@@ -114,6 +114,11 @@ impl<A> Window<A> {
         used == 0 || used + self.next_reply_bytes() <= share_bytes
     }
 
+    /// Whether another command fits however full the table is, as nearly all do.
+    fn surely_fits(&self) -> bool {
+        self.held.is_empty() && self.pending < self.size && self.has_room_in(SHARE_BYTES_MIN)
+    }
+
     fn always_passes(&self, number: u64) -> bool {
         number <= self.unanswered || self.kept.get(number).is_some()
     }
@@ -206,8 +211,8 @@ impl<A> ReplyWindows<A> {
         self.verdicts.drain(..)
     }
 
-    /// Takes a client's command. `has_reply` says that the table is known to hold its reply.
-    pub(super) fn offer(&mut self, command: Command<A>, has_reply: bool, table_bytes: Option<u64>) {
+    /// Takes a client's command. `has_reply` says whether the table is known to hold its reply.
+    pub(super) fn offer(&mut self, command: Command<A>, has_reply: impl FnOnce() -> bool, table_bytes: Option<u64>) {
         let now = self.now;
         let Stamp { session, number, unanswered } = command.stamp;
         let window = self.windows.entry(session).or_insert_with(|| Window::new(now));
@@ -217,7 +222,7 @@ impl<A> ReplyWindows<A> {
             window.record_retry_after_asking();
         }
         let bytes = command.command.len() as u64;
-        if has_reply || window.always_passes(number) {
+        if window.surely_fits() || window.always_passes(number) || has_reply() {
             window.fruitless_retries = 0;
             self.expected_bytes += window.next_reply_bytes();
             self.verdicts.push(window.admit(command));

@@ -147,7 +147,7 @@ impl World {
             let command = Bytes::copy_from_slice(&reply_bytes.to_le_bytes());
             let table = self.state.sessions();
             let command = Command { stamp, command, responder: Sender { client, number } };
-            self.windows.offer(command, table.has_reply(stamp), Some(table.size_bytes()));
+            self.windows.offer(command, || table.has_reply(stamp), Some(table.size_bytes()));
         }
     }
 
