@@ -107,7 +107,7 @@ impl FailureReason {
                 let too = if others.is_empty() {
                     String::new()
                 } else {
-                    format!(", and no room on {}", format_node_ids(&others))
+                    format!(" (also full: {})", format_node_ids(&others))
                 };
                 format!("{NO_MEMORY}out of memory on {leader}{too}: {effect} memory is added")
             }

@@ -146,7 +146,9 @@ fn memory_alarm(memory: MemoryStatus) -> Option<Problem> {
     let limit = size(memory.limit_bytes);
     let state = size(memory.state_bytes);
     if memory.is_full {
-        let text = format!("its memory of {limit} has no room for more data, beside a state of {state}");
+        let text = format!(
+            "its memory of {limit} is full, because it must fit a reserve and two copies of its state of {state}"
+        );
         return Some(Problem::local(AlarmKind::FullMemory, text));
     }
     let headroom = memory.headroom_bytes.max(0).unsigned_abs();

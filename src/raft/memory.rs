@@ -70,7 +70,9 @@ impl Raft {
         let is_full = self.memory.room < Room::Little;
         let capacity = capacity_bytes(limit_bytes);
         let margin = if is_full { capacity / 128 } else { 0 };
-        let needed = state_bytes.saturating_add(self.waiting_bytes() + margin);
+        // A leader counts what it has admitted. More than its limit waits only while a restart replays the log.
+        let admitted = if self.is_leader() { self.waiting_bytes().min(self.waiting_bytes_max()) } else { 0 };
+        let needed = state_bytes.saturating_add(admitted + margin);
         let headroom_bytes = i64::try_from(capacity).unwrap_or(i64::MAX).saturating_sub_unsigned(needed);
         Some(MemoryStatus { is_full, limit_bytes, state_bytes, headroom_bytes })
     }
