@@ -12,6 +12,9 @@
 //! Commands beyond the window wait here, in order. If only kept replies are in their way, the first one is
 //! answered with `Busy`, and its retry says which replies have arrived. Retries of applied commands and
 //! the oldest unanswered command always pass, so every session makes progress.
+//!
+//! The last command of a burst waits until the other replies are released. A client that exits then
+//! leaves one reply in the table, and not a whole window of them.
 
 use std::collections::BTreeMap;
 
@@ -30,6 +33,8 @@ const GUESSED_REPLY_BYTES: u64 = 64 << 10;
 const SHARED_BYTES: u64 = SessionLimits::DEFAULT.kept_bytes / 2;
 /// Room for more than a thousand small replies, which a session gets even in a full table.
 const SHARE_BYTES_MIN: u64 = 96 << 10;
+/// A burst of replies up to this size leaves too little behind to be worth another round.
+const SMALL_REPLY_BYTES: u64 = 1 << 10;
 /// Commands that would wait beyond one of these limits are answered with `Busy`.
 const HELD_BYTES_MAX: u64 = 16 << 20;
 const HELD_TIME_MAX: ClusterDuration = ClusterDuration::from_micros(1_000_000);
@@ -80,10 +85,12 @@ struct Window<A> {
     kept: QueueMap<u64, u64>,
     kept_bytes: u64,
     held: QueueMap<u64, Held<A>>,
+    /// The commands that were neither applied nor finally refused, and have yet to be retried.
+    refused: QueueMap<u64, ()>,
     /// The command that was refused so that its retry would release replies.
     asked: Option<u64>,
-    /// How many of those retries in a row have released nothing.
-    fruitless_retries: u8,
+    /// Whether such a retry has released nothing, and the client has asked for no reply again since.
+    has_fruitless_retry: bool,
     used_at: ClusterTime,
 }
 
@@ -99,8 +106,9 @@ impl<A> Window<A> {
             kept: QueueMap::default(),
             kept_bytes: 0,
             held: QueueMap::default(),
+            refused: QueueMap::default(),
             asked: None,
-            fruitless_retries: 0,
+            has_fruitless_retry: false,
             used_at: now,
         }
     }
@@ -127,32 +135,34 @@ impl<A> Window<A> {
         if unanswered <= self.unanswered {
             return;
         }
-        self.unanswered = unanswered;
         self.asked = None;
-        self.fruitless_retries = 0;
+        self.has_fruitless_retry = false;
+        self.release(unanswered);
+    }
+
+    fn release(&mut self, unanswered: u64) {
+        self.unanswered = unanswered;
         while let Some((_, bytes)) = self.kept.pop_first_if(|number, _| number < unanswered) {
             self.kept_bytes -= bytes;
         }
+        while self.refused.pop_first_if(|number, ()| number < unanswered).is_some() {}
     }
 
     /// Clients up to release 0.6.0 retry with their first stamp, and would never release a reply. But a
     /// refusal follows the kept replies on the connection, so its retry shows that they have arrived,
     /// unless that connection was lost. In that case the client asks for them before a second retry.
-    fn record_retry_after_asking(&mut self) {
+    ///
+    /// Such a client also skips numbers, so one that has not been seen by now is taken to be unused.
+    /// Returns whether the client has waited enough.
+    fn release_for_old_client(&mut self, retried: u64) -> bool {
         self.asked = None;
-        self.fruitless_retries += 1;
-        if self.fruitless_retries < 2 {
-            return;
+        if self.pending > 0 || !std::mem::replace(&mut self.has_fruitless_retry, true) {
+            return false;
         }
-        let mut unanswered = self.unanswered;
-        while self.kept.get(unanswered).is_some() {
-            unanswered += 1;
-        }
-        self.acknowledge(unanswered);
-        // Replies behind a command that is missing cannot be released, so the table must cope with them.
-        self.kept = QueueMap::default();
-        self.kept_bytes = 0;
-        self.fruitless_retries = 0;
+        let first_held = self.held.iter().next().map_or(retried, |(number, _)| number);
+        let first_refused = self.refused.iter().next().map_or(retried, |(number, ())| number);
+        self.release(retried.min(first_held).min(first_refused).max(self.unanswered));
+        true
     }
 
     fn record_reply(&mut self, number: u64, bytes: u64) {
@@ -172,7 +182,8 @@ impl<A> Window<A> {
         Verdict::Admit(command, Place { session, number, expected_bytes })
     }
 
-    fn refuse(&self, command: Command<A>) -> Verdict<A> {
+    fn refuse(&mut self, command: Command<A>) -> Verdict<A> {
+        self.refused.insert(command.stamp.number, ());
         let uncommitted_bytes = self.kept_bytes + self.expected_bytes;
         Verdict::Refuse(command.responder, ClientOutcome::Busy { uncommitted_bytes })
     }
@@ -218,12 +229,14 @@ impl<A> ReplyWindows<A> {
         let window = self.windows.entry(session).or_insert_with(|| Window::new(now));
         window.used_at = now;
         window.acknowledge(unanswered);
-        if window.asked == Some(number) {
-            window.record_retry_after_asking();
+        window.refused.remove(number);
+        if window.kept.get(number).is_some() {
+            window.has_fruitless_retry = false;
         }
+        // This command passes even if one that the client has given up on keeps the replies from being released.
+        let has_waited_enough = window.asked == Some(number) && window.release_for_old_client(number);
         let bytes = command.command.len() as u64;
-        if window.surely_fits() || window.always_passes(number) || has_reply() {
-            window.fruitless_retries = 0;
+        if has_waited_enough || window.surely_fits() || window.always_passes(number) || has_reply() {
             self.expected_bytes += window.next_reply_bytes();
             self.verdicts.push(window.admit(command));
         } else if self.held_bytes + bytes > HELD_BYTES_MAX && !window.held.is_empty() {
@@ -246,10 +259,16 @@ impl<A> ReplyWindows<A> {
         let window = self.windows.get_mut(&place.session).expect("a window should outlive its pending commands");
         window.pending -= 1;
         window.expected_bytes -= place.expected_bytes;
-        if let ClientOutcome::Applied { reply, .. } = outcome {
-            window.record_reply(place.number, reply_cost_bytes(reply));
-            if window.is_too_small {
-                window.size += 1;
+        match outcome {
+            ClientOutcome::Applied { reply, .. } => {
+                window.record_reply(place.number, reply_cost_bytes(reply));
+                if window.is_too_small {
+                    window.size += 1;
+                }
+            }
+            ClientOutcome::NotApplied { reason } if !reason.is_transient() => {}
+            _ => {
+                window.refused.insert(place.number, ());
             }
         }
         if !window.held.is_empty() && self.answered.last() != Some(&place.session) {
@@ -275,7 +294,9 @@ impl<A> ReplyWindows<A> {
         window.is_too_small = false;
         loop {
             let Some(number) = window.held.iter().next().map(|(number, _)| number) else { return };
-            let has_room = window.has_room_in(share_bytes);
+            let has_large_replies = window.reply_bytes.is_some_and(|bytes| bytes > SMALL_REPLY_BYTES);
+            let ends_burst = has_large_replies && window.held.len() == 1;
+            let has_room = window.has_room_in(if ends_burst { SHARE_BYTES_MIN } else { share_bytes });
             let fits = has_room && window.pending < window.size;
             let passes = fits || table_bytes.is_none() || window.always_passes(number);
             let should_ask = window.pending == 0 && window.asked.is_none();

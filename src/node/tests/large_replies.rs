@@ -52,13 +52,16 @@ struct Sender {
 #[derive(Default)]
 struct Client {
     session: u64,
-    /// Whether it retries with the first stamp, as releases up to 0.6.0 do.
+    /// Whether it retries with the first stamp and skips numbers, as releases up to 0.6.0 do.
     is_old: bool,
     is_paused: bool,
     last: u64,
+    submitted: u64,
     /// The first stamp and the reply size of each command without an answer.
     waiting: BTreeMap<u64, (Stamp, usize)>,
     unsent: BTreeSet<u64>,
+    /// The refused commands of an old client, with the time of their retry.
+    delayed: Vec<(ClusterTime, u64)>,
     inbox: VecDeque<(u64, ClientOutcome)>,
     refusals: u64,
     /// The numbers of its commands, in the order in which they were applied.
@@ -71,7 +74,9 @@ impl Client {
     }
 
     fn submit(&mut self, count: u64, reply_bytes: usize) {
+        self.submitted += count;
         for _ in 0..count {
+            self.last += u64::from(self.is_old);
             let stamp = Stamp { session: self.session, number: self.last + 1, unanswered: self.unanswered() };
             self.last += 1;
             self.waiting.insert(self.last, (stamp, reply_bytes));
@@ -79,10 +84,15 @@ impl Client {
         }
     }
 
-    fn read(&mut self) {
+    fn read(&mut self, now: ClusterTime) {
+        self.unsent.extend(self.delayed.extract_if(.., |(at, _)| *at <= now).map(|(_, number)| number));
         while let Some((number, outcome)) = self.inbox.pop_front() {
             match outcome {
                 ClientOutcome::Applied { .. } => drop(self.waiting.remove(&number)),
+                // The delays vary, so that retries overtake each other.
+                ClientOutcome::Busy { .. } if self.is_old => {
+                    self.delayed.push((now + ClusterDuration::from_micros(20_000 + number * 7 % 5 * 1_000), number));
+                }
                 ClientOutcome::Busy { .. } => {
                     self.refusals += 1;
                     self.unsent.insert(number);
@@ -171,7 +181,7 @@ impl World {
         self.now = self.now + ROUND;
         for client in 0..self.clients.len() {
             if !self.clients[client].is_paused {
-                self.clients[client].read();
+                self.clients[client].read(self.now);
                 self.send(client);
             }
         }
@@ -198,14 +208,14 @@ impl World {
         }
         assert_eq!(self.state.sessions().len(), self.clients.len(), "every session should still be open");
         for client in &self.clients {
-            assert_eq!(client.applied.len() as u64, client.last);
+            assert_eq!(client.applied.len() as u64, client.submitted);
         }
         rounds
     }
 }
 
 #[test]
-fn bursts_of_any_size_are_answered_in_order_and_end_no_session() {
+fn bursts_of_any_size_are_answered_and_end_no_session() {
     for (clients, commands, reply_bytes) in
         [(1, 600, LARGE), (1, 40, 1 << 20), (1, 1_000, 20_000), (50, 40, LARGE), (100, 10, LARGE), (20, 200, 5_000)]
     {
@@ -217,7 +227,7 @@ fn bursts_of_any_size_are_answered_in_order_and_end_no_session() {
                 client.submit(commands, reply_bytes);
             }
             world.finish();
-            assert!(world.clients.iter().all(|client| client.applied.is_sorted()), "{clients} × {commands}");
+            assert!(is_old || world.clients.iter().all(|client| client.applied.is_sorted()), "{clients} × {commands}");
         }
     }
 }
@@ -303,6 +313,37 @@ fn clients_that_leave_after_a_burst_end_no_session() {
         world.connect().submit(30, LARGE);
         world.finish();
     }
+}
+
+#[test]
+fn bursts_leave_one_reply_behind_and_do_not_slow_later_ones() {
+    for is_old in [false, true] {
+        let mut world = World::new();
+        for bursts in 1..=25 {
+            let client = world.connect();
+            client.is_old = is_old;
+            client.submit(600, LARGE);
+            let rounds = world.finish();
+            assert!(rounds < 1_500, "burst {bursts} took {rounds} rounds");
+            assert!(world.state.sessions().size_bytes() < bursts * 2 * LARGE as u64);
+        }
+    }
+}
+
+#[test]
+fn old_client_gets_past_a_command_that_it_has_given_up_on() {
+    let mut world = World::new();
+    let client = world.connect();
+    client.is_old = true;
+    client.submit(40, LARGE);
+    while world.clients[1].delayed.is_empty() {
+        world.round();
+    }
+    let client = &mut world.clients[1];
+    let (_, number) = client.delayed.remove(0);
+    client.waiting.remove(&number);
+    client.submitted -= 1;
+    world.finish();
 }
 
 #[test]

@@ -517,15 +517,27 @@ impl Clients {
             if last.is_none() && self.is_client() {
                 self.check_connections();
                 Box::pin(self.next_view(&mut views, deadline)).await;
-            } else if hint.is_none() && !sequence.is_some_and(|sequence| sequence.has_come_first(&request)) {
-                tokio::select! {
-                    () = clock.cluster_sleep_until(self.now_us() + RETRY_DELAY_US) => {}
-                    () = deadline.sleep_past_grace(&**clock) => {}
-                }
+            } else if hint.is_none() {
+                Box::pin(self.wait_before_retry(&request, sequence, deadline)).await;
             }
             if let Some(renewed) = sequence.and_then(|sequence| sequence.renewed(&request)) {
                 request = renewed;
             }
+        }
+    }
+
+    async fn wait_before_retry(&self, request: &ControlRequest, sequence: Option<&Sequence>, deadline: Deadline) {
+        let clock = &*self.shared.clock;
+        let comes_first = async {
+            match sequence {
+                Some(sequence) => sequence.comes_first(request).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            () = clock.cluster_sleep_until(self.now_us() + RETRY_DELAY_US) => {}
+            () = deadline.sleep_past_grace(clock) => {}
+            () = comes_first => {}
         }
     }
 

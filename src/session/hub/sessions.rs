@@ -7,9 +7,11 @@
 //! Each number belongs to one command. A command that may have been applied keeps its number, and
 //! is never resent in another session.
 
+use std::future::pending;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use tokio::sync::oneshot;
 
 use crate::machine::sessions::{SessionLimits, SessionRequest, Stamp};
 use crate::model::request::ControlRequest;
@@ -48,13 +50,14 @@ struct ClientSession {
 #[derive(Default)]
 struct Numbers {
     last: u64,
-    waiting: QueueMap<u64, ()>,
+    /// The unanswered commands. One that waits to become the oldest has a sender.
+    waiting: QueueMap<u64, Option<oneshot::Sender<()>>>,
     used_us: u64,
 }
 
 impl Numbers {
     fn unanswered(&self) -> u64 {
-        self.waiting.iter().next().map_or(self.last + 1, |(first, ())| first)
+        self.waiting.iter().next().map_or(self.last + 1, |(first, _)| first)
     }
 }
 
@@ -91,7 +94,7 @@ impl ClientSessions {
         numbers.used_us = now_us;
         numbers.last += 1;
         let number = numbers.last;
-        numbers.waiting.insert(number, ());
+        numbers.waiting.insert(number, None);
         let stamp = Stamp { session: session.id.0, number, unanswered };
         Assignment::Sequence(Sequence { session: Arc::clone(session), stamp })
     }
@@ -136,15 +139,32 @@ impl Sequence {
         Some(ControlRequest::InSession(SessionRequest::Submit { stamp, command: command.clone() }))
     }
 
-    /// Whether this command has become the oldest unanswered one since `request` was built.
-    pub(super) fn has_come_first(&self, request: &ControlRequest) -> bool {
-        let ControlRequest::InSession(SessionRequest::Submit { stamp, .. }) = request else { return false };
-        stamp.unanswered < stamp.number && lock(&self.session.numbers).unanswered() == stamp.number
+    /// Completes once this command is the oldest unanswered one, unless it already was in `request`. A leader
+    /// always admits that command, so it need not wait before its retry.
+    pub(super) async fn comes_first(&self, request: &ControlRequest) {
+        let ControlRequest::InSession(SessionRequest::Submit { stamp, .. }) = request else { return pending().await };
+        if stamp.unanswered == stamp.number {
+            return pending().await;
+        }
+        let (sender, receiver) = oneshot::channel();
+        {
+            let mut numbers = lock(&self.session.numbers);
+            if numbers.unanswered() == stamp.number {
+                return;
+            }
+            numbers.waiting.insert(stamp.number, Some(sender));
+        }
+        let _ = receiver.await;
     }
 }
 
 impl Drop for Sequence {
     fn drop(&mut self) {
-        lock(&self.session.numbers).waiting.remove(self.stamp.number);
+        let mut numbers = lock(&self.session.numbers);
+        numbers.waiting.remove(self.stamp.number);
+        let oldest = numbers.unanswered();
+        if let Some(sender) = numbers.waiting.get_mut(oldest).and_then(Option::take) {
+            let _ = sender.send(());
+        }
     }
 }
