@@ -24,7 +24,7 @@ pub use super::halt_reason::HaltReason;
 pub(crate) use super::handle::{ClientRequest, Handle, PendingRequest, PendingTransfer, Report, Responder};
 pub use super::handle::{Ended, Observed, Stop};
 use super::meters::Metrics;
-use super::reply_windows::{Command, Place, ReplyWindows, Verdict};
+use super::reply_windows::{Place, ReplyWindows, Submission, Verdict};
 use super::startup::{Opened, Starting};
 use super::store_notes::StoreNotes;
 use super::ticker::Ticker;
@@ -472,7 +472,7 @@ impl<A: Responder> Driver<A> {
             return inputs.push(self.responders.add_request(request, responder, None));
         };
         let has_reply = || self.node.has_reply(stamp);
-        self.windows.offer(Command { stamp, command, responder }, has_reply, self.node.leaders_table_bytes());
+        self.windows.offer(Submission { stamp, command, responder }, has_reply, self.node.leaders_table_bytes());
         self.execute_verdicts(inputs);
     }
 
@@ -480,7 +480,7 @@ impl<A: Responder> Driver<A> {
     fn execute_verdicts(&mut self, inputs: &mut Vec<NodeInput>) {
         for verdict in self.windows.take_verdicts() {
             match verdict {
-                Verdict::Admit(Command { stamp, command, responder }, place) => {
+                Verdict::Admit(Submission { stamp, command, responder }, place) => {
                     let request = ClientRequest::InSession(SessionRequest::Submit { stamp, command });
                     inputs.push(self.responders.add_request(request, responder, Some(place)));
                 }

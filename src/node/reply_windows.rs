@@ -43,7 +43,7 @@ const IDLE_TIME_MAX: ClusterDuration = ClusterDuration::from_micros(10_000_000);
 const SWEEP_INTERVAL: ClusterDuration = ClusterDuration::from_micros(100_000);
 
 /// A command in a session, with the receiver of its outcome.
-pub(super) struct Command<A> {
+pub(super) struct Submission<A> {
     pub(super) stamp: Stamp,
     pub(super) command: Bytes,
     pub(super) responder: A,
@@ -59,14 +59,14 @@ pub(super) struct Place {
 
 pub(super) enum Verdict<A> {
     /// Pass the command to the node.
-    Admit(Command<A>, Place),
+    Admit(Submission<A>, Place),
     /// Answer with this outcome.
     Refuse(A, ClientOutcome),
 }
 
 struct Held<A> {
     since: ClusterTime,
-    command: Command<A>,
+    command: Submission<A>,
 }
 
 struct Window<A> {
@@ -173,7 +173,7 @@ impl<A> Window<A> {
         }
     }
 
-    fn admit(&mut self, mut command: Command<A>) -> Verdict<A> {
+    fn admit(&mut self, mut command: Submission<A>) -> Verdict<A> {
         let Stamp { session, number, .. } = command.stamp;
         command.stamp.unanswered = self.unanswered;
         let expected_bytes = self.next_reply_bytes();
@@ -182,7 +182,7 @@ impl<A> Window<A> {
         Verdict::Admit(command, Place { session, number, expected_bytes })
     }
 
-    fn refuse(&mut self, command: Command<A>) -> Verdict<A> {
+    fn refuse(&mut self, command: Submission<A>) -> Verdict<A> {
         self.refused.insert(command.stamp.number, ());
         let uncommitted_bytes = self.kept_bytes + self.expected_bytes;
         Verdict::Refuse(command.responder, ClientOutcome::Busy { uncommitted_bytes })
@@ -223,7 +223,7 @@ impl<A> ReplyWindows<A> {
     }
 
     /// Takes a client's command. `has_reply` says whether the table is known to hold its reply.
-    pub(super) fn offer(&mut self, command: Command<A>, has_reply: impl FnOnce() -> bool, table_bytes: Option<u64>) {
+    pub(super) fn offer(&mut self, command: Submission<A>, has_reply: impl FnOnce() -> bool, table_bytes: Option<u64>) {
         let now = self.now;
         let Stamp { session, number, unanswered } = command.stamp;
         let window = self.windows.entry(session).or_insert_with(|| Window::new(now));

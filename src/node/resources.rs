@@ -8,6 +8,7 @@ use crate::util::units::{seconds, size};
 
 /// The sizes by which an operator plans a node's disk and memory.
 #[derive(Clone, Copy, Debug, Default)]
+#[allow(clippy::struct_field_names, reason = "the names carry the unit")]
 pub(crate) struct Sizes {
     pub(crate) state_bytes: u64,
     /// See [`SpaceStatus::headroom_bytes`].

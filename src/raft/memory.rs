@@ -55,10 +55,9 @@ impl Raft {
 
     pub(super) fn update_memory_room(&mut self) {
         self.memory.room = match self.memory_status() {
-            None => Room::Plenty,
             Some(status) if status.headroom_bytes < 0 => Room::Reserve,
             Some(status) if status.headroom_bytes.unsigned_abs() < status.state_bytes / 16 => Room::Little,
-            Some(_) => Room::Plenty,
+            Some(_) | None => Room::Plenty,
         };
     }
 

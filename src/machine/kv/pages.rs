@@ -29,7 +29,7 @@ type Page = Arc<[u8]>;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pages {
     /// The pages, keyed by the lowest key that each may contain.
-    pages: OrdMap<Arc<[u8]>, Page>,
+    map: OrdMap<Arc<[u8]>, Page>,
     len: usize,
     /// The memory that the pages need beside their pairs.
     index_bytes: usize,
@@ -104,18 +104,18 @@ impl Pages {
 
     fn insert_page(&mut self, bound: Arc<[u8]>, page: Page) {
         let cost = PAGE_COST_BYTES + bound.len();
-        if self.pages.insert(bound, page).is_none() {
+        if self.map.insert(bound, page).is_none() {
             self.index_bytes += cost;
         }
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        find(self.pages.get_prev(key)?.1, key).ok().map(|pair| pair.value)
+        find(self.map.get_prev(key)?.1, key).ok().map(|pair| pair.value)
     }
 
     /// Sets the value of a key. Calls `replaced` with the previous value, if there was one.
     pub(super) fn insert(&mut self, key: &[u8], value: &[u8], replaced: impl FnOnce(&[u8])) {
-        let Some((bound, page)) = self.pages.get_prev_mut(key) else {
+        let Some((bound, page)) = self.map.get_prev_mut(key) else {
             self.len += 1;
             return self.put(Arc::default(), concat(&[&length_prefix(key), key, &length_prefix(value), value]));
         };
@@ -154,16 +154,16 @@ impl Pages {
 
     /// Removes a key and calls `removed` with its value. Returns `false` if the key doesn't exist.
     pub(super) fn remove(&mut self, key: &[u8], removed: impl FnOnce(&[u8])) -> bool {
-        let Some((bound, page)) = self.pages.get_prev(key) else { return false };
+        let Some((bound, page)) = self.map.get_prev(key) else { return false };
         let Ok(Pair { value, span, .. }) = find(page, key) else { return false };
         removed(value);
         let bound = Arc::clone(bound);
         let rest = concat(&[&page[..span.start], &page[span.end..]]);
         if rest.is_empty() {
-            self.pages.remove(&bound);
+            self.map.remove(&bound);
             self.index_bytes -= PAGE_COST_BYTES + bound.len();
         } else {
-            self.pages.insert(bound, rest);
+            self.map.insert(bound, rest);
         }
         self.len -= 1;
         true
@@ -171,8 +171,8 @@ impl Pages {
 
     /// Iterates in order over the pairs whose keys are at or after `first`.
     pub(super) fn range_from<'a>(&'a self, first: &'a [u8]) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
-        let bound = self.pages.get_prev(first).map_or(first, |(bound, _)| bound);
-        let pages = self.pages.range::<_, [u8]>((Bound::Included(bound), Bound::Unbounded));
+        let bound = self.map.get_prev(first).map_or(first, |(bound, _)| bound);
+        let pages = self.map.range::<_, [u8]>((Bound::Included(bound), Bound::Unbounded));
         pages
             .flat_map(|(_, page)| pairs(page))
             .map(|pair| (pair.key, pair.value))
@@ -182,7 +182,7 @@ impl Pages {
     /// Yields the encoded pages in order. Each page is released once consumed, so memory is freed
     /// progressively while a snapshot is written.
     pub(super) fn into_bytes(self) -> impl Iterator<Item = Page> {
-        self.pages.into_iter().map(|(_, page)| page)
+        self.map.into_iter().map(|(_, page)| page)
     }
 }
 
@@ -273,7 +273,7 @@ mod tests {
                 prop_assert_eq!((pages.len(), pages.get(&key)), (model.len(), model.get(&key).map(Vec::as_slice)));
             }
             prop_assert_eq!(all(&pages, &[]), Vec::from_iter(model));
-            prop_assert_eq!(pages.index_bytes, pages.pages.keys().map(|bound| PAGE_COST_BYTES + bound.len()).sum::<usize>());
+            prop_assert_eq!(pages.index_bytes, pages.map.keys().map(|bound| PAGE_COST_BYTES + bound.len()).sum::<usize>());
             prop_assert!(pages.into_bytes().all(|page| !page.is_empty() && split_point(&page).is_none()));
         }
     }

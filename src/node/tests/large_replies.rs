@@ -9,7 +9,7 @@ use bytes::Bytes;
 use crate::machine::sessions::{SessionRequest, Stamp};
 use crate::machine::{ApplyContext, Frozen, InSession, ReplicatedState, StateMachine};
 use crate::node::ClientOutcome;
-use crate::node::reply_windows::{Command, Place, ReplyWindows, Verdict};
+use crate::node::reply_windows::{Place, ReplyWindows, Submission, Verdict};
 use crate::raft::LogPosition;
 use crate::raft::rng::Rng;
 use crate::transport::time::{ClusterDuration, ClusterTime};
@@ -113,7 +113,7 @@ struct World {
     index: u64,
     state: ReplicatedState,
     windows: ReplyWindows<Sender>,
-    log: Vec<(Command<Sender>, Place)>,
+    log: Vec<(Submission<Sender>, Place)>,
     clients: Vec<Client>,
 }
 
@@ -156,13 +156,13 @@ impl World {
             let stamp = if sender.is_old { first } else { Stamp { unanswered: sender.unanswered(), ..first } };
             let command = Bytes::copy_from_slice(&reply_bytes.to_le_bytes());
             let table = self.state.sessions();
-            let command = Command { stamp, command, responder: Sender { client, number } };
+            let command = Submission { stamp, command, responder: Sender { client, number } };
             self.windows.offer(command, || table.has_reply(stamp), Some(table.size_bytes()));
         }
     }
 
     fn commit(&mut self) {
-        for (Command { stamp, command, responder: to }, place) in std::mem::take(&mut self.log) {
+        for (Submission { stamp, command, responder: to }, place) in std::mem::take(&mut self.log) {
             let position = LogPosition::ZERO;
             let outcome = match self.apply(&SessionRequest::Submit { stamp, command }) {
                 InSession::Applied { reply, .. } => {
@@ -178,7 +178,7 @@ impl World {
     }
 
     fn round(&mut self) {
-        self.now = self.now + ROUND;
+        self.now += ROUND;
         for client in 0..self.clients.len() {
             if !self.clients[client].is_paused {
                 self.clients[client].read(self.now);
@@ -249,7 +249,7 @@ fn replies_survive_pauses_lost_connections_and_new_leaders() {
                 0 => world.replace_leader(),
                 1 | 2 => world.clients[client].lose_connection(),
                 3 | 4 => world.clients[client].is_paused ^= true,
-                5 => world.now = world.now + ClusterDuration::from_micros(random.below(12_000_000)),
+                5 => world.now += ClusterDuration::from_micros(random.below(12_000_000)),
                 _ => {}
             }
             world.round();
@@ -300,7 +300,7 @@ fn window_grows_only_as_far_as_it_is_used_and_shrinks_when_idle() {
 
     world.clients[1].submit(2_000, 1);
     world.finish();
-    world.now = world.now + ClusterDuration::from_micros(11_000_000);
+    world.now += ClusterDuration::from_micros(11_000_000);
     world.round();
     world.clients[1].submit(600, LARGE);
     world.finish();

@@ -13,6 +13,7 @@ use crate::util::units::size;
 const MEASURE_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(clippy::struct_field_names, reason = "the names carry the unit")]
 pub(super) struct Memory {
     pub(super) used_bytes: u64,
     /// The limit that leaves the least room now.
