@@ -84,7 +84,7 @@ fn only_voter_with_a_damaged_log_is_recovered() {
 
 #[test]
 #[ignore = "real time"]
-fn logs_show_the_loss_and_the_return_of_a_peer_and_lead_to_why() {
+fn logs_show_the_loss_and_the_return_of_a_peer_and_lead_to_the_journal() {
     let mut nodes = start_with_data();
     nodes.kill(3);
     until("a warning", || nodes.log(1).contains("lost contact with n3"));
@@ -92,5 +92,5 @@ fn logs_show_the_loss_and_the_return_of_a_peer_and_lead_to_why() {
     until("its return", || nodes.log(1).contains("n3 is reachable again"));
     std::fs::write(nodes.path("copy.log"), nodes.log(1)).unwrap();
     let report = finish(clean_command(PROGRAM).arg("logs").arg(nodes.path("copy.log")));
-    assert!(report.contains_all(&["lost contact with n3", "`raft-tui why elections`"]), "{report:?}");
+    assert!(report.contains_all(&["lost contact with n3", "`raft-tui journal -d DIR`"]), "{report:?}");
 }
