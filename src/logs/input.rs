@@ -151,7 +151,8 @@ impl Reader {
         let mut report = Report::new(&cluster, &leaderships, &offsets, window.since, warnings);
         if has_own_lines && library.is_none() {
             report.summary.clear();
-            if report.findings.is_empty() {
+            // A node without data has no journal either.
+            if report.findings.iter().all(|finding| finding.kind != crate::insight::Kind::MissingData.name()) {
                 report.next_step = Some(format!("{OWN_LOGS_STEP}."));
             }
         }
