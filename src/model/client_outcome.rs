@@ -89,7 +89,7 @@ pub enum FailureReason {
 
 /// Clients recognize a refusal for lack of space by this start, so it must never change.
 const NO_SPACE: &str = "out of disk space";
-/// Stands before a refusal for lack of memory on the wire, and is not shown.
+/// Precedes a refusal for lack of memory on the wire, and is not shown.
 const NO_MEMORY: &str = "out of disk space or memory: ";
 
 impl FailureReason {

@@ -249,7 +249,7 @@ impl Evidence<'_> {
         self.view.nodes.iter().map(|node| node.id).filter(|node| self.view.has_alarm(*node, kind)).collect()
     }
 
-    /// Says which members lack memory, if any does. The leader cannot tell that of its followers.
+    /// Says which members lack memory, if any does. The leader does not know what its followers lack.
     fn describe_lack_of_room(&self) -> Option<String> {
         let without_memory = self.members_with_alarm(&AlarmKind::FullMemory);
         if without_memory.is_empty() {
