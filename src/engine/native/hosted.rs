@@ -73,6 +73,7 @@ impl LocalNodeConfig<'_> {
             tokens: None,
             tls_acceptor: None,
             insecure: false,
+            open_files: None,
             audit: Audit::disabled(),
             events: service.events.clone(),
         });

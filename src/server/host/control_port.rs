@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use rustix::process::{Resource, getrlimit};
 use tokio::sync::mpsc;
 
 use super::service::{HostedNode, HostedNodeSpec};
@@ -89,6 +90,7 @@ impl ControlPort {
             tokens,
             tls_acceptor: tls.map(tls_acceptor),
             insecure,
+            open_files: getrlimit(Resource::Nofile).current,
             audit,
             events: node.events.clone(),
         };

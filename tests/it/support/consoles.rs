@@ -348,6 +348,7 @@ pub fn server(
         tokens: tokens.map(Into::into),
         tls_acceptor: None,
         insecure: false,
+        open_files: None,
         audit,
         events: bus,
     }

@@ -154,6 +154,8 @@ pub struct ControlConfig {
     pub tls_acceptor: Option<TlsAcceptor>,
     /// Whether other machines can connect without authentication or encryption.
     pub insecure: bool,
+    /// How many files the process may open, if that limits the connections.
+    pub open_files: Option<u64>,
     pub audit: Audit,
     pub events: EventBus,
 }

@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use rustix::process::{Resource, getrlimit};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 
@@ -135,7 +134,7 @@ impl ServerState {
     pub fn new(spec: ControlConfig) -> Arc<Self> {
         let inner = Inner {
             sessions: BTreeMap::new(),
-            capacity: Capacity::new(getrlimit(Resource::Nofile).current),
+            capacity: Capacity::new(spec.open_files),
             leases: Leases::new(spec.base_rules.members().collect::<Vec<_>>()),
             disk_failure: None,
             cached_state: None,
