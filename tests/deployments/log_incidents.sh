@@ -141,6 +141,8 @@ nats_wrong_cluster_name() {
 nats_no_metadata_leader() {
   local n
   stop load
+  # A replicated stream would add warnings. Without one, the fault is only logged at the level INF.
+  api STREAM.DELETE.ORDERS
   for n in "$F" "$G"; do
     shut_down "$n"
     sed -i '/^jetstream/d' "$n.conf"
@@ -200,7 +202,7 @@ END
 
 nomad_reloaded() {
   local n
-  for n in 1 2 3; do sleep 8; signal HUP $n; done
+  for n in 1 2 3; do sleep 8; note healthy $n; signal HUP $n; done
   sleep 5
   all_ready
 }
