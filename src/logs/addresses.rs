@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::bursts::{Span, joined};
-use super::complaints::{RETRY, Topic};
+use super::bursts::{RETRY, Span, joined};
+use super::complaints::Topic;
 use super::event::{Id, SECOND};
 use super::members::Cluster;
 use crate::insight::Kind;

@@ -2,10 +2,15 @@
 
 use std::collections::VecDeque;
 
+use super::event::SECOND;
 use super::timestamp::Timestamp;
 
 /// Beyond this number, the oldest bursts of a message are forgotten.
-const BURSTS_MAX: usize = 64;
+pub(super) const BURSTS_MAX: usize = 64;
+/// Servers retry at least every ten seconds, so a longer pause separates two bursts of a complaint.
+pub(super) const RETRY: i64 = 12 * SECOND;
+/// A complaint has ceased once the logs have gone on for this long without it.
+pub(super) const QUIET: i64 = 60 * SECOND;
 
 /// A span of Unix time, with both ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,6 +83,26 @@ impl Burst {
     pub(super) const fn span(&self) -> Span {
         Span { from: self.first.us, to: self.last.us }
     }
+
+    /// The mean time between two of its lines.
+    pub(super) fn pause(&self) -> i64 {
+        (self.last.us - self.first.us) / self.count.saturating_sub(1).max(1).cast_signed()
+    }
+}
+
+/// Joins the last bursts, as far back as their message has kept its pace.
+pub(super) fn last_series<'a>(mut bursts: impl DoubleEndedIterator<Item = &'a Burst>) -> Option<Burst> {
+    let mut series = *bursts.next_back()?;
+    for earlier in bursts.rev() {
+        // A single line has no pace yet.
+        let usual = if series.count > 1 { series.pause() } else { 5 * QUIET };
+        if series.first.us - earlier.last.us > QUIET.max(2 * usual) {
+            break;
+        }
+        series.first = earlier.first;
+        series.count += earlier.count;
+    }
+    Some(series)
 }
 
 /// Adds `new` to sorted bursts. It joins one that is at most `gap` away.

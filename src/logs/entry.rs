@@ -53,6 +53,8 @@ pub(super) struct Entry<'a> {
     pub prefix: &'a str,
     /// Whether the prefix may have more than times and a level.
     pub has_prefix_words: bool,
+    /// Whether the body begins further right than its prefix requires, as a line that continues another does.
+    pub is_indented: bool,
     /// What follows the prefix.
     pub body: &'a str,
     pub level: Option<Level>,
@@ -62,6 +64,8 @@ pub(super) struct Entry<'a> {
     pub structure: Option<Structure<'a>>,
     /// The collector's record that this line was a field of.
     pub wrapper: Option<&'a Entry<'a>>,
+    /// The first time in the prefix, and the most complete one.
+    first_time: Option<Timestamp>,
     prefix_time: Option<Timestamp>,
 }
 
@@ -151,7 +155,14 @@ fn ends_prefix(word: &str) -> bool {
 /// Returns `inner`, unless `outer` has a year, a zone or a fraction that it lacks.
 fn more_complete(outer: Option<Timestamp>, inner: Option<Timestamp>) -> Option<Timestamp> {
     let parts = |time: Timestamp| (time.has_year, time.has_zone, time.has_fraction);
-    if outer.map(parts) > inner.map(parts) { outer } else { inner }
+    match (outer, inner) {
+        // The collector knows the zone, and the server the fraction.
+        (Some(outer), Some(inner)) if parts(outer) == (true, true, false) && parts(inner) == (true, false, true) => {
+            Some(Timestamp { us: inner.us + outer.zone_offset_from(inner), has_zone: true, ..inner })
+        }
+        _ if outer.map(parts) > inner.map(parts) => outer,
+        _ => inner,
+    }
 }
 
 impl<'a> Entry<'a> {
@@ -160,19 +171,23 @@ impl<'a> Entry<'a> {
         // journald's export format has one field on each line.
         let text = text.strip_prefix("MESSAGE=").unwrap_or(text);
         let margin = text.bytes().take_while(|byte| matches!(byte, 0 | b'`' | b'>' | b' ' | b'\t')).count();
-        let text = text.split_at(margin).1.trim_ascii_end();
+        let (margin, text) = text.split_at(margin);
+        let text = text.trim_ascii_end();
         let mut entry = Self {
             prefix: "",
             has_prefix_words: false,
+            is_indented: false,
             body: text,
             level: None,
             message: "",
             structure: None,
             wrapper: None,
+            first_time: None,
             prefix_time: None,
         };
         entry.skip_prefix();
         entry.prefix = text.split_at(text.len() - entry.body.len()).0;
+        entry.is_indented = is_indented(margin, entry.prefix);
         if starts_structure(entry.body) {
             entry.read_structure();
         } else {
@@ -237,6 +252,7 @@ impl<'a> Entry<'a> {
 
     fn skip_time(&mut self, text: &'a str) -> Option<&'a str> {
         let (time, rest) = leading_time(text)?;
+        self.first_time.get_or_insert(time);
         self.prefix_time = more_complete(self.prefix_time, Some(time));
         // klog: `E1228 01:02:03.456789 PID FILE:LINE] `
         if let [letter @ b'A'..=b'Z', b'0'..=b'9', ..] = text.as_bytes() {
@@ -322,9 +338,9 @@ impl<'a> Entry<'a> {
         !self.body.contains('[') && fields::json(self.body).any(|field| Role::of(field.key).is_message())
     }
 
-    /// Returns the time field, if no collector has added another time.
-    pub(super) fn only_time_field(&self) -> Option<&'a str> {
-        if self.wrapper.is_some() || self.prefix_time.is_some() { None } else { self.structure.as_ref()?.time }
+    /// Returns the outermost time, which is a collector's if the line has several.
+    pub(super) fn outer_time(&self) -> Option<Timestamp> {
+        self.wrapper.map_or(self.first_time, Entry::time)
     }
 
     /// Returns the most complete timestamp, preferring the server's own to a collector's.
@@ -335,6 +351,18 @@ impl<'a> Entry<'a> {
             own => more_complete(self.wrapper.and_then(Entry::time), own),
         }
     }
+}
+
+/// A collector puts one space after its prefix. hclog continues a field on indented lines that begin
+/// with a bar, which looks like the `NAME   | ` of Compose unless another prefix comes before it.
+fn is_indented(margin: &str, prefix: &str) -> bool {
+    let space = match prefix.strip_suffix("| ") {
+        _ if prefix.is_empty() => margin,
+        Some("") => return true,
+        Some(before) if before.trim_end().contains(' ') => before,
+        _ => prefix,
+    };
+    space.ends_with("  ") || space.ends_with(" \t") || space == "\t"
 }
 
 /// Whether what follows syslog's prefix is prose, in which a later time or level means nothing.

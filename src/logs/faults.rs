@@ -7,6 +7,8 @@ use std::sync::LazyLock;
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind};
 
+use super::entry::{Entry, Level, first_word};
+use super::line::{after, word};
 use crate::insight::Kind;
 use crate::model::steps;
 
@@ -28,6 +30,8 @@ pub(super) enum Meaning {
     /// A row of `SYMPTOMS`.
     Symptom(usize),
     Unknown,
+    /// It has the words of a fault, but passes on the error of something else.
+    Relayed,
     Routine,
 }
 
@@ -67,23 +71,64 @@ impl Meaning {
         SYMPTOMS.iter().position(|fault| has_one(&text, fault.patterns)).map_or(Self::Unknown, Self::Symptom)
     }
 
+    /// Returns what a line says about the server that wrote it.
+    pub(super) fn of_line(entry: &Entry<'_>, quote: &str, peer: Option<&str>) -> Self {
+        let meaning = Self::of(quote);
+        if entry.level == Some(Level::Fatal) {
+            return if meaning == Self::Routine { Self::Unknown } else { meaning };
+        }
+        let Some(fault) = meaning.fault() else { return meaning };
+        if fault.kind == Kind::Unreachable {
+            // A server also connects to services, agents and clouds, which says nothing about the cluster.
+            let is_incoming = peer.is_some_and(|peer| peer.parse::<std::net::IpAddr>().is_ok());
+            let is_about_peer = PEER_WORDS.iter().any(|word| entry.body.contains(word) || entry.prefix.contains(word));
+            return if is_about_peer && !is_incoming { meaning } else { Self::Unknown };
+        }
+        // A peer's certificate is a matter for the cluster, and its disk is not this server's.
+        let is_storage = matches!(fault.kind, Kind::DiskFull | Kind::LogError);
+        let is_reply = has_one(&quote.to_ascii_lowercase(), REPLIES) || (is_storage && quote.contains("rpc error"));
+        if matches!(meaning, Self::Cause(_)) && (is_reply || manages_others(entry)) { Self::Relayed } else { meaning }
+    }
+
     pub(super) fn fault(self) -> Option<&'static Fault> {
         match self {
             Self::Cause(row) => CAUSES.get(row),
             Self::Symptom(row) => SYMPTOMS.get(row),
-            Self::Unknown | Self::Routine => None,
+            Self::Unknown | Self::Relayed | Self::Routine => None,
         }
     }
 }
 
+/// Vault, Nomad and Consul name the module that wrote a line. Most of their modules run plugins, tasks
+/// and checks, and new ones are added all the time, so this lists those that belong to the server itself.
+fn manages_others(entry: &Entry<'_>) -> bool {
+    let module = match &entry.structure {
+        Some(_) => after(entry.body, "\"@module\":\"").and_then(word),
+        None if entry.prefix.trim_end().ends_with(']') => first_word(entry.message).0.strip_suffix(':'),
+        None => None,
+    };
+    let Some(module) = module.filter(|module| module.starts_with(char::is_lowercase)) else { return false };
+    !OWN_MODULES.contains(&module) && !module.split('.').any(|part| OWN_PARTS.contains(&part))
+}
+
+const OWN_MODULES: [&str; 6] = ["agent", "agent.server", "consul", "core", "nomad", "nats-server"];
+const OWN_PARTS: [&str; 10] =
+    ["raft", "storage", "snapshot", "fsm", "memberlist", "serf", "rpc", "http", "cluster-listener", "stats_fetcher"];
+/// These show that an error is another program's reply, or the result of a health check.
+const REPLIES: &[&str] = &["response code", "status code", "error making api request", " check=", "plugin"];
+
+const PEER_WORDS: [&str; 9] =
+    ["raft", "Raft", "peer", "member", "etcd", "connect to route", "rpc error", "leader_addr", "server health"];
+
 pub(super) const OTHER_CLUSTER_STEP: &str = "find out which member was restored or set up again, and which side has the data \
     that you want. Back up both sides before you replace a member";
+
+pub(super) const NO_LEADER_STEP: &str =
+    "check that a majority of the members is running, and that {node} can reach them";
 
 const REPLACE: &str = "check the disk of {node}, and that it has its own data directory. If the data is lost and the others \
     have a leader, keep its files and replace {node} with a new member. If a majority has lost its data, recover from an \
     intact member, or else from a backup; for etcd, see \"Restore a backup\" in docs/guide/etcd.md";
-
-pub(super) const FORCED_STEP: &str = "if members were left out, make sure that they do not run with their old data";
 
 pub(super) const CAUSES: &[Fault] = &[
     Fault {
@@ -169,7 +214,7 @@ pub(super) const CAUSES: &[Fault] = &[
         kind: Kind::OtherCluster,
         patterns: &["forcing restart", "found peers.json", "raft recovery initiated"],
         text: "{node} started with a forced membership (--force-new-cluster or peers.json)",
-        step: FORCED_STEP,
+        step: "if members were left out, make sure that they do not run with their old data",
     },
     Fault {
         kind: Kind::NotMember,
@@ -185,9 +230,14 @@ pub(super) const CAUSES: &[Fault] = &[
     },
     Fault {
         kind: Kind::Settings,
-        patterns: &["error loading configuration", "==> error parsing", "failed to verify flags"],
+        patterns: &[
+            "error loading configuration",
+            "==> error parsing",
+            "failed to verify flags",
+            "flag provided but not",
+        ],
         text: "{node} could not load its settings",
-        step: "correct the setting that the error below names, and start {node}",
+        step: "correct the setting that this error names, and start {node}",
     },
     Fault {
         kind: Kind::Settings,
@@ -299,7 +349,7 @@ const SYMPTOMS: &[Fault] = &[
             "contact quorum",
         ],
         text: "{node} reported that a leader or a quorum was missing",
-        step: "start with the errors of {node} below, and check that it reaches a majority of the members",
+        step: NO_LEADER_STEP,
     },
 ];
 
@@ -319,6 +369,13 @@ const ROUTINE: &[&str] = &[
     "alarm*disarmed",
     "logs*database not open",
     "rejected msg*vote",
+    "failed to check for updates",
+    "==> *agent started!",
+    "==> *agent running!",
+    "==> log data will",
+    "==> loaded configuration",
+    "==> caught signal",
+    "==> gracefully",
 ];
 
 /// Patterns, separated by bars.
@@ -328,4 +385,4 @@ const RESTART_MESSAGES: &str = "connection refused|connection reset by peer|erro
     raft rpc layer closed|transport shutdown|peer has newer term|no tls config found for alpn|heartbeat*tls: internal error|\
     failed to contact|failed to get previous log|timeout reached*election|no known peers|rejecting*vote request|\
     unable to get address*fallback|failed to dequeue evaluation|server health*deadline exceeded|next state*deadline exceeded|\
-    memberlist: suspect|memberlist: refuting|shutdown without a leave|eventmemberfailed";
+    context canceled|memberlist: suspect|memberlist: refuting|shutdown without a leave|eventmemberfailed";

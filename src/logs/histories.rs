@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use super::complaints::Group;
 use super::event::{Event, Id, Kind, SECOND};
+use super::groups::Group;
 use super::several_clusters;
 use super::store::Strings;
 

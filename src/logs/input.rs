@@ -1,12 +1,14 @@
-//! Streams files, and keeps the known messages and the groups of complaints.
+//! Streams files, and keeps the known messages and the groups of all lines.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use super::complaints::{self, Complaint, Details, Group, Grouping, Place, Topic};
+use super::complaints::{self, Details, Topic};
 use super::entry::{self, Entry, Level};
 use super::event::{DAY, Event, Fact, Id, Kind, Library};
+use super::groups::{Group, Grouping, Line, Place};
 use super::labels::{Prefixes, Usage};
 use super::members::Cluster;
 use super::messages::{Messages, Recognized};
@@ -23,8 +25,11 @@ use super::{Report, addresses, clocks, etcd, invalid, several_clusters, timeline
 use crate::util::archive;
 use crate::util::text::safe;
 
-/// The limit for the groups of complaints from all files.
+/// The limit for the groups from all files.
 const GROUPS_MAX: usize = 30_000;
+/// A program that cannot start says little. A file with more sentences and no logged line is a document,
+/// or the log of a program that writes no levels.
+const SENTENCES_MAX: usize = 6;
 
 /// Collects the logs of one cluster.
 pub(crate) struct Reader {
@@ -183,7 +188,7 @@ impl archive::Visitor for Reader {
             prefixes: Prefixes::default(),
             grouping: Grouping::default(),
             programs: Programs::default(),
-            position: Position::default(),
+            positions: BTreeMap::new(),
             last_term: None,
             continued: None,
             log_lines: 0,
@@ -207,7 +212,8 @@ struct Scan<'a> {
     prefixes: Prefixes,
     grouping: Grouping,
     programs: Programs,
-    position: Position,
+    /// Each program may have a clock of its own.
+    positions: BTreeMap<Option<Id>, Position>,
     last_term: Option<u64>,
     /// The level of the last complaint, while lines may still continue it.
     continued: Option<Level>,
@@ -240,46 +246,49 @@ impl Scan<'_> {
         if etcd::is_fatal(entry) {
             event = Some((Library::Etcd, Fact::new(Kind::Fatal)));
         }
+        let program = self.programs.of(entry, event.is_some_and(|(_, fact)| fact.kind.is_of_raft()));
+        let position = self.positions.entry(program).or_default();
+        let time = position.advance(entry, &mut self.reader.window);
+        let Position { side, last, .. } = *position;
+        if side == Side::After {
+            return;
+        }
+        if let Some(time) = time {
+            self.grouping.date_banners(time);
+        }
+
         let mut level = if topic.is_some() { Some(Level::Info) } else { complaints::level(entry) };
-        if entry.level.is_some() {
+        let is_text = entry.level.is_none() && entry.structure.is_none() && event.is_none() && topic.is_none();
+        let is_printed = is_text && complaints::is_sentence(entry);
+        if entry.level.is_some() || is_printed {
             self.continued = level;
         } else if entry.message.starts_with("* ") {
             // Go lists the parts of a combined error on lines of their own.
             level = self.continued.or(level);
+        } else if is_text && entry.is_indented && entry.prefix.ends_with("  ") {
+            // Behind a collector's prefix, the usage of a program would pass for complaints.
+            level = None;
+        } else if is_text && entry.is_indented && level.is_some() {
+            level = self.continued.or(level);
         }
-        let is_ignored = event.is_none() && level.is_none();
-        if is_ignored && !self.grouping.has_undated_banners() {
-            return self.position.skip(entry, &mut self.reader.window);
-        }
-        let time = self.position.advance(entry, &mut self.reader.window);
-        if self.position.side == Side::After {
-            return;
-        }
-        if let Some(last) = self.position.last
-            && time.is_some_and(|time| time.us == last.us)
-        {
-            self.grouping.date_banners(last);
-        }
-        if is_ignored {
+        if is_text && !is_printed && level.is_none() {
             return;
         }
         let details = Details::of(entry);
         let label = self.prefixes.of(entry, &details.origins);
-        let program = self.programs.of(entry, event.is_some_and(|(_, fact)| fact.kind.is_of_raft()));
-        if let Some(level) = level {
-            let member = details.member.map(|member| self.reader.strings.intern(member));
-            self.grouping.add(&Complaint {
-                entry,
-                details: &details,
-                place: Place { file: self.file, line: record.line, label, member, program },
-                level,
-                topic: topic.unwrap_or(Topic::Problem),
-                delay: event.map(|(_, fact)| fact.duration).or(details.took).unwrap_or(0),
-                time,
-                nearest_time: time.or(self.position.last),
-                is_in_window: self.position.side == Side::Inside,
-            });
-        }
+        let member = details.member.map(|member| self.reader.strings.intern(member));
+        self.grouping.add(&Line {
+            entry,
+            details: &details,
+            place: Place { file: self.file, line: record.line, label, member, program },
+            level: level.or(entry.level).unwrap_or(Level::Info),
+            topic: topic.unwrap_or(if level.is_some() { Topic::Problem } else { Topic::Note }),
+            is_printed,
+            delay: event.map(|(_, fact)| fact.duration).or(details.took).unwrap_or(0),
+            time,
+            nearest_time: last,
+            is_in_window: side == Side::Inside,
+        });
         let Some((library, fact)) = event else { return };
         if self.may_be_cut(record, entry, &fact) {
             return self.reader.omissions.skip(Skip::Cut, 1);
@@ -316,17 +325,49 @@ impl Scan<'_> {
         is_older || [fact.member, fact.peer].into_iter().flatten().any(|id| text.ends_with(id))
     }
 
+    /// Returns the groups that are worth keeping, with their final times and topics.
+    fn take_groups(&mut self, first_event: usize) -> Vec<Group> {
+        if let Some(time) = self.positions.values().filter_map(|it| it.last).max_by_key(|time| time.us) {
+            self.grouping.date_banners(Timestamp { us: time.us + 2, ..time });
+        }
+        let mut groups = std::mem::take(&mut self.grouping.groups);
+        self.programs.mark(&mut groups);
+        groups.retain(|group| group.topic != Topic::Note || (group.other_program.is_none() && !group.is_by_supervisor));
+
+        // The lines of systemd, and those before the server's first own time, are still on the journal's clock.
+        let events = &mut self.reader.store.events[first_event..];
+        let mut of_server = groups.iter().filter(|group| group.other_program.is_none());
+        if let Some(zone) = of_server.find_map(|group| self.positions.get(&group.place.program)?.zone) {
+            for time in groups.iter_mut().flat_map(Group::times_mut).chain(events.iter_mut().map(|it| &mut it.time)) {
+                zone.convert(time);
+            }
+        }
+
+        let sentences = groups.iter().filter(|group| group.is_printed && !group.is_by_supervisor).count();
+        let is_all_text = sentences > SENTENCES_MAX && 2 * sentences > groups.len();
+        for group in &mut groups {
+            group.is_printed &= !is_all_text && !group.is_by_supervisor;
+            if group.is_printed && group.topic == Topic::Note && complaints::mentions_trouble(&group.quote) {
+                group.topic = Topic::Problem;
+                group.level = Level::Warning;
+            }
+        }
+        if events.is_empty() && groups.iter().all(|group| group.topic == Topic::Note) {
+            groups.clear();
+        }
+        groups
+    }
+
     /// Replaces the prefixes with labels, and returns whether the file was a log.
-    fn finish(self) -> bool {
+    fn finish(mut self) -> bool {
+        let first = self.reader.store.events.partition_point(|event| event.file < self.file);
+        let mut groups = self.take_groups(first);
         let Reader { strings, store, groups: all_groups, omissions, log_lines, mixed_products, .. } = self.reader;
         *log_lines += self.log_lines;
         omissions.skip(Skip::TooManyGroups, self.grouping.left_out);
-        let mut groups = self.grouping.groups;
-        self.programs.mark(&mut groups);
         if let [one, other, ..] = self.programs.products()[..] {
             *mixed_products = Some(format!("{} has Raft messages of {one} and of {other}", strings.get(self.file)));
         }
-        let first = store.events.partition_point(|event| event.file < self.file);
         let events = &mut store.events[first..];
         let usages: Vec<_> = events
             .iter()
@@ -337,18 +378,18 @@ impl Scan<'_> {
         for label in events.iter_mut().map(|it| &mut it.label).chain(groups.iter_mut().map(|it| &mut it.place.label)) {
             *label = label.and_then(|prefix| labels.get(&prefix)).map(|text| strings.intern(&safe(text)));
         }
-        let file_end = self.position.end();
         let file_span = events.iter().map(Event::at).min().zip(events.iter().map(Event::at).max());
         for group in &mut groups {
             group.file_span = file_span;
-            group.file_end = file_end;
         }
         all_groups.append(&mut groups);
         if all_groups.len() > GROUPS_MAX {
             all_groups.sort_unstable_by_key(|it| {
-                (it.level != Level::Fatal && it.topic == Topic::Problem, it.meaning, Reverse(it.count))
+                let is_ordinary = it.level != Level::Fatal && it.topic == Topic::Problem;
+                (it.topic == Topic::Note, is_ordinary, it.meaning, Reverse(it.latest.at()))
             });
-            omissions.skip(Skip::TooManyGroups, all_groups.drain(GROUPS_MAX * 3 / 4..).map(|group| group.count).sum());
+            let dropped = all_groups.drain(GROUPS_MAX * 3 / 4..).filter(|group| group.topic != Topic::Note);
+            omissions.skip(Skip::TooManyGroups, dropped.map(|group| group.count).sum());
         }
         self.log_lines > 0 || !usages.is_empty()
     }

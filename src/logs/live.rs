@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::complaints::{self, Complaint, Details, Group, Grouping, Place, Topic};
+use super::complaints::{self, Details, Topic};
 use super::entry::{self, Level};
 use super::faults::Meaning;
+use super::groups::{Group, Grouping, Line, Place};
 use super::{quote, ranking};
 
 const QUOTES_MAX: usize = 3;
@@ -35,12 +36,13 @@ pub(crate) fn main_complaints(log: &str) -> Vec<Quote> {
         entry::decode(line, &mut |entry| {
             if let Some(level) = complaints::level(entry).filter(|level| *level <= Level::Warning) {
                 let details = &Details::of(entry);
-                grouping.add(&Complaint {
+                grouping.add(&Line {
                     entry,
                     details,
                     place: Place::default(),
                     level,
                     topic: Topic::Problem,
+                    is_printed: false,
                     delay: details.took.unwrap_or(0),
                     time: None,
                     nearest_time: None,
@@ -57,7 +59,7 @@ pub(crate) fn main_complaints(log: &str) -> Vec<Quote> {
     let mut peers = BTreeSet::new();
     groups.retain(|it| matches!(it.meaning, Meaning::Cause(_)) || peer_of(it).is_none_or(|peer| peers.insert(peer)));
     let mut seen = BTreeSet::new();
-    groups.retain(|it| seen.insert((it.meaning, if it.meaning == Meaning::Unknown { it.template } else { 0 })));
+    groups.retain(|it| seen.insert((it.meaning, if it.kind().is_none() { it.template } else { 0 })));
     groups
         .iter()
         .take(QUOTES_MAX)

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
 
-use super::complaints::{Group, Topic};
+use super::complaints::Topic;
 use super::event::{Event, Id, Kind, Library, SECOND};
+use super::groups::Group;
 use super::histories::{self, Reset};
 use super::several_clusters;
 use super::store::Strings;
@@ -12,13 +13,15 @@ use super::store::Strings;
 /// The longest time between two lines that one step of a server writes.
 const ADJACENT: i64 = 5_000;
 
+const ETCD_ID_LENGTH: usize = 16;
+
 const PIPED_WRITER: &str = "the server";
 const UNKNOWN_WRITER: &str = "an unnamed member";
 
 pub(super) struct Cluster {
     /// `None` if the logs have only complaints.
     pub raft: Option<Library>,
-    /// The complaints. The writer of each is a member if that is known, and otherwise its log.
+    /// All lines. The writer of each is a member if that is known, and otherwise its log.
     pub groups: Vec<Group>,
     pub resets: Vec<Reset>,
     /// The members whose clocks may be off, and were not corrected.
@@ -116,10 +119,22 @@ impl Cluster {
             let is_alike = group.other_program.is_none() && forms.contains(&group.form);
             if group.is_about_raft || is_alike { &mut logged } else { &mut outsiders }.extend(group.place.member);
         }
+        for client in groups.iter().filter(|it| it.topic == Topic::Client).filter_map(|it| it.place.member) {
+            if !events.iter().any(|event| event.is_by(client) && event.fact.kind.is_of_raft()) {
+                logged.remove(&client);
+                outsiders.insert(client);
+            }
+        }
         if logged.is_empty() {
             logged.append(&mut outsiders);
         }
         outsiders.retain(|log| !logged.contains(log));
+        let mut mentioned: BTreeSet<Id> = events.iter().filter_map(Event::mentioned).collect();
+        let reached = groups.iter().filter(|it| it.topic == Topic::Reached).filter_map(|it| it.peer.as_deref());
+        for id in reached.filter(|peer| raft == Some(Library::Etcd) && peer.len() == ETCD_ID_LENGTH) {
+            let id = strings.intern(id);
+            mentioned.insert(*aliases.get(&id).unwrap_or(&id));
+        }
         let resets = histories::separate(&mut events);
         let labels = events.iter().filter_map(|it| it.label).chain(groups.iter().filter_map(|it| it.place.label));
         let labels = labels.map(|label| strings.get(label)).collect();
@@ -131,7 +146,7 @@ impl Cluster {
             doubtful_clocks: BTreeSet::new(),
             resets,
             aliases,
-            mentioned: events.iter().filter_map(Event::mentioned).collect(),
+            mentioned,
             election_timeout: timeouts.map(|event| event.fact.duration).max().unwrap_or(SECOND),
             names: names(&events, &owners, &labels, &strings),
             groups,
@@ -168,7 +183,7 @@ impl Cluster {
     /// Returns the time of the last line of the members' logs.
     pub(super) fn end(&self) -> i64 {
         let groups = self.groups.iter().filter(|group| !self.is_by_other_program(group));
-        groups.filter_map(|group| Some(group.file_end?.us)).chain(self.events.last().map(Event::at)).max().unwrap_or(0)
+        groups.filter_map(|group| group.latest.at()).chain(self.events.last().map(Event::at)).max().unwrap_or(0)
     }
 
     pub(super) fn writer(&self, group: &Group) -> &str {
@@ -234,6 +249,7 @@ fn attribute_groups(
         if is_mixed {
             place.member = Some(strings.intern(UNKNOWN_WRITER));
             // The starts of several members would look like a crash loop.
+            group.is_printed = false;
             return group.topic != Topic::Start;
         }
         if members.is_empty() {

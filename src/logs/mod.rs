@@ -2,7 +2,7 @@
 //! built on etcd-io/raft or hashicorp/raft.
 //!
 //! `input` streams files, which `records` splits and `entry` decodes. It keeps the lines that
-//! `messages` recognizes, and the groups that `complaints` forms. `programs`, `labels` and `members`
+//! `messages` recognizes, and `groups` counts all lines by their message. `programs`, `labels` and `members`
 //! decide who wrote each line, and `clocks` aligns their times. `timeline` finds the leaders, `causes`
 //! explains why each one was replaced, and `downtime` says when each member was down. `findings`
 //! combines these with the table in `faults`, and decides what is over.
@@ -19,6 +19,7 @@ mod event;
 mod faults;
 mod fields;
 mod findings;
+mod groups;
 mod hashicorp;
 mod histories;
 mod input;

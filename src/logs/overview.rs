@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use super::complaints::Topic;
 use super::entry::Level;
 use super::faults::Meaning;
-use super::findings::{Finding, State};
+use super::findings::{Citation, Finding, State};
 use super::report::{Complaint, Report, Time};
 use super::text::file_name;
 use super::{findings, quote};
@@ -16,7 +16,9 @@ use crate::util::units::{counted, grouped};
 pub(super) const COLUMNS: usize = 120;
 pub(super) const ROWS: usize = 36;
 
-const FINDING_ROWS: usize = 14;
+const FINDING_ROWS: usize = 18;
+/// So that a flood of similar messages leaves room for the rest.
+const REMARKS_MAX: usize = 3;
 const ELECTION_ROWS: usize = 3;
 const WARNING_ROWS: usize = 4;
 const QUOTE_MIN: usize = 100;
@@ -35,19 +37,28 @@ impl Overview {
     pub(super) fn of(report: &Report) -> Self {
         let clock = Clock::of(report);
         let mut overview = Self { lines: vec![title(report, &clock), String::new()], rest: Vec::new() };
-        let mut findings = Vec::new();
-        for alike in report.findings.chunk_by(|one, next| one.state == next.state) {
-            findings.push(
-                match alike[0].state {
-                    State::Ongoing => "Still wrong at the end of the logs:",
-                    State::Latest => "The latest faults that have ended:",
-                    State::Over => "Over:",
-                }
-                .to_owned(),
-            );
-            findings.extend(alike.iter().flat_map(|finding| describe_finding(finding, &clock)));
+        let (ongoing, earlier) =
+            report.findings.split_at(report.findings.partition_point(|it| it.state == State::Ongoing));
+        let (proven, mut seen): (Vec<_>, Vec<_>) = ongoing.iter().partition(|finding| finding.proven);
+        let place = if report.has_remark_first { 0 } else { seen.len() };
+        seen.splice(place..place, report.remarks.iter().take(REMARKS_MAX));
+        let mut sections = [
+            ("Still wrong at the end of the logs:", proven),
+            ("Seen at the end of the logs:", seen),
+            ("Earlier:", earlier.iter().collect()),
+        ];
+        if report.has_remark_first || ongoing.first().is_some_and(|first| !first.proven) {
+            sections.swap(0, 1);
         }
-        overview.add(findings.into_iter(), FINDING_ROWS);
+        let mut quoted = BTreeSet::new();
+        let mut lines = Vec::new();
+        for (heading, findings) in sections.into_iter().filter(|(_, findings)| !findings.is_empty()) {
+            lines.push(heading.to_owned());
+            for finding in findings {
+                lines.extend(describe_finding(finding, &clock, &mut quoted));
+            }
+        }
+        overview.add(lines.into_iter(), FINDING_ROWS);
         overview.add(report.summary.iter().cloned(), ELECTION_ROWS);
         overview.lines.extend(report.next_step.iter().map(|step| format!("Next: {step}")));
         overview.add(report.warnings.iter().map(|warning| format!("Warning: {warning}.")), WARNING_ROWS);
@@ -134,7 +145,8 @@ fn by_novelty(report: &Report) -> Vec<usize> {
     order.into_iter().map(|(.., index)| index).collect()
 }
 
-fn describe_finding(finding: &Finding, clock: &Clock) -> Vec<String> {
+/// `quoted` has the places of the lines that are on the screen already.
+fn describe_finding<'a>(finding: &'a Finding, clock: &Clock, quoted: &mut BTreeSet<(&'a str, u64)>) -> Vec<String> {
     let mut line = format!("* {}", finding.text);
     if let Some(last) = finding.episodes.last()
         && let Some(span) = clock.span(Some(Time(last.from)), Some(Time(last.to)))
@@ -146,11 +158,18 @@ fn describe_finding(finding: &Finding, clock: &Clock) -> Vec<String> {
         };
         let _ = write!(line, " ({span}{earlier})");
     }
+    if finding.state != State::Ongoing && !finding.proven {
+        line += "; not logged since";
+    }
     let mut lines = vec![line];
-    if finding.state != State::Over {
-        lines.extend(
-            finding.last_words.iter().map(|text| quote::shortened(&format!("    last words: {text}"), 2 * COLUMNS)),
-        );
+    for Citation { count, file, line, text, .. } in &finding.evidence {
+        if finding.state != State::Over && quoted.insert((file, *line)) {
+            let label = if finding.last_words.is_empty() { "" } else { "last words: " };
+            let times = if *count > 1 { format!("{} times, ", grouped(*count)) } else { String::new() };
+            let end = format!(" ({times}{}:{line})", file_name(file));
+            let room = (2 * COLUMNS).saturating_sub(width(&end)).max(QUOTE_MIN);
+            lines.push(quote::shortened(&format!("    {label}{text}"), room) + &end);
+        }
     }
     lines
 }
@@ -223,8 +242,11 @@ const DATE_LENGTH: usize = "2026-01-01".len();
 impl Clock {
     fn of(report: &Report) -> Self {
         let times = report.complaints.iter().flat_map(|complaint| [complaint.first_at, complaint.last_at]);
-        let times =
-            times.chain(report.findings.iter().flat_map(|finding| [finding.first_at, finding.last_at])).flatten();
+        let times = times
+            .chain(
+                report.findings.iter().chain(&report.remarks).flat_map(|finding| [finding.first_at, finding.last_at]),
+            )
+            .flatten();
         let times = times.chain(report.leaderships.iter().map(|period| period.first_seen_at));
         let [first, last] =
             [times.clone().min(), times.max()].map(|time| Some(time?.to_string().split_at(DATE_LENGTH).0.to_owned()));

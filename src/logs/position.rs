@@ -1,66 +1,83 @@
-//! Follows the time while a file is read, also through the lines that are otherwise ignored.
+//! Follows the time through the lines of one program in a file.
 
 use super::entry::Entry;
-use super::timestamp::{self, Timestamp};
+use super::event::{DAY, SECOND};
+use super::timestamp::Timestamp;
 use super::window::{Side, Window};
 
-#[derive(Default)]
+/// How a collector's clock differs from the server's.
+///
+/// A journal prints its prefix in local time, without a zone or a year. Most lines also have the server's
+/// own time, which shows the difference. It is then applied to the lines that have only the prefix.
+#[derive(Clone, Copy)]
+pub(super) struct Zone {
+    offset: i64,
+    /// The server's time in the line that showed it.
+    sample: Timestamp,
+}
+
+impl Zone {
+    fn between(collector: Timestamp, server: Timestamp) -> Option<Self> {
+        let mut zone = Self { offset: 0, sample: server };
+        let mut local = collector;
+        if !server.has_year || !zone.convert(&mut local) {
+            return None;
+        }
+        zone.offset = server.zone_offset_from(local);
+        (zone.offset.abs() < DAY).then_some(zone)
+    }
+
+    /// Moves a time to the server's clock, if it lacks a part that the server's times have.
+    pub(super) fn convert(self, time: &mut Timestamp) -> bool {
+        if time.has_year && (time.has_zone || !self.sample.has_zone) {
+            return false;
+        }
+        if !time.has_year {
+            time.assume_year(self.sample.us + 183 * DAY);
+        }
+        *time = Timestamp { us: time.us + self.offset, has_year: true, has_zone: self.sample.has_zone, ..*time };
+        true
+    }
+}
+
+#[derive(Clone, Copy, Default)]
 pub(super) struct Position {
     /// Where in the window the last line with a time is.
     pub side: Side,
     /// The time of that line.
     pub last: Option<Timestamp>,
-    /// The latest time up to the end of the window.
-    end: Option<Timestamp>,
-    /// The time field of the last ignored line, or nothing. Parsing them all would take a tenth longer.
-    unparsed: String,
+    pub zone: Option<Zone>,
 }
 
 impl Position {
     /// Moves to a line, and returns its time.
     pub(super) fn advance(&mut self, entry: &Entry<'_>, window: &mut Window) -> Option<Timestamp> {
-        let time = entry.time();
+        let mut time = entry.time()?;
         // In a banner, a line may end with the time of the build.
-        if let Some(time) = time
-            && (entry.level.is_some() || entry.message.len() > "UTC".len())
+        if entry.level.is_none() && entry.message.len() <= "UTC".len() {
+            return None;
+        }
+        let collector = entry.outer_time().unwrap_or(time);
+        match (self.zone, Zone::between(collector, time)) {
+            (Some(known), _) if known.sample.has_zone && !time.has_zone => {
+                time = collector;
+                known.convert(&mut time);
+            }
+            (_, Some(zone)) if entry.level.is_some() => self.zone = Some(zone),
+            (Some(known), _) => _ = known.convert(&mut time),
+            (None, _) => {}
+        }
+        // A journal has whole seconds, which can put a banner before the shutdown that it follows.
+        if let Some(last) = self.last
+            && !time.has_fraction
+            && (time.us..time.us + SECOND).contains(&last.us)
         {
-            self.unparsed.clear();
-            self.side = window.place(time);
-            self.include(time);
-        } else {
-            self.catch_up();
+            time.us = last.us;
         }
-        time
-    }
-
-    /// Moves past a line whose time is not needed yet.
-    pub(super) fn skip(&mut self, entry: &Entry<'_>, window: &mut Window) {
-        match entry.only_time_field() {
-            Some(field) if self.end.is_some() && !window.has_bounds() => field.clone_into(&mut self.unparsed),
-            _ => _ = self.advance(entry, window),
+        self.side = window.place(time);
+        if self.side != Side::After {
+            self.last = Some(time);
         }
-    }
-
-    pub(super) fn end(mut self) -> Option<Timestamp> {
-        self.catch_up();
-        self.end
-    }
-
-    fn catch_up(&mut self) {
-        if let Some(time) = timestamp::of_field(&self.unparsed) {
-            self.include(time);
-        }
-        self.unparsed.clear();
-    }
-
-    fn include(&mut self, time: Timestamp) {
-        // A time without a year would be out of order among those with one.
-        if self.side == Side::After || (!time.has_year && self.end.is_some_and(|end| end.has_year)) {
-            return;
-        }
-        self.last = Some(time);
-        if self.end.is_none_or(|end| end.is_before(time)) {
-            self.end = Some(time);
-        }
+        Some(time)
     }
 }

@@ -6,10 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use super::complaints::{Group, Topic};
+use super::complaints::Topic;
 use super::entry::{Entry, leading_time};
 use super::event::Id;
 use super::faults::Meaning;
+use super::groups::Group;
 use super::store::Strings;
 
 const SERVERS: [&str; 10] =

@@ -6,8 +6,6 @@ use crate::util::text::{is_safe, without_login};
 
 /// The length limit for a quoted line, in bytes.
 const QUOTE_MAX: usize = 600;
-/// The limit for a line that is evidence of an election.
-const EVIDENCE_MAX: usize = 200;
 
 const HIDDEN: &str = "(hidden)";
 
@@ -20,24 +18,33 @@ const TOKEN_STARTS: [&str; 11] = ["hvs.", "hvb.", "hvr.", "s.", "b.", "eyJ", "K1
 const DATA_NAMES: [&str; 5] = ["key", "range_end", "value", "lease_id", "request_path"];
 
 /// The text of an entry that may be quoted later. Few are, so it is not cleaned until then.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Unquoted {
-    message: Box<str>,
-    fields: Box<str>,
+    message: String,
+    fields: String,
     is_json: bool,
 }
 
 impl Unquoted {
     pub(super) fn new(entry: &Entry<'_>) -> Self {
+        let mut text = Self::default();
+        text.replace(entry);
+        text
+    }
+
+    pub(super) fn replace(&mut self, entry: &Entry<'_>) {
         let fields = entry.structure.as_ref().map_or_else(|| fields::pairs(""), |it| it.fields.clone());
         if entry.message.len() + fields.rest.len() > QUOTE_MAX {
-            return Self { message: of(entry).into(), ..Self::default() };
+            *self = Self { message: of(entry), ..Self::default() };
+            return;
         }
-        Self { message: entry.message.into(), fields: fields.rest.into(), is_json: fields.is_json }
+        entry.message.clone_into(&mut self.message);
+        fields.rest.clone_into(&mut self.fields);
+        self.is_json = fields.is_json;
     }
 
     pub(super) fn quote(&self) -> String {
-        shortened(&with_details(&self.message, Fields { rest: &self.fields, is_json: self.is_json }), EVIDENCE_MAX)
+        with_details(&self.message, Fields { rest: &self.fields, is_json: self.is_json })
     }
 }
 

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::complaints::{Group, Topic};
+use super::complaints::Topic;
 use super::entry::Level;
 use super::event::{self, Id};
 use super::faults::Meaning;
+use super::groups::Group;
 use super::members::Cluster;
 
 /// How often a server has started and has been shut down.
@@ -25,7 +26,7 @@ pub(super) fn rank(group: &Group) -> impl Ord + use<> {
         (Level::Debug, _) | (_, Meaning::Routine) => 6,
         (_, Meaning::Cause(_)) => 1,
         (_, Meaning::Symptom(_)) => 2,
-        _ if group.topic == Topic::Start => 7,
+        _ if !group.topic.is_listed() => 7,
         _ if group.topic == Topic::Shutdown => 4,
         (Level::Error, _) => 3,
         _ => 5,
@@ -34,8 +35,7 @@ pub(super) fn rank(group: &Group) -> impl Ord + use<> {
         class,
         group.meaning,
         group.level,
-        Reverse((group.longest, group.count)),
-        group.first.map(|time| time.us),
+        Reverse((group.longest, group.first.map(|time| time.us), group.count)),
         group.template,
     )
 }

@@ -5,20 +5,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Serialize, Serializer};
 
 use super::causes::{self, Cause};
-use super::complaints::{Group, Topic};
+use super::complaints::Topic;
 use super::downtime::{Reason, Timelines};
 use super::entry::Level;
 use super::event::{Event, Id, Kind, Library};
 use super::faults::{Meaning, accompanies_restarts};
-use super::findings::{Finding, Noise, Sources};
+use super::findings::{self, Finding, Noise, Sources};
+use super::groups::Group;
 use super::members::Cluster;
 use super::ranking::{self, Runs};
-use super::summary;
-use super::window::Bound;
-
 use super::timeline::{Ending, Leadership};
 use super::timestamp;
 use super::trace::{self, TraceLine};
+use super::window::Bound;
+use super::{quote, summary};
+
+/// The length limit for a line that is evidence of an election.
+const EVIDENCE_MAX: usize = 200;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Time(pub i64);
@@ -34,6 +37,11 @@ pub(crate) struct Report {
     pub(super) library: Option<&'static str>,
     pub(super) members: Vec<Member>,
     pub(super) findings: Vec<Finding>,
+    /// What else the logs end with. It need not be a fault.
+    pub(super) remarks: Vec<Finding>,
+    /// Whether a remark is newer than all findings.
+    #[serde(skip)]
+    pub(super) has_remark_first: bool,
     pub(super) complaints: Vec<Complaint>,
     pub(super) leaderships: Vec<Period>,
     pub(super) summary: Vec<String>,
@@ -62,6 +70,8 @@ pub(super) struct Member {
 pub(super) struct Absence {
     pub from: Time,
     pub to: Option<Time>,
+    /// Whether `to` is only the last complaint about the member.
+    pub to_is_estimate: bool,
     pub reason: Reason,
     pub planned: bool,
 }
@@ -96,7 +106,7 @@ impl Complaint {
     /// Whether this is known to need no attention. A start is also when a server reports damaged
     /// data, so the time alone does not show that.
     pub(super) fn is_harmless(&self) -> bool {
-        let is_known = self.meaning != Meaning::Unknown || accompanies_restarts(&self.text);
+        let is_known = self.meaning.fault().is_some() || accompanies_restarts(&self.text);
         self.meaning == Meaning::Routine || self.topic == Topic::Shutdown || (self.is_noise && is_known)
     }
 
@@ -188,19 +198,17 @@ impl Report {
         let since = since.map_or(i64::MIN, |bound| bound.resolve(timelines.end));
         let runs = ranking::runs(cluster, &own, since);
         let noise = Noise::of(&timelines, &periods);
-        let findings = Sources {
-            cluster,
-            groups: &own,
-            timelines: &timelines,
-            periods: &periods,
-            runs: &runs,
-            noise: &noise,
-            since,
-        }
-        .findings();
+        let writers: BTreeSet<Id> = own.iter().filter_map(|group| group.place.member).collect();
+        let endings =
+            writers.into_iter().map(|member| (member, findings::Ending::of(member, &own, &timelines))).collect();
+        let sources =
+            Sources { cluster, groups: &own, timelines: &timelines, periods: &periods, endings, noise: &noise, since };
+        let all = sources.findings();
+        let has_remark_first = all.first().is_some_and(|first| !first.is_fault());
+        let (findings, remarks): (Vec<_>, Vec<_>) = all.into_iter().partition(Finding::is_fault);
         let mut complaints = Vec::new();
         for group in groups.into_iter().filter(|group| group.topic.is_listed() && group.count > 0) {
-            let is_covered = noise.covers(&group, since);
+            let is_covered = noise.covers(&group, since) && !timelines.misses_a_peer(cluster, &group);
             complaints.push(Complaint::new(cluster, group, is_covered));
         }
         if cluster.resets.is_empty()
@@ -220,6 +228,7 @@ impl Report {
                 .map(|it| Absence {
                     from: Time(it.dated_start()),
                     to: it.to.map(Time),
+                    to_is_estimate: !it.is_end_known,
                     reason: it.reason,
                     planned: it.reason.is_planned(),
                 })
@@ -246,6 +255,8 @@ impl Report {
         let mut report = Self {
             library: cluster.raft.map(Library::name),
             findings,
+            remarks,
+            has_remark_first,
             complaints,
             members: cluster.members().into_iter().map(member).collect(),
             trace,
@@ -255,7 +266,7 @@ impl Report {
             is_healthy: false,
             warnings,
         };
-        summary::conclude(&mut report, cluster, &timelines);
+        summary::conclude(&mut report, &timelines);
         report
     }
 }
@@ -296,7 +307,7 @@ impl End {
             member: event.fact.member.map(|member| cluster.name(member).to_owned()),
             file: cluster.strings.get(event.file).to_owned(),
             line: event.line,
-            text: event.text.quote(),
+            text: quote::shortened(&event.text.quote(), EVIDENCE_MAX),
         };
         Self {
             at: Time(at),

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::io;
 
 use super::event::{Event, Id, Kind, SECOND, between};
+use super::invalid;
 use super::members::Cluster;
-use super::several_clusters;
 
 /// Members that lose the leader within this time are taken to react to the same fault.
 pub(super) const SAME_FAULT: i64 = 10 * SECOND;
@@ -56,7 +56,10 @@ pub(super) fn leaderships(cluster: &Cluster) -> io::Result<Vec<Leadership<'_>>> 
             let [a, b] = [*known, new].map(|it| {
                 format!("{} ({}:{})", cluster.name(it.leader), cluster.strings.get(it.first.file), it.first.line)
             });
-            return Err(several_clusters(&format!("both {a} and {b} led term {term}")));
+            return Err(invalid(format!(
+                "both {a} and {b} led term {term}. If these servers were meant to be one cluster, that is the fault: \
+                 each has founded its own, so compare their bootstrap settings. Otherwise pass one cluster's logs at a time"
+            )));
         }
         if is_win && !both_won {
             *known = new;

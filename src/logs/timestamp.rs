@@ -25,6 +25,12 @@ impl Timestamp {
         (self.us < other.us) != wraps
     }
 
+    /// Returns how far this time is ahead of another reading of the same moment, in the steps of time zones.
+    pub(super) const fn zone_offset_from(self, other: Self) -> i64 {
+        const STEP: i64 = 15 * 60 * SECOND;
+        (self.us - other.us + STEP / 2).div_euclid(STEP) * STEP
+    }
+
     /// Supplies the latest year that puts this time before `limit`.
     pub(super) fn assume_year(&mut self, limit: i64) {
         let year = civil(limit).year();

@@ -42,7 +42,8 @@ pub(super) fn lines(
         return Vec::new();
     }
     let members = cluster.members();
-    let times = timelines.starts.values().flatten().copied().chain(timelines.downtimes.iter().map(|it| it.from));
+    let times =
+        timelines.lives.values().flat_map(|it| it.starts.clone()).chain(timelines.downtimes.iter().map(|it| it.from));
     let start = times.chain(cluster.events.first().map(|event| event.time.us)).min().unwrap_or(0).max(since);
     let line = |ev, member: Id, at: i64, term| TraceLine {
         ev,
@@ -101,7 +102,10 @@ pub(super) fn lines(
         let gone = line("leader_gone", leadership.leader, at, None);
         lines.push(TraceLine { why: Some(end.text.clone()), at_least_us: end.leaderless_us(), ..gone });
     }
-    for finding in findings.iter().filter(|it| matches!(it.weight, Weight::Deadly | Weight::Cause | Weight::Symptom)) {
+    for finding in findings
+        .iter()
+        .filter(|it| matches!(it.weight, Weight::Deadly | Weight::Cause | Weight::Symptom | Weight::Unknown))
+    {
         if let Some(member) = members.iter().find(|it| finding.members.iter().any(|name| name == cluster.name(**it)))
             && let Some(episode) = finding.episodes.last()
         {
@@ -160,7 +164,7 @@ fn changes_of(cluster: &Cluster, timelines: &Timelines, member: Id, since: i64) 
             _ => {}
         }
     }
-    let mut starts: BTreeSet<i64> = timelines.starts.get(&member).into_iter().flatten().copied().collect();
+    let mut starts: BTreeSet<i64> = timelines.starts(member).iter().copied().collect();
     for downtime in timelines.of_member(member) {
         let ev = match downtime.reason {
             Reason::Shutdown | Reason::Removed => "stop",
@@ -170,6 +174,8 @@ fn changes_of(cluster: &Cluster, timelines: &Timelines, member: Id, since: i64) 
         changes.push(Change { ev, member, at: downtime.dated_start(), term: None });
         match downtime.to {
             _ if downtime.was_removed => {}
+            // The start is in the list already.
+            _ if downtime.was_launched && ev != "unreachable" => {}
             Some(at) if ev == "unreachable" => changes.push(Change { ev: "reachable", member, at, term: None }),
             to => starts.extend(to),
         }

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::own::Life;
 use super::{Downtime, Reason, Timelines, aftermaths};
 use crate::insight;
-use crate::logs::bursts::{Span, joined, uncovered};
-use crate::logs::complaints::{Group, RETRY};
+use crate::logs::bursts::{RETRY, Span, joined, uncovered};
+use crate::logs::complaints::Topic;
 use crate::logs::event::{Id, Kind, SECOND, between};
+use crate::logs::groups::Group;
 use crate::logs::members::Cluster;
 
 /// The longest pause in the complaints about one absence. etcd checks a healthy peer every 30 s.
@@ -21,7 +22,8 @@ enum Sign {
     LostLeader,
     /// A connection was closed, as happens for many reasons.
     Closed,
-    /// Attempts to connect failed.
+    Refused,
+    /// Attempts to connect got no response.
     Failed,
     /// The witness got no response from several peers, so it may be the one that is cut off.
     AmongOthers,
@@ -62,9 +64,13 @@ pub(super) fn collect(
                 let is_stopping = stopped.iter().any(|it| it.reason.is_planned() && it.span().contains(span.from));
                 let is_refused =
                     refusals.get(&(witness, peer)).is_some_and(|all| all.iter().any(|it| it.overlaps(span)));
-                let sign =
-                    if !is_refused && blamed_during(peers, span).len() > 1 { Sign::AmongOthers } else { Sign::Failed };
-                if is_stopping || (sign == Sign::AmongOthers && is_cut_off(witness, span, &failures)) {
+                let sign = match blamed_during(peers, span).len() {
+                    _ if is_refused => Sign::Refused,
+                    0 | 1 => Sign::Failed,
+                    _ => Sign::AmongOthers,
+                };
+                let is_stale = cluster.is_etcd() && is_active_during(cluster, groups, witness, peer, span);
+                if is_stopping || is_stale || (sign == Sign::AmongOthers && is_cut_off(witness, span, &failures)) {
                     continue;
                 }
                 misses.entry(peer).or_default().push(Miss { witness, span, sign });
@@ -85,6 +91,21 @@ pub(super) fn collect(
         of_member.sort_by_key(|miss| miss.span);
     }
     misses
+}
+
+/// etcd's prober repeats its last result for a few seconds after a peer is back. A peer that became
+/// active is back until it becomes inactive.
+fn is_active_during(cluster: &Cluster, groups: &[&Group], witness: Id, peer: Id, span: Span) -> bool {
+    let returns = groups.iter().filter(|it| {
+        it.topic == Topic::Reached && it.place.member == Some(witness) && it.peer.as_deref() == Some(cluster.name(peer))
+    });
+    let Some(active) = returns.flat_map(|it| it.spans()).map(|it| it.to).filter(|at| *at <= span.from).max() else {
+        return false;
+    };
+    let mut later = between(&cluster.events, active, span.to).iter().filter(|it| it.is_by(witness));
+    let is_lost =
+        later.any(|it| matches!(it.fact.kind, Kind::PeerGone | Kind::PeerFailed) && it.fact.peer == Some(peer));
+    span.to <= active + RETRY && !is_lost
 }
 
 /// A member that is cut off blames all of its peers, while they blame only that member.
@@ -149,11 +170,19 @@ impl Timelines {
             }
         }
         life.downtimes.sort_by_key(|downtime| downtime.from);
-        for index in 1..life.downtimes.len() {
-            let next = life.downtimes[index].from;
-            let downtime = &mut life.downtimes[index - 1];
-            downtime.to = Some(downtime.span().to.min(next));
-        }
+        // A downtime ends at the next one, or goes on in it if no line shows a return in between.
+        life.downtimes.dedup_by(|next, earlier| {
+            let is_open =
+                earlier.span().to >= next.from || (!earlier.is_end_known && earlier.span().to + RETRY >= next.from);
+            let goes_on = is_open && earlier.reason == Reason::Unreachable && !next.reason.is_planned();
+            if goes_on {
+                *earlier = Downtime { from: earlier.from, ..next.clone() };
+            } else if is_open {
+                earlier.to = Some(earlier.span().to.min(next.from));
+                earlier.is_end_known = false;
+            }
+            goes_on
+        });
     }
 
     /// A log that begins with a start may also be that of a restarted container. It is a first start
@@ -181,7 +210,10 @@ impl Timelines {
             returns.push(self.contact_after(misses[0].witness, last - RETRY));
         }
         let back = returns.into_iter().flatten().min();
-        let is_silent = life.last_line.is_some_and(|line| line <= from + SECOND)
+        // A witness that gets no response may be the one that is cut off, so that takes longer to mean anything.
+        let is_refused = misses.iter().any(|miss| matches!(miss.sign, Sign::Refused | Sign::Closed));
+        let silence = if is_refused { BRIEF } else { RETRY };
+        let is_silent = life.last_line.is_some_and(|line| line <= from + SECOND && line + silence <= self.end)
             && misses.iter().any(|miss| miss.sign != Sign::AmongOthers);
         // Autopilot removes a dead server, which ends the complaints about it.
         let may_be_forgotten = is_silent && cluster.raft.is_some() && !cluster.is_etcd();
@@ -192,6 +224,7 @@ impl Timelines {
         let to = match back {
             Some(back) if back <= last + 2 * PAUSE || may_be_forgotten => Some(back),
             None if may_be_forgotten => None,
+            None if life.last_line > Some(last + PAUSE) => Some(last),
             None if self.logged_after(last) <= PAUSE && !is_unwatched => None,
             _ => Some(last),
         };
@@ -203,6 +236,11 @@ impl Timelines {
             return None;
         }
         let witnesses: BTreeSet<Id> = misses.iter().map(|miss| miss.witness).collect();
-        Some(Downtime { to, witnesses, ..Downtime::new(member, reason, from) })
+        Some(Downtime {
+            to,
+            is_end_known: to.is_none() || to == back,
+            witnesses,
+            ..Downtime::new(member, reason, from)
+        })
     }
 }

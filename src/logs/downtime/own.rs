@@ -1,19 +1,22 @@
 //! Reads a member's runs from its own log.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::{Downtime, Reason};
+use crate::insight;
 use crate::logs::bursts::{Span, joined, uncovered};
-use crate::logs::complaints::{Group, Topic};
+use crate::logs::complaints::Topic;
 use crate::logs::entry::Level;
-use crate::logs::event::{Id, Kind, SECOND};
+use crate::logs::event::{Event, Id, Kind, SECOND};
+use crate::logs::faults::Meaning;
+use crate::logs::groups::Group;
 use crate::logs::members::Cluster;
 
 /// How far apart the first lines of a run can be.
 const STARTING: i64 = 5 * SECOND;
 /// How long a server may keep running after it has announced its shutdown.
 const STOPPING: i64 = 60 * SECOND;
-/// A run that dies this soon has not ended the downtime before it.
+/// A run that stops this soon, without having found a leader, has not ended the downtime before it.
 const FAILED_START: i64 = 10 * SECOND;
 
 /// What a line shows. Lines with equal times are taken in this order.
@@ -24,137 +27,172 @@ enum Mark {
     Launch,
     /// Its Raft library has started.
     Start,
+    /// It has printed an error past its logger.
+    Printed,
     /// The process runs.
     Line,
-    /// It takes part in Raft.
-    Active,
+    /// It had a leader until now.
+    Loses,
+    /// It takes part in Raft, and has no leader.
+    Seeks,
+    /// It takes part in Raft, and may have a leader.
+    Follows,
+    /// It has a leader.
+    Joined,
     Fatal,
 }
 
-#[derive(Default)]
-pub(super) struct Life {
-    pub downtimes: Vec<Downtime>,
+#[derive(Clone, Default)]
+pub(in crate::logs) struct Life {
+    pub(super) downtimes: Vec<Downtime>,
+    /// When it began to take part in Raft, without the starts that failed.
     pub starts: Vec<i64>,
     /// Whether the log begins with a start, and whether the member had no data then.
-    pub begins_with_start: bool,
-    pub was_empty: bool,
+    pub(super) begins_with_start: bool,
+    pub(super) was_empty: bool,
     pub last_line: Option<i64>,
+    /// The lines at the end of its log that show it looking for a leader.
+    pub seeking: Option<Span>,
+    /// Whether its latest run has had a leader.
+    pub(super) has_joined: bool,
 }
 
 /// What the log has shown since the member last started.
 #[derive(Default)]
 struct Run {
     since: Option<i64>,
-    has_banner: bool,
+    /// The time of its banner.
+    launched: Option<i64>,
+    has_joined: bool,
+    /// When it printed an error with its banner, if it has done nothing since.
+    failed_at: Option<i64>,
     last_active: Option<i64>,
 }
 
-struct Reader {
+struct Reader<'a> {
     member: Id,
-    /// Whether the logs have Raft messages. Without them, a process that runs counts as taking part.
-    has_raft: bool,
-    is_etcd: bool,
+    cluster: &'a Cluster,
+    /// Whether a shutdown would have left a line that is recognized.
     logs_shutdowns: bool,
+    /// Whether the process takes part as soon as it runs, as far as its log can tell.
+    starts_at_launch: bool,
     life: Life,
     run: Run,
 }
 
-pub(super) fn lives(cluster: &Cluster, groups: &[&Group]) -> BTreeMap<Id, Life> {
-    let mut marks: BTreeMap<Id, Vec<(i64, Mark)>> = BTreeMap::new();
-    let mut empty = BTreeSet::new();
-    let mut banners: BTreeMap<Id, Vec<Span>> = BTreeMap::new();
-    for event in &cluster.events {
-        let Some(member) = event.fact.member else { continue };
-        let mark = match event.fact.kind {
-            Kind::Start => Mark::Start,
-            Kind::Shutdown => Mark::Stop(Reason::Shutdown),
-            Kind::Removed => Mark::Stop(Reason::Removed),
-            Kind::Leader | Kind::Follows | Kind::Campaign | Kind::Voted | Kind::LostLeader => Mark::Active,
-            // etcd becomes a follower before it logs its start.
-            Kind::Follower if !cluster.is_etcd() => Mark::Active,
-            Kind::Banner | Kind::Fatal => continue,
-            _ => Mark::Line,
-        };
-        if mark == Mark::Start && event.fact.term == Some(0) {
-            empty.insert(member);
-        }
-        marks.entry(member).or_default().push((event.at(), mark));
-    }
-    for group in groups {
-        let Some(member) = group.place.member.filter(|member| cluster.logged.contains(member)) else { continue };
-        if group.topic == Topic::Start {
-            banners.entry(member).or_default().extend(group.spans().map(|span| span.widened(SECOND, 0)));
-        }
-        let mark = match group.topic {
-            Topic::Start => Mark::Launch,
-            // Vault announces a shutdown without a time, and then logs its seal.
-            Topic::Shutdown if cluster.raft.is_none() => Mark::Stop(Reason::Shutdown),
-            Topic::Death => Mark::Stop(Reason::Crash),
-            _ if group.is_by_supervisor => continue,
-            _ if group.level == Level::Fatal => Mark::Fatal,
-            _ => Mark::Line,
-        };
-        marks.entry(member).or_default().extend(group.spans().flat_map(|span| [(span.from, mark), (span.to, mark)]));
-    }
+fn mark_of_event(event: &Event, is_etcd: bool) -> Option<Mark> {
+    Some(match event.fact.kind {
+        Kind::Start => Mark::Start,
+        Kind::Shutdown => Mark::Stop(Reason::Shutdown),
+        Kind::Removed => Mark::Stop(Reason::Removed),
+        Kind::Leader | Kind::Follows => Mark::Joined,
+        Kind::LostLeader if event.fact.peer.is_some() => Mark::Loses,
+        Kind::Campaign | Kind::LostLeader => Mark::Seeks,
+        // A follower of hashicorp/raft need not log its leader. etcd always does.
+        Kind::Follower if !is_etcd => Mark::Follows,
+        Kind::Banner | Kind::Fatal => return None,
+        _ => Mark::Line,
+    })
+}
 
-    let logs_shutdowns = cluster.events.iter().any(|event| event.is(Kind::Banner));
+fn mark_of_group(group: &Group, has_raft: bool) -> Option<Mark> {
+    Some(match group.topic {
+        Topic::Start => Mark::Launch,
+        Topic::Death => Mark::Stop(Reason::Crash),
+        Topic::Shutdown => Mark::Stop(Reason::Shutdown),
+        Topic::Problem if group.is_printed && group.meaning != Meaning::Routine => Mark::Printed,
+        _ if group.is_by_supervisor || group.is_printed => return None,
+        _ if group.level == Level::Fatal => Mark::Fatal,
+        Topic::Note | Topic::Client => return None,
+        // Raft's own messages are more exact than the lines below.
+        _ if has_raft => Mark::Line,
+        Topic::Unsealed => Mark::Start,
+        Topic::Led => Mark::Joined,
+        _ if group.kind() == Some(insight::Kind::NoLeader) => Mark::Seeks,
+        _ => Mark::Line,
+    })
+}
+
+pub(super) fn lives(cluster: &Cluster, groups: &[&Group]) -> BTreeMap<Id, Life> {
+    let has_raft = cluster.raft.is_some();
+    let is_known_product =
+        cluster.events.iter().any(|it| it.is(Kind::Banner)) || groups.iter().any(|it| it.topic == Topic::Start);
     let mut lives = BTreeMap::new();
-    for (member, mut marks) in marks {
-        place_after_shutdowns(&mut marks);
+    for &member in &cluster.logged {
+        let groups: Vec<&Group> = groups.iter().copied().filter(|it| it.place.member == Some(member)).collect();
+        let events = cluster.events.iter().filter(|event| event.is_by(member));
+        let mut marks = Vec::new();
+        for event in events.clone() {
+            marks.extend(mark_of_event(event, cluster.is_etcd()).map(|mark| (event.at(), mark)));
+        }
+        for group in &groups {
+            if let Some(mark) = mark_of_group(group, has_raft) {
+                marks.extend(group.spans().flat_map(|span| [(span.from, mark), (span.to, mark)]));
+            }
+        }
         marks.sort_unstable();
         marks.dedup();
         // A server may warn about its settings just before its banner.
-        let banners = joined(banners.remove(&member).unwrap_or_default(), 0);
+        let banners = groups.iter().filter(|it| it.topic == Topic::Start).flat_map(|it| it.spans());
+        let banners = joined(banners.map(|span| span.widened(SECOND, 0)).collect(), 0);
         marks.retain(|(at, mark)| *mark != Mark::Line || !uncovered(Span::at(*at), &banners).is_empty());
-        let life = Life { was_empty: empty.contains(&member), ..Life::default() };
-        let has_raft = cluster.raft.is_some();
-        let mut reader =
-            Reader { member, has_raft, is_etcd: cluster.is_etcd(), logs_shutdowns, life, run: Run::default() };
+
+        // Shutdowns and Raft's start are information, which a log of warnings lacks.
+        let logs_information = groups.iter().any(|it| it.level == Level::Info && !it.is_printed && it.first.is_some());
+        let has_no_raft = groups.iter().any(|it| it.topic == Topic::Client || it.is_banner_of("nats-server"));
+        let mut reader = Reader {
+            member,
+            cluster,
+            logs_shutdowns: logs_information && is_known_product,
+            starts_at_launch: !logs_information || (has_no_raft && !has_raft),
+            life: Life::default(),
+            run: Run::default(),
+        };
         for (at, mark) in marks {
             reader.read(at, mark);
         }
-        lives.insert(member, reader.life);
+        reader.end_failed_run();
+        let mut life = Life { has_joined: reader.run.has_joined, ..reader.life };
+        life.was_empty = events.clone().any(|event| event.is(Kind::Start) && event.fact.term == Some(0));
+        life.last_line = groups.iter().filter_map(|group| group.latest.at()).chain(life.last_line).max();
+        lives.insert(member, life);
     }
     lives
 }
 
-/// A journal times banners and systemd's lines in whole seconds, which can put them before the
-/// shutdown that they follow.
-fn place_after_shutdowns(marks: &mut [(i64, Mark)]) {
-    let shutdowns: BTreeSet<i64> =
-        marks.iter().filter(|(_, mark)| *mark == Mark::Stop(Reason::Shutdown)).map(|(at, _)| *at).collect();
-    for (at, mark) in marks {
-        if matches!(mark, Mark::Launch | Mark::Stop(Reason::Crash))
-            && *at % SECOND == 0
-            && let Some(shutdown) = shutdowns.range(*at..*at + SECOND).next_back()
-        {
-            *at = *shutdown;
-        }
-    }
-}
-
-impl Reader {
+impl Reader<'_> {
     fn open(&mut self) -> Option<&mut Downtime> {
         self.life.downtimes.last_mut().filter(|downtime| downtime.to.is_none())
     }
 
     fn read(&mut self, at: i64, mark: Mark) {
+        if mark == Mark::Launch {
+            self.end_failed_run();
+        } else if self.run.failed_at.is_some_and(|failed| at > failed + STARTING) || mark > Mark::Line {
+            self.run.failed_at = None;
+        }
         match mark {
+            Mark::Printed => {
+                if self.run.launched.is_some_and(|launched| at <= launched + STARTING) {
+                    self.run.failed_at = Some(at);
+                }
+                return;
+            }
             Mark::Launch => self.launch(at),
             Mark::Start => self.start(at),
             Mark::Stop(reason) => self.stop(at, reason),
             Mark::Fatal => self.stop(at, Reason::Fatal),
-            // A process may run without taking part: a sealed Vault does, and so does one whose start is failing.
-            Mark::Line if self.has_raft && (!self.is_etcd || self.open().is_some_and(|it| it.was_launched)) => {}
-            Mark::Line | Mark::Active => {
-                // The lines of its start may have been filtered out.
-                if let Some(downtime) = self.open()
-                    && at > downtime.from + STOPPING
-                {
+            // A process may run without taking part: a sealed Vault does.
+            Mark::Line if self.cluster.raft.is_some() && !self.cluster.is_etcd() => {}
+            Mark::Line => self.runs_at(at),
+            Mark::Loses | Mark::Seeks | Mark::Follows | Mark::Joined => {
+                self.runs_at(at);
+                self.run.last_active = Some(at);
+                let from = self.life.seeking.map_or(at, |span| span.from);
+                self.life.seeking = (mark <= Mark::Seeks).then_some(Span { from, to: at });
+                self.run.has_joined |= matches!(mark, Mark::Loses | Mark::Joined);
+                if let Some(downtime) = self.open().filter(|it| it.is_running && mark == Mark::Joined) {
                     downtime.to = Some(at);
-                }
-                if mark == Mark::Active {
-                    self.run.last_active = Some(at);
                 }
             }
         }
@@ -162,16 +200,31 @@ impl Reader {
         self.life.last_line = Some(at);
     }
 
+    fn end_failed_run(&mut self) {
+        if let Some(at) = self.run.failed_at {
+            self.stop(at, Reason::Fatal);
+        }
+    }
+
+    /// A line long after a stop shows a new run, even if the lines of its start were filtered out.
+    fn runs_at(&mut self, at: i64) {
+        if let Some(downtime) = self.open().filter(|it| !it.was_launched && at > it.from + STOPPING) {
+            downtime.to = Some(at);
+        }
+    }
+
     fn launch(&mut self, at: i64) {
-        let has_run = self.run.has_banner || self.run.since.is_some_and(|since| at > since + STARTING);
+        let has_run = self.run.launched.or(self.run.last_active).is_some()
+            || self.run.since.is_some_and(|since| at > since + STARTING);
         if has_run && self.open().is_none() {
-            self.died_after(self.life.last_line.unwrap_or(at), Reason::Crash);
+            self.vanished_after(self.life.last_line.unwrap_or(at));
         }
         if let Some(downtime) = self.open() {
             downtime.was_launched = true;
+            downtime.is_running = true;
         }
-        self.run.has_banner = true;
-        if !self.has_raft {
+        self.run.launched = Some(at);
+        if self.starts_at_launch {
             self.start(at);
         }
     }
@@ -180,38 +233,59 @@ impl Reader {
         if let Some(last_active) = self.run.last_active
             && self.open().is_none()
         {
-            self.died_after(last_active, if self.logs_shutdowns { Reason::Crash } else { Reason::Restart });
+            self.vanished_after(last_active);
         }
         self.life.begins_with_start |= self.life.downtimes.is_empty();
+        // etcd is back only when it logs a leader.
+        let is_back = !self.cluster.is_etcd() || self.starts_at_launch;
         if let Some(downtime) = self.open() {
-            downtime.to = Some(at);
+            downtime.was_launched = true;
+            downtime.is_running = true;
+            downtime.to = is_back.then_some(at);
         }
         self.life.starts.push(at);
-        self.run.since = Some(at);
-        self.run.last_active = None;
+        self.life.seeking = None;
+        self.run = Run { since: Some(at), launched: self.run.launched, ..Run::default() };
     }
 
-    fn died_after(&mut self, at: i64, reason: Reason) {
+    /// Ends a run that logged no shutdown. That shows a crash only if a shutdown would have been
+    /// logged, and if the log does not begin in the middle of one.
+    fn vanished_after(&mut self, at: i64) {
+        let is_whole = self.run.launched.is_some() || !self.life.starts.is_empty() || !self.life.downtimes.is_empty();
+        let is_long = self.run.since.is_some_and(|since| at > since + FAILED_START);
+        let reason = if self.logs_shutdowns && (is_whole || is_long) { Reason::Crash } else { Reason::Restart };
         self.life.downtimes.push(Downtime { is_start_known: false, ..Downtime::new(self.member, reason, at) });
         self.run = Run::default();
     }
 
     fn stop(&mut self, at: i64, reason: Reason) {
-        self.run = Run::default();
-        match self.life.downtimes.last_mut() {
+        let run = std::mem::take(&mut self.run);
+        let reason = if run.failed_at.is_some() { Reason::Fatal } else { reason };
+        self.life.seeking = None;
+        let is_short =
+            self.life.starts.last().is_some_and(|start| *start > at - FAILED_START && run.since == Some(*start));
+        if is_short && (reason == Reason::Fatal || !run.has_joined) {
+            self.life.starts.pop();
+            if let Some(last) = self.life.downtimes.last_mut() {
+                last.to = None;
+            }
+        }
+        match self.open() {
             // Servers also exit with a signal or an error code at the end of a shutdown.
-            Some(last) if last.to.is_none() => {
-                if matches!(reason, Reason::Fatal | Reason::Removed) || (reason == Reason::Crash && last.was_launched) {
+            Some(last) => {
+                let explains_more = match reason {
+                    Reason::Crash => last.is_running,
+                    // A journal has whole seconds, which can put the exit before the shutdown.
+                    Reason::Shutdown => last.reason == Reason::Crash && at < last.from + SECOND,
+                    _ => true,
+                };
+                if explains_more {
                     last.reason = reason;
                 }
-            }
-            Some(last) if reason == Reason::Fatal && last.to > Some(at - FAILED_START) => {
-                last.reason = reason;
-                last.to = None;
-                self.life.starts.pop();
+                last.is_running = false;
             }
             // A panic has no time of its own.
-            _ => self
+            None => self
                 .life
                 .downtimes
                 .push(Downtime { is_start_known: reason != Reason::Fatal, ..Downtime::new(self.member, reason, at) }),

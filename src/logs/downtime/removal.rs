@@ -2,9 +2,10 @@
 
 use super::own::Life;
 use super::{Downtime, Timelines};
-use crate::logs::complaints::{Group, RETRY};
+use crate::logs::bursts::RETRY;
+use crate::logs::complaints::Topic;
 use crate::logs::event::{Event, Id, Kind, between};
-use crate::logs::faults::FORCED_STEP;
+use crate::logs::groups::Group;
 use crate::logs::members::Cluster;
 
 impl Timelines {
@@ -30,7 +31,7 @@ impl Timelines {
     /// Autopilot removes a dead server by itself, which repairs nothing. That counts only once a new member has joined.
     fn logged_removal(&self, cluster: &Cluster, downtime: &Downtime) -> Option<i64> {
         let member = downtime.member;
-        let last_start = self.starts.get(&member).and_then(|starts| starts.last());
+        let last_start = self.starts(member).last();
         let later = between(&cluster.events, last_start.copied().unwrap_or(downtime.from - RETRY), i64::MAX);
         let changes = later.iter().rev().filter(|it| it.is(Kind::Members));
         let removal = if cluster.is_etcd() {
@@ -66,6 +67,6 @@ fn forced_removal(cluster: &Cluster, groups: &[&Group], downtime: &Downtime, las
 
 /// Returns when a member last started with a forced membership.
 pub(in crate::logs) fn last_forced(groups: &[&Group]) -> Option<i64> {
-    let forced = groups.iter().filter(|group| group.meaning.fault().is_some_and(|fault| fault.step == FORCED_STEP));
+    let forced = groups.iter().filter(|group| group.topic == Topic::Forced);
     forced.flat_map(|group| group.spans()).map(|span| span.to).max()
 }

@@ -1,9 +1,12 @@
 //! Turns complaints, downtimes and lost leaders into findings, and orders them: what is still wrong
 //! when the logs end, then the latest outage, then what is over.
 //!
-//! `stated` covers the faults that messages state, and `outages` the members and leaders that were
-//! lost. `noise` says which complaints only accompany those, or a start.
+//! `endings` finds the last words of each log, and `lasting` the messages that still repeat. `stated`
+//! names the faults that known messages state, and `outages` the members and leaders that were lost.
+//! `noise` says which complaints only accompany those, or a start.
 
+mod endings;
+mod lasting;
 mod noise;
 mod outages;
 mod stated;
@@ -13,17 +16,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+pub(super) use self::endings::Ending;
 pub(super) use self::noise::Noise;
-use super::bursts::Span;
-use super::complaints::{Group, RETRY};
+use super::bursts::{RETRY, Span};
 use super::downtime::Timelines;
-use super::event::Id;
+use super::event::{Id, SECOND};
+use super::groups::Group;
 use super::members::Cluster;
-use super::ranking::Runs;
 use super::report::{Period, Time};
 use crate::insight::Kind;
 use crate::util::text::list_with_and;
 
+/// What begins within this time of each other is taken to have one cause.
+const WAVE: i64 = 30 * SECOND;
 const NAMES_MAX: usize = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -34,6 +39,25 @@ pub(super) enum State {
     /// It belongs to the latest outage that has ended.
     Latest,
     Over,
+}
+
+/// What the logs show about the end of a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Standing {
+    /// The last lines show it.
+    Lasts,
+    /// It was logged lately, or is of a kind that is logged only once.
+    Unknown,
+    /// It is no longer logged.
+    Ceased,
+    /// A line shows the recovery.
+    Ended,
+}
+
+impl Standing {
+    const fn is_over(self) -> bool {
+        matches!(self, Self::Ceased | Self::Ended)
+    }
 }
 
 /// Orders the findings of one time.
@@ -47,15 +71,33 @@ pub(super) enum Weight {
     LostLeader,
     Unreachable,
     Stopped,
+    /// An error that no pattern names.
+    Unknown,
     Symptom,
+    /// A complaint that is quoted, but need not be a fault.
+    Remark,
     /// A delay, which is not an outage.
     Minor,
+    /// Information that is quoted.
+    Aside,
+}
+
+/// The latest line of a message, and how often the message was logged in the time that matters.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(super) struct Citation {
+    pub member: String,
+    pub count: u64,
+    pub file: String,
+    pub line: u64,
+    pub text: String,
 }
 
 #[derive(Debug, Serialize)]
 pub(super) struct Finding {
     pub kind: &'static str,
     pub state: State,
+    /// Whether a line shows the state.
+    pub proven: bool,
     /// The members whose logs show it.
     pub members: Vec<String>,
     pub text: String,
@@ -64,6 +106,7 @@ pub(super) struct Finding {
     pub last_at: Option<Time>,
     /// What the member logged before it went down.
     pub last_words: Vec<String>,
+    pub evidence: Vec<Citation>,
     /// When it happened, in order.
     #[serde(skip)]
     pub episodes: Vec<Span>,
@@ -76,25 +119,36 @@ impl Finding {
         Self {
             kind: kind.name(),
             state: State::Ongoing,
+            proven: true,
             members: members.iter().map(|name| (*name).to_owned()).collect(),
             text,
             next_step,
             first_at: None,
             last_at: None,
             last_words: Vec::new(),
+            evidence: Vec::new(),
             episodes: Vec::new(),
             weight,
         }
     }
 
-    fn during(self, episodes: Vec<Span>, is_over: bool) -> Self {
+    fn during(self, episodes: Vec<Span>, standing: Standing) -> Self {
         Self {
-            state: if is_over { State::Over } else { State::Ongoing },
+            state: if standing.is_over() { State::Over } else { State::Ongoing },
+            proven: matches!(standing, Standing::Lasts | Standing::Ended),
             first_at: episodes.first().map(|span| Time(span.from)),
             last_at: episodes.last().map(|span| Time(span.to)),
             episodes,
             ..self
         }
+    }
+
+    pub(super) const fn is_fault(&self) -> bool {
+        !matches!(self.weight, Weight::Remark | Weight::Aside)
+    }
+
+    fn began(&self) -> i64 {
+        self.episodes.last().map_or(i64::MAX, |span| span.from)
     }
 }
 
@@ -105,31 +159,54 @@ pub(super) struct Sources<'a> {
     pub groups: &'a [&'a Group],
     pub timelines: &'a Timelines,
     pub periods: &'a [Period],
-    pub runs: &'a BTreeMap<Id, Runs>,
+    pub endings: BTreeMap<Id, Ending<'a>>,
     pub noise: &'a Noise,
     /// What ended before this time is left out.
     pub since: i64,
 }
 
 impl Sources<'_> {
+    /// Returns the findings, and the quotes that are no faults, in the order in which they are shown.
     pub(super) fn findings(&self) -> Vec<Finding> {
         let mut findings = self.stated_faults();
         findings.extend(self.cluster.resets.iter().map(|reset| self.of_reset(reset)));
         findings.extend(self.downtimes());
+        findings.extend(self.failed_starts());
         findings.extend(self.restart_loops());
         findings.extend(self.lost_leaders());
         findings.extend(self.lost_contacts());
+        findings.extend(
+            self.lasting_messages(findings.iter().any(|it| it.state == State::Ongoing && it.weight != Weight::Minor)),
+        );
         findings.retain(|it| it.state == State::Ongoing || it.last_at >= Some(Time(self.since)));
-        if findings.iter().all(|it| it.state == State::Over)
-            && let Some(last) = findings.iter().filter_map(|it| it.last_at).max()
-        {
-            findings.extend(self.new_error(last.0 - RETRY));
-        }
         mark_latest(&mut findings);
         findings
             .sort_by_key(|it| (it.state, Reverse(if it.state == State::Over { it.last_at } else { None }), it.weight));
+        let ongoing = findings.partition_point(|it| it.state == State::Ongoing);
+        put_newest_first(&mut findings[..ongoing]);
         findings
     }
+
+    fn cite(&self, group: &Group, since: i64) -> Citation {
+        Citation {
+            member: self.cluster.writer(group).to_owned(),
+            count: group.bursts.iter().filter(|it| it.last.us >= since).map(|it| it.count).sum::<u64>().max(1),
+            file: self.cluster.strings.get(group.latest.file).to_owned(),
+            line: group.latest.line,
+            text: group.latest.text.quote(),
+        }
+    }
+}
+
+/// Puts the members that are down first, and then what began last. A cause begins just before its
+/// effects, so what began together stays in the order of weight.
+fn put_newest_first(findings: &mut [Finding]) {
+    let onsets = super::bursts::joined(findings.iter().map(|it| Span::at(it.began())).collect(), WAVE);
+    findings.sort_by_key(|it| match it.weight {
+        Weight::Deadly | Weight::Down | Weight::Stopped => (0, Reverse(0)),
+        Weight::Minor | Weight::Aside => (2, Reverse(0)),
+        _ => (1, Reverse(onsets.partition_point(|wave| wave.from <= it.began()))),
+    });
 }
 
 /// Marks the outage that ended last, with whatever happened during it or just before.

@@ -1,16 +1,11 @@
 //! Knows the times at which healthy servers complain too: while a member starts or is down, and
 //! while a leader is replaced.
 
-use crate::logs::bursts::{Span, joined, uncovered};
-use crate::logs::complaints::{Group, RETRY};
-use crate::logs::downtime::{Downtime, Timelines};
+use crate::logs::bursts::{QUIET, RETRY, Span, joined, uncovered};
+use crate::logs::downtime::{Downtime, SETTLING, Timelines};
 use crate::logs::event::SECOND;
+use crate::logs::groups::Group;
 use crate::logs::report::Period;
-
-/// How long after a start a member may still be looking for the others.
-const SETTLING: i64 = 30 * SECOND;
-/// A complaint has ended once the logs have gone on for this long without it.
-pub(super) const QUIET: i64 = 60 * SECOND;
 
 pub(in crate::logs) struct Noise {
     /// The disturbances that have ended.
@@ -23,8 +18,8 @@ impl Noise {
     pub(in crate::logs) fn of(timelines: &Timelines, periods: &[Period]) -> Self {
         let mut past = timelines.founding.clone();
         past.extend(timelines.downtimes.iter().filter(|it| it.to.is_some()).map(Downtime::aftermath));
-        for (member, starts) in &timelines.starts {
-            for start in starts {
+        for (member, life) in &timelines.lives {
+            for start in &life.starts {
                 let to = match timelines.contact_after(*member, *start) {
                     Some(contact) => (contact + RETRY).min(start + SETTLING),
                     None if timelines.logged_after(*start) >= SETTLING + QUIET => start + SETTLING,
@@ -35,7 +30,7 @@ impl Noise {
             }
         }
         // The first members wait until a majority has started.
-        let first_starts: Vec<i64> = timelines.starts.values().filter_map(|starts| starts.first().copied()).collect();
+        let first_starts: Vec<i64> = timelines.lives.values().filter_map(|life| life.starts.first().copied()).collect();
         if let Some(elected) = periods.first().and_then(|period| period.elected_at)
             && let Some(&from) = first_starts.iter().min()
             && first_starts.iter().any(|start| (elected.0 - QUIET..=elected.0).contains(start))

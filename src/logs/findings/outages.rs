@@ -3,65 +3,91 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::noise::QUIET;
-use super::{Finding, Sources, Weight, list};
+use super::{Finding, Sources, Standing, Weight, list};
 use crate::insight::Kind;
-use crate::logs::bursts::Span;
+use crate::logs::bursts::{RETRY, Span};
 use crate::logs::causes::Cause;
-use crate::logs::complaints::{RETRY, Topic};
+use crate::logs::complaints::Topic;
 use crate::logs::downtime::{Downtime, Reason, last_forced};
 use crate::logs::entry::Level;
 use crate::logs::event::{self, Id, SECOND};
-use crate::logs::faults::{FORCED_STEP, Meaning};
-use crate::logs::ranking::Runs;
+use crate::logs::faults::{Meaning, NO_LEADER_STEP};
+use crate::logs::groups::Group;
 use crate::logs::report::End;
 use crate::logs::text::{duration, wording};
 use crate::model::steps;
-use crate::util::units::counted;
 
-/// A member keeps restarting if it has started this many times more often than it was shut down, or
-/// was shut down this many times in a row.
+/// A member keeps restarting if it went down this many times in a row, each soon after the last.
 const LOOP_STARTS: usize = 3;
-const LOOP_WITHIN: i64 = 600 * SECOND;
-const LAST_WORDS_MAX: usize = 2;
+const LOOP_WITHIN: i64 = 300 * SECOND;
 const WAS_UNREACHABLE: &str = "read the system log of {node}, and look for network faults at that time";
 const FATAL: &str = "stopped with a panic or a fatal error";
-const FATAL_STEP: &str = "correct what the fatal error of {node} names; the lines before it may say more";
+const FATAL_STEP: &str = "correct what the last words of {node} name; the lines before them may say more";
+const UNSEAL: &str = "unseal {node}, unless the last lines show another obstacle";
 
 impl Sources<'_> {
     pub(super) fn downtimes(&self) -> Vec<Finding> {
         let mut alike: BTreeMap<_, Vec<&Downtime>> = BTreeMap::new();
-        for downtime in self.timelines.downtimes.iter().filter(|it| it.span().to >= self.since && self.is_fault(it)) {
+        for downtime in self.timelines.downtimes.iter().filter(|it| it.span().to >= self.since && Self::is_fault(it)) {
             alike.entry((downtime.member, downtime.reason, downtime.to.is_some())).or_default().push(downtime);
         }
         let mut findings: Vec<_> = alike.values().filter_map(|downtimes| self.of_downtimes(downtimes)).collect();
         findings.sort_by_key(|finding| Reverse(finding.episodes.last().copied()));
+        findings
+    }
 
-        // A fatal error without a time or a known writer is in no timeline.
-        let mut writers = BTreeSet::new();
-        for group in self.groups.iter().filter(|group| group.level == Level::Fatal && group.count > 0) {
-            if group.place.member.is_none_or(|member| self.timelines.of_member(member).next().is_none()) {
-                writers.insert(self.cluster.writer(group));
-            }
-        }
-        if !writers.is_empty() {
-            let names = list(&writers);
-            let step = steps::for_node(FATAL_STEP, &names);
-            findings.push(Finding::new(Kind::Down, Weight::Down, format!("{names} {FATAL}"), step, &writers));
+    /// Describes the logs that end badly although they show no stop, as when they hold only the latest start.
+    pub(super) fn failed_starts(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (&member, ending) in self.endings.iter().filter(|(member, _)| self.timelines.open(**member).is_none()) {
+            let name = self.cluster.name(member);
+            let is_sealed = self.is_vault() && ending.attempts > 0 && self.timelines.starts(member).is_empty();
+            let (kind, text, step) = match ending.error {
+                // A fatal error with a time is a downtime, which has ended.
+                Some(error) if error.level == Level::Fatal && self.timelines.of_member(member).next().is_some() => {
+                    continue;
+                }
+                Some(error) if error.level == Level::Fatal => (Kind::Down, format!("{name} {FATAL}"), FATAL_STEP),
+                Some(_) if ending.attempts > 1 => (Kind::Down, format!("{name} {}", ending.retries()), FATAL_STEP),
+                Some(_) => (Kind::Unhealthy, format!("the log of {name} ends with an error"), FATAL_STEP),
+                None if is_sealed => (Kind::Sealed, format!("{name} has started, and has logged no unseal"), UNSEAL),
+                None => continue,
+            };
+            let finding = Finding::new(kind, Weight::Down, text, steps::for_node(step, name), &[name].into());
+            let end = Vec::from_iter(self.timelines.last_line(member).map(Span::at));
+            let standing = if kind == Kind::Down { Standing::Lasts } else { Standing::Unknown };
+            findings.push(self.with_last_words(finding, &ending.words(None)).during(end, standing));
         }
         findings
     }
 
-    /// A shutdown is a fault only if the member has not returned, while the cluster continued without it.
-    fn is_fault(&self, downtime: &Downtime) -> bool {
+    fn is_vault(&self) -> bool {
+        self.groups.iter().any(|group| group.is_banner_of("Vault") || group.is_banner_of("OpenBao"))
+    }
+
+    fn with_last_words(&self, finding: Finding, words: &[&Group]) -> Finding {
+        let evidence: Vec<_> = words.iter().map(|group| self.cite(group, i64::MAX)).collect();
+        Finding { last_words: evidence.iter().map(|line| line.text.clone()).collect(), evidence, ..finding }
+    }
+
+    fn is_fault(downtime: &Downtime) -> bool {
         match downtime.reason {
-            Reason::Removed => false,
-            Reason::Shutdown if downtime.to.is_some() => downtime.was_removed,
-            Reason::Shutdown => {
-                downtime.was_launched || self.cluster.members().into_iter().any(|it| self.timelines.open(it).is_none())
-            }
+            Reason::Removed => downtime.to.is_none() && downtime.was_launched,
+            Reason::Shutdown => downtime.to.is_none() || downtime.was_removed,
             _ => true,
         }
+    }
+
+    /// Whether all of several members have stopped, as they do when a cluster is shut down on purpose.
+    fn have_all_stopped(&self) -> bool {
+        let members = &self.cluster.logged;
+        members.len() > 1 && members.iter().all(|it| self.timelines.open(*it).is_some_and(|it| !it.was_launched))
+    }
+
+    /// Whether a member's log ends with an error, or in failed starts, during this downtime.
+    fn has_failed(&self, downtime: &Downtime) -> bool {
+        downtime.to.is_none()
+            && self.endings.get(&downtime.member).is_some_and(|it| it.error.is_some() || it.attempts > 1)
     }
 
     /// Describes the last of a member's downtimes with one reason.
@@ -70,12 +96,23 @@ impl Sources<'_> {
         let name = self.cluster.name(last.member);
         let mut writers: BTreeSet<&str> = last.witnesses.iter().map(|id| self.cluster.name(*id)).collect();
         let witnesses = list(&writers);
-        let (kind, weight, what) = match last.reason {
-            Reason::Shutdown | Reason::Removed => (Kind::Down, Weight::Stopped, "was shut down".to_owned()),
+        let ending = self.endings.get(&last.member).filter(|_| last.to.is_none());
+        let words = match ending {
+            Some(ending) if last.reason != Reason::Unreachable || ending.error.is_some() => {
+                ending.words(Some(last.from))
+            }
+            _ => self.gravest_during(last),
+        };
+        let has_exited = words.iter().any(|it| it.topic == Topic::Death);
+        let (kind, mut weight, what) = match last.reason {
+            Reason::Shutdown => (Kind::Down, Weight::Stopped, "was shut down".to_owned()),
+            Reason::Removed => (Kind::Down, Weight::Stopped, "was removed from the cluster".to_owned()),
             Reason::Fatal => (Kind::Down, Weight::Down, FATAL.to_owned()),
-            Reason::Crash => (Kind::Down, Weight::Down, "crashed or was killed".to_owned()),
-            Reason::Restart => (Kind::Down, Weight::Stopped, "crashed or was shut down".to_owned()),
+            Reason::Crash if has_exited => (Kind::Down, Weight::Down, "exited or was killed".to_owned()),
+            Reason::Crash => (Kind::Down, Weight::Down, "stopped without logging a shutdown".to_owned()),
+            Reason::Restart => (Kind::Down, Weight::Stopped, "stopped, and its log does not show how".to_owned()),
             Reason::Silent if last.was_removed => (Kind::Unreachable, Weight::Down, "went silent".to_owned()),
+            Reason::Silent if self.has_failed(last) => (Kind::Down, Weight::Down, format!("was lost by {witnesses}")),
             Reason::Silent => (
                 Kind::Unreachable,
                 Weight::Down,
@@ -85,22 +122,63 @@ impl Sources<'_> {
                 (Kind::Unreachable, Weight::Unreachable, format!("could not be reached by {witnesses}"))
             }
         };
-        let outcome = match (last.reason, last.to) {
+        let outcome = match (last.reason, last.to, ending) {
             _ if last.was_removed => ", and was removed from the cluster".to_owned(),
-            (Reason::Silent | Reason::Unreachable, _) => String::new(),
-            (_, Some(to)) if last.is_start_known => format!(", and was back after {}", duration(to - last.from)),
-            (_, Some(_)) => ", and came back".to_owned(),
-            (Reason::Fatal, None) => ", and has not rejoined".to_owned(),
-            (_, None) if last.was_launched => ", and has started again without rejoining".to_owned(),
-            (_, None) => ", and these logs show no return".to_owned(),
+            (.., Some(ending)) if ending.attempts > 1 => format!(", and {}", ending.retries()),
+            (Reason::Silent | Reason::Unreachable, ..) => String::new(),
+            (_, Some(to), _) if last.is_start_known => format!(", and ran again after {}", duration(to - last.from)),
+            (_, Some(_), _) => ", and started again".to_owned(),
+            _ if last.was_launched => ", and has started again, but these logs do not show that it rejoined".to_owned(),
+            _ => ", and these logs show no return".to_owned(),
         };
         if last.reason != Reason::Unreachable {
             writers.insert(name);
         }
-        let finding = Finding::new(kind, weight, format!("{name} {what}{outcome}"), self.step_for(last), &writers);
+        if self.has_failed(last) {
+            weight = Weight::Down;
+        } else if last.reason == Reason::Shutdown && self.have_all_stopped() {
+            weight = Weight::Remark;
+        }
         let episodes: Vec<_> = downtimes.iter().map(|it| self.episode(it)).collect();
-        let is_over = last.to.is_some() && !self.goes_on(&episodes);
-        Some(Finding { last_words: self.last_words(last), ..finding }.during(episodes, is_over))
+        let complaints = self.complaints_about(last);
+        let is_missed = complaints.iter().any(|group| self.repetition(group).is_some());
+        let standing = match last.to {
+            None if last.reason == Reason::Unreachable && !is_missed => Standing::Unknown,
+            None => Standing::Lasts,
+            Some(_) if self.goes_on(&episodes) => Standing::Unknown,
+            Some(_) if last.is_end_known => Standing::Ended,
+            Some(_) => Standing::Ceased,
+        };
+        let finding = Finding::new(kind, weight, format!("{name} {what}{outcome}"), self.shared_step(last), &writers);
+        let mut finding = self.with_last_words(finding, &words);
+        if words.is_empty() {
+            finding
+                .evidence
+                .extend(complaints.iter().max_by_key(|it| it.latest.at()).map(|group| self.cite(group, last.from)));
+        }
+        Some(finding.during(episodes, standing))
+    }
+
+    /// Returns the fatal errors, stated faults and reports of death whose latest line is from a downtime.
+    fn gravest_during(&self, downtime: &Downtime) -> Vec<&Group> {
+        let mut words = Vec::new();
+        for group in self.groups.iter().copied().filter(|it| it.place.member == Some(downtime.member)) {
+            let is_cause = matches!(group.meaning, Meaning::Cause(_)) && group.topic != Topic::Forced;
+            let is_grave = is_cause || group.level == Level::Fatal || group.topic == Topic::Death;
+            let is_during = group.latest.at().is_some_and(|at| downtime.span().widened(RETRY, 0).contains(at));
+            if is_grave && is_during && downtime.reason != Reason::Unreachable {
+                words.push(group);
+            }
+        }
+        words.truncate(1);
+        words
+    }
+
+    /// Returns the known complaints of peers whose latest line is about a downtime.
+    fn complaints_about(&self, downtime: &Downtime) -> Vec<&Group> {
+        let name = self.cluster.name(downtime.member);
+        let about = self.groups.iter().copied().filter(|it| it.kind().is_some() && it.peer.as_deref() == Some(name));
+        about.filter(|it| it.latest.at().is_some_and(|at| downtime.span().contains(at))).collect()
     }
 
     /// What repeats is also absent between two rounds, so the end of the last one shows nothing.
@@ -117,130 +195,78 @@ impl Sources<'_> {
         Span { from: downtime.dated_start(), to: downtime.to.unwrap_or_else(|| self.timelines.end.max(downtime.from)) }
     }
 
-    fn step_for(&self, downtime: &Downtime) -> String {
-        let is_vault = self.groups.iter().any(|group| group.topic == Topic::Start && group.quote.contains("Vault"));
-        let step = match (downtime.reason, downtime.to) {
-            _ if downtime.was_removed => "if the removal of {node} was not planned, find out who made it",
-            (_, Some(_)) if !self.cluster.logged.contains(&downtime.member) => {
-                "add the log of {node}, which shows the cause"
-            }
-            (Reason::Unreachable, Some(_)) => WAS_UNREACHABLE,
-            (Reason::Fatal, Some(_)) => FATAL_STEP,
-            (_, Some(_)) => "look for an OOM kill, a failed liveness probe or a reboot on {node}",
-            // Members that were left out could form a second cluster.
-            _ if !downtime.was_launched && last_forced(self.groups) > Some(downtime.from) => {
-                "before you start {node}, check the forced membership: a member that was left out must not run with its old data"
-            }
-            (Reason::Unreachable, None) => steps::UNREACHABLE,
-            (Reason::Fatal, None) => FATAL_STEP,
-            _ if downtime.was_launched && is_vault => {
-                "unseal {node}, which is probably sealed; its last lines show any other obstacle"
-            }
-            _ if downtime.was_launched => "read what {node} has logged since it started again",
-            (Reason::Shutdown | Reason::Removed, None) if is_vault => {
-                "start and unseal {node}, unless that is done or it should stay down"
-            }
-            (Reason::Shutdown | Reason::Removed, None) => {
-                "start {node}, unless that is done or it should stay down. If the shutdown was not planned, find out what sent the signal"
-            }
-            _ => {
-                "check on {node}: look for a hang, an OOM kill, a failed liveness probe or a reboot, and start any server that is not running"
-            }
-        };
-        // Members that are down for the same reason need the same step.
+    /// Members that are down for the same reason share one step.
+    fn shared_step(&self, downtime: &Downtime) -> String {
+        let step = self.step_for(downtime);
         let mut names = BTreeSet::from([self.cluster.name(downtime.member)]);
-        if downtime.to.is_none() && matches!(downtime.reason, Reason::Silent | Reason::Crash) && !downtime.was_launched
+        if downtime.to.is_none()
+            && !self.has_failed(downtime)
+            && (downtime.reason == Reason::Silent || downtime.is_running)
         {
-            let others = self.timelines.downtimes.iter().filter(|it| it.to.is_none() && it.reason == downtime.reason);
+            let others = self.timelines.downtimes.iter().filter(|it| {
+                it.to.is_none()
+                    && it.reason == downtime.reason
+                    && it.is_running == downtime.is_running
+                    && !self.has_failed(it)
+            });
             names.extend(others.map(|it| self.cluster.name(it.member)));
         }
         steps::for_node(step, list(&names))
     }
 
-    /// Returns the gravest and latest complaints from a member's last minute, and from its failed starts.
-    fn last_words(&self, downtime: &Downtime) -> Vec<String> {
-        if downtime.reason == Reason::Unreachable {
-            return Vec::new();
+    fn step_for(&self, downtime: &Downtime) -> &'static str {
+        let has_started = self.timelines.start_after(downtime.member, downtime.from).is_some();
+        match (downtime.reason, downtime.to) {
+            _ if downtime.was_removed => "if the removal of {node} was not planned, find out who made it",
+            (_, Some(_)) if !self.cluster.logged.contains(&downtime.member) => {
+                "add the log of {node}, which shows the cause"
+            }
+            (Reason::Unreachable, Some(_)) => WAS_UNREACHABLE,
+            (Reason::Fatal, _) => FATAL_STEP,
+            (_, Some(_)) => "find out in the system log of {node} why it stopped",
+            _ if self.has_failed(downtime) => FATAL_STEP,
+            // Members that were left out could form a second cluster.
+            _ if !downtime.was_launched && last_forced(self.groups) > Some(downtime.from) => {
+                "before you start {node}, check the forced membership: a member that was left out must not run with its old data"
+            }
+            (Reason::Unreachable, None) => steps::UNREACHABLE,
+            _ if downtime.is_running && self.is_vault() && !has_started => UNSEAL,
+            _ if downtime.was_launched => "read what {node} logged after the latest start",
+            (Reason::Shutdown | Reason::Removed, None) if self.is_vault() => {
+                "start and unseal {node}, unless that is done or it should stay down"
+            }
+            (Reason::Shutdown | Reason::Removed, None) => {
+                "start {node}, unless that is done or it should stay down. If the shutdown was not planned, find out what sent the signal"
+            }
+            (Reason::Crash, None) => "find out from its last words and its system log why {node} stopped, and start it",
+            _ => {
+                "check on {node}: look for a hang, an OOM kill, a failed liveness probe or a reboot, and start any server that is not running"
+            }
         }
-        let mut words = Vec::new();
-        for group in
-            self.groups.iter().filter(|it| it.place.member == Some(downtime.member) && it.meaning != Meaning::Routine)
-        {
-            if group.meaning.fault().is_some_and(|fault| fault.step == FORCED_STEP) {
-                continue;
-            }
-            let is_cause = matches!(group.meaning, Meaning::Cause(_));
-            let is_grave = is_cause || group.level == Level::Fatal || group.topic == Topic::Death;
-            if !is_grave && (group.topic != Topic::Problem || group.is_by_supervisor) {
-                continue;
-            }
-            let has_failed_starts = downtime.was_launched && downtime.to.is_none();
-            let until = if is_grave || has_failed_starts { downtime.span().to } else { downtime.from };
-            let Some(at) =
-                group.spans().map(|span| span.to).filter(|at| (downtime.from - QUIET..until).contains(at)).max()
-            else {
-                continue;
-            };
-            let is_of_earlier_run =
-                self.timelines.start_after(downtime.member, at + 1).is_some_and(|start| start < downtime.from);
-            if !is_of_earlier_run && (is_grave || !self.is_unrelated(downtime, at)) {
-                words.push((is_grave, is_cause, at, &group.quote));
-            }
-        }
-        words.sort_unstable_by_key(|word| Reverse(*word));
-        let has_grave = words.first().is_some_and(|(is_grave, ..)| *is_grave);
-        words.retain(|(is_grave, ..)| *is_grave == has_grave);
-        // Go repeats the message of a panic.
-        words.dedup_by_key(|(.., quote)| quote.trim_start_matches("panic: ").to_owned());
-        words.into_iter().take(LAST_WORDS_MAX).map(|(.., quote)| quote.clone()).collect()
     }
 
-    /// Whether a complaint near a downtime belongs to a shutdown, or to trouble that had passed.
-    fn is_unrelated(&self, downtime: &Downtime, at: i64) -> bool {
-        if at >= downtime.from {
-            return downtime.reason.is_planned() && at < downtime.from + 2 * SECOND;
-        }
-        if downtime.is_start_known && at >= downtime.from - 2 * SECOND {
-            return false;
-        }
-        downtime.reason.is_planned()
-            || self.noise.outside_past(Span::at(at)).is_empty()
-            || self.timelines.contact_after(downtime.member, at).is_some_and(|contact| contact < downtime.from)
-    }
-
+    /// A crash loop or a failing liveness probe stops one member again and again, unlike a rolling restart.
     pub(super) fn restart_loops(&self) -> Vec<Finding> {
+        let mut loops: BTreeMap<Id, &[Downtime]> = BTreeMap::new();
+        for row in self.timelines.downtimes.chunk_by(|one, next| {
+            one.member == next.member && one.reason == next.reason && next.from < one.from + LOOP_WITHIN
+        }) {
+            if row.len() >= LOOP_STARTS && row[0].reason != Reason::Unreachable {
+                loops.insert(row[0].member, row);
+            }
+        }
         let mut findings = Vec::new();
-        for (&member, &Runs { starts, shutdowns }) in self.runs {
-            // A failing liveness probe shuts down one member again and again, unlike a rolling restart.
-            let in_a_row = self.timelines.downtimes.windows(LOOP_STARTS).rfind(|row| {
-                row.iter().all(|it| {
-                    it.member == member && it.reason == Reason::Shutdown && it.from - row[0].from < LOOP_WITHIN
-                })
-            });
-            let has_banners = self.groups.iter().any(|it| it.topic == Topic::Start && it.place.member == Some(member));
-            let last = match in_a_row {
-                _ if has_banners && starts >= shutdowns + LOOP_STARTS as u64 => self
-                    .timelines
-                    .of_member(member)
-                    .rfind(|it| !it.reason.is_planned() && it.reason != Reason::Unreachable),
-                Some(row) => row.last(),
-                None => continue,
-            };
+        for (member, row) in loops {
             let name = self.cluster.name(member);
-            let text = format!(
-                "{name} started {starts} times, and logged {}",
-                counted(shutdowns as usize, "shutdown", "shutdowns")
-            );
+            let text = format!("{name} stopped {} times in a row", row.len());
             let step = format!(
                 "read the last lines before each start of {name}, and look for OOM kills and failed liveness probes"
             );
-            let shutdowns: Vec<_> = in_a_row.into_iter().flatten().map(|it| self.episode(it)).collect();
-            let episode = last.map(|it| self.episode(it));
-            let is_over =
-                last.is_some_and(|it| it.to.is_some()) && !self.keeps_dying(member) && !self.goes_on(&shutdowns);
+            let episodes: Vec<_> = row.iter().map(|it| self.episode(it)).collect();
+            let standing = if self.goes_on(&episodes) { Standing::Unknown } else { Standing::Ceased };
+            let whole = Span { from: episodes[0].from, to: episodes[row.len() - 1].to };
             findings.push(
-                Finding::new(Kind::Restarts, Weight::Symptom, text, step, &[name].into())
-                    .during(Vec::from_iter(episode), is_over),
+                Finding::new(Kind::Restarts, Weight::Symptom, text, step, &[name].into()).during(vec![whole], standing),
             );
         }
         findings
@@ -267,10 +293,11 @@ impl Sources<'_> {
                 _ if is_over => (Weight::LostLeader, format!("the cluster lost its leader: {}", last.text)),
                 _ => (Weight::Symptom, format!("the leader has no successor: {}", last.text)),
             };
-            let is_over = is_over && !self.goes_on(&episodes);
+            // Only the winner of an election need log it.
+            let standing = if is_over && !self.goes_on(&episodes) { Standing::Ended } else { Standing::Unknown };
             let step = steps::for_node(wording(cause).advice, member);
             let writers = last.evidence.iter().filter_map(|line| line.member.as_deref()).collect();
-            findings.push(Finding::new(Kind::Elections, weight, text, step, &writers).during(episodes, is_over));
+            findings.push(Finding::new(Kind::Elections, weight, text, step, &writers).during(episodes, standing));
         }
         findings
     }
@@ -301,10 +328,35 @@ impl Sources<'_> {
             let text = format!("{name} heard nothing from its leader");
             let step = steps::for_node(WAS_UNREACHABLE, name);
             let finding = Finding::new(Kind::Isolated, Weight::Unreachable, text, step, &[name].into());
-            let is_over = !self.goes_on(&episodes);
-            findings.push(finding.during(episodes, is_over));
+            let standing = if self.goes_on(&episodes) { Standing::Unknown } else { Standing::Ended };
+            findings.push(finding.during(episodes, standing));
         }
+        findings.extend(self.without_leader());
         findings
+    }
+
+    /// Finds the running members whose last word on their role is that they look for a leader.
+    fn without_leader(&self) -> Option<Finding> {
+        self.cluster.raft?;
+        let elected = self.periods.last().map(|period| period.first_seen_at.0);
+        let mut names = BTreeSet::new();
+        let mut spans = Vec::new();
+        for (&member, life) in &self.timelines.lives {
+            let Some(span) = life.seeking else { continue };
+            let is_down = self.timelines.open(member).is_some_and(|it| it.reason != Reason::Unreachable);
+            if !is_down && elected < Some(span.to) && self.timelines.leader_after(member, span.to).is_none() {
+                names.insert(self.cluster.name(member));
+                spans.push(span);
+            }
+        }
+        let from = spans.iter().map(|span| span.from).min()?;
+        let to = spans.iter().map(|span| span.to).max()?;
+        let text = format!("{} looked for a leader, and logged none after that", list(&names));
+        let step = steps::for_node(NO_LEADER_STEP, list(&names));
+        let standing = if to > from + RETRY { Standing::Lasts } else { Standing::Unknown };
+        Some(
+            Finding::new(Kind::NoLeader, Weight::Symptom, text, step, &names).during(vec![Span { from, to }], standing),
+        )
     }
 
     fn has_stated_cause(&self, end: &End) -> bool {

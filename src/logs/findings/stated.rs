@@ -1,16 +1,15 @@
-//! Finds the faults that messages state, and decides whether each is over.
+//! Finds the faults that messages state, and what the logs show about their end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::noise::QUIET;
-use super::{Finding, Sources, Weight, list};
+use super::{Finding, Sources, Standing, Weight, list};
 use crate::insight::Kind;
-use crate::logs::bursts::{Span, joined};
-use crate::logs::complaints::{Group, RETRY, Topic};
+use crate::logs::bursts::{QUIET, RETRY, Span, joined};
+use crate::logs::complaints::Topic;
 use crate::logs::downtime::{Downtime, Reason};
-use crate::logs::entry::Level;
 use crate::logs::event::{self, Id, SECOND, between};
-use crate::logs::faults::{FORCED_STEP, Fault, Meaning, OTHER_CLUSTER_STEP};
+use crate::logs::faults::{Meaning, OTHER_CLUSTER_STEP};
+use crate::logs::groups::Group;
 use crate::logs::histories::{Change, Reset};
 use crate::logs::text::duration;
 use crate::model::steps;
@@ -22,23 +21,29 @@ const DELAY_MIN: i64 = SECOND / 2;
 /// The lines of one or more members that state one fault.
 #[derive(Default)]
 struct Lines<'a> {
-    writers: BTreeSet<&'a str>,
+    groups: Vec<&'a Group>,
     peers: BTreeSet<&'a str>,
     spans: Vec<Span>,
     count: u64,
-    longest: i64,
-    is_deadly: bool,
-    /// Whether a writer was removed, and has not returned.
-    has_left: bool,
-    /// The time and the writer of the last line.
-    last: Option<(i64, &'a str)>,
+}
+
+impl Lines<'_> {
+    fn append(&mut self, mut other: Self) {
+        self.groups.append(&mut other.groups);
+        self.peers.append(&mut other.peers);
+        self.spans.append(&mut other.spans);
+    }
+
+    fn longest(&self) -> i64 {
+        self.groups.iter().map(|group| group.longest).max().unwrap_or(0)
+    }
 }
 
 impl<'a> Sources<'a> {
     pub(super) fn stated_faults(&self) -> Vec<Finding> {
         let members: BTreeSet<&str> = self.cluster.members().into_iter().map(|id| self.cluster.name(id)).collect();
         let mut by_writer: BTreeMap<_, Lines<'a>> = BTreeMap::new();
-        for group in self.groups.iter().filter(|group| group.level != Level::Debug) {
+        for group in self.groups {
             let (Some(fault), Some(writer)) = (group.meaning.fault(), group.place.member) else { continue };
             let peer = if fault.text.contains("{peer}") { group.peer.as_deref() } else { None };
             let is_downtime = fault.kind == Kind::Unreachable
@@ -50,59 +55,41 @@ impl<'a> Sources<'a> {
         }
 
         let mut by_peer: BTreeMap<_, Lines<'a>> = BTreeMap::new();
-        for ((meaning, peer, writer), lines) in by_writer {
-            let Some(fault) = meaning.fault() else { continue };
-            let is_trifle = matches!(fault.kind, Kind::SlowRequests | Kind::Late)
-                && lines.count < DELAYS_MIN
-                && lines.longest < DELAY_MIN;
-            if lines.count == 0 || is_trifle {
-                continue;
-            }
-            let episodes = joined(lines.spans, QUIET);
-            let is_over = match meaning {
-                Meaning::Cause(_) => self.is_cause_over(fault, writer, &episodes),
-                _ => self.is_symptom_over(fault, writer, peer, &episodes),
+        for ((meaning, peer, writer), mut lines) in by_writer {
+            let Some(kind) = lines.groups.first().and_then(|group| group.kind()) else { continue };
+            let episodes = joined(lines.spans.clone(), QUIET);
+            let standing = self.standing(&lines.groups, writer, peer, &episodes);
+            let is_trifle = match kind {
+                Kind::SlowRequests | Kind::Late => lines.count < DELAYS_MIN && lines.longest() < DELAY_MIN,
+                // NATS logs this in every election.
+                Kind::NoLeader if standing == Standing::Ended => episodes.iter().all(|it| {
+                    self.timelines.leader_after(writer, it.from).is_some_and(|at| at.max(it.to) < it.from + SECOND)
+                }),
+                _ => false,
             };
-            // NATS logs this in every election.
-            if is_over
-                && fault.kind == Kind::NoLeader
-                && episodes.iter().all(|it| {
-                    self.timelines.contact_after(writer, it.from).is_some_and(|at| at.max(it.to) < it.from + SECOND)
-                })
-            {
-                continue;
+            if !is_trifle {
+                let member = peer.and_then(|peer| self.cluster.member_on_host(peer));
+                lines.peers.extend(member.map(|member| self.cluster.name(member)).or(peer));
+                lines.spans.retain(|span| span.to >= self.since || !standing.is_over());
+                by_peer.entry((meaning, standing, peer)).or_default().append(lines);
             }
-            let all = by_peer.entry((meaning, is_over, peer)).or_default();
-            all.writers.insert(self.cluster.name(writer));
-            let member = peer.and_then(|peer| self.cluster.member_on_host(peer));
-            all.peers.extend(member.map(|member| self.cluster.name(member)).or(peer));
-            all.last = all.last.max(Some((episodes.last().map_or(0, |last| last.to), self.cluster.name(writer))));
-            all.longest = all.longest.max(lines.longest);
-            all.has_left |= self.timelines.of_member(writer).any(|it| it.was_removed);
-            all.is_deadly |= episodes.last().is_none_or(|last| self.death_at(writer, last.to).is_some());
-            all.spans.extend(episodes.into_iter().filter(|span| span.to >= self.since || !is_over));
         }
 
         // A sentence about several writers and several peers must not claim links that never failed.
         let mut sentences: BTreeMap<_, Lines<'a>> = BTreeMap::new();
-        for ((meaning, is_over, _), lines) in by_peer {
-            let key = (meaning, is_over, lines.writers.clone());
-            if let Some(known) = sentences.get_mut(&key) {
-                known.peers.extend(lines.peers);
-                known.spans.extend(lines.spans);
-            } else {
-                sentences.insert(key, lines);
-            }
+        for ((meaning, standing, _), lines) in by_peer {
+            let writers: BTreeSet<&str> = lines.groups.iter().map(|group| self.cluster.writer(group)).collect();
+            sentences.entry((meaning, standing, writers)).or_default().append(lines);
         }
-        sentences.into_iter().filter_map(|((meaning, is_over, _), lines)| describe(meaning, is_over, lines)).collect()
+        sentences
+            .into_iter()
+            .filter_map(|((_, standing, writers), lines)| self.describe(standing, &writers, lines))
+            .collect()
     }
 
     /// Adds the lines of a group, unless they only accompany a start, a downtime or an election.
-    fn add_group(&self, group: &Group, lines: &mut Lines<'a>) {
-        if group.bursts.is_empty() {
-            lines.count += group.count;
-            lines.longest = lines.longest.max(group.longest);
-        }
+    fn add_group(&self, group: &'a Group, lines: &mut Lines<'a>) {
+        let mut count = if group.bursts.is_empty() { group.count } else { 0 };
         for burst in &group.bursts {
             let spans = match (group.meaning, group.kind()) {
                 (Meaning::Symptom(_), _) if burst.last.us < self.since => continue,
@@ -113,10 +100,13 @@ impl<'a> Sources<'a> {
                 _ => self.noise.outside(burst.span()),
             };
             if !spans.is_empty() {
-                lines.count += burst.count;
-                lines.longest = lines.longest.max(burst.longest);
+                count += burst.count;
                 lines.spans.extend(spans);
             }
+        }
+        if count > 0 {
+            lines.count += count;
+            lines.groups.push(group);
         }
     }
 
@@ -127,82 +117,115 @@ impl<'a> Sources<'a> {
         deaths.find(|it| it.span().widened(RETRY, 0).contains(at))
     }
 
-    fn is_cause_over(&self, fault: &Fault, member: Id, episodes: &[Span]) -> bool {
-        let Some(last) = episodes.last() else { return false };
-        // etcd's alarms outlast restarts, and are logged only once.
-        if matches!(fault.kind, Kind::NoSpace | Kind::Diverged) {
-            let alarm = if fault.kind == Kind::NoSpace { "NOSPACE" } else { "CORRUPT" };
-            let disarmed = self.groups.iter().filter(|it| it.quote.contains("disarmed") && it.quote.contains(alarm));
-            return disarmed.flat_map(|group| group.spans()).any(|span| span.to >= last.to);
+    /// Whether a message is among the last lines of a member that has failed.
+    fn is_deadly(&self, group: &Group) -> bool {
+        let Some((member, ending)) = group.place.member.and_then(|member| self.endings.get_key_value(&member)) else {
+            return false;
+        };
+        let is_down = self.timelines.open(*member).is_some_and(|it| match it.reason {
+            Reason::Shutdown => it.was_launched,
+            reason => reason != Reason::Unreachable,
+        });
+        let is_cause = matches!(group.meaning, Meaning::Cause(_));
+        is_cause && (is_down || ending.error.is_some()) && ending.has(group)
+    }
+
+    /// Decides what the logs show about a fault, which `groups` of one member state.
+    fn standing(&self, groups: &[&Group], member: Id, peer: Option<&str>, episodes: &[Span]) -> Standing {
+        let kind = groups[0].kind();
+        if groups[0].topic == Topic::Forced {
+            return Standing::Ended;
+        }
+        if groups.iter().any(|group| self.is_deadly(group)) {
+            return Standing::Lasts;
+        }
+        let Some(&last) = episodes.last() else { return Standing::Unknown };
+        let is_alarm = matches!(kind, Some(Kind::NoSpace | Kind::Diverged));
+        if is_alarm && let Some(standing) = self.standing_of_alarm(kind == Some(Kind::NoSpace), last) {
+            return standing;
         }
         if self.keeps_dying(member) && self.death_at(member, last.to).is_some() {
-            return false;
+            return Standing::Unknown;
         }
-        if self.timelines.start_after(member, last.to + 1).is_some() || fault.step == FORCED_STEP {
-            return true;
+        if !is_alarm && self.has_recovered(groups[0], member, peer, last) {
+            return Standing::Ended;
         }
-        if let Some(death) = self.death_at(member, last.to) {
-            return death.to.is_some();
+        if groups.iter().any(|group| self.repetition(group).is_some_and(|series| series.last.us <= last.to)) {
+            return Standing::Lasts;
         }
-        if fault.kind == Kind::Settings && self.timelines.open(member).is_some() {
-            return false;
-        }
-        if matches!(
-            fault.kind,
-            Kind::DiskFull | Kind::LogError | Kind::DiskAlarm | Kind::MissingData | Kind::StorageLimit | Kind::Memory
-        ) {
-            // A server may give up on its storage with one line. Only if it retries does silence mean success.
-            let has_stopped_retrying = last.to >= last.from + 2 * SECOND && self.has_ceased(episodes);
-            // Winning an election takes a write.
-            let has_won = between(&self.cluster.events, last.to + SECOND, i64::MAX)
-                .iter()
-                .any(|it| it.is(event::Kind::Leader) && it.is_by(member));
-            return has_won || (has_stopped_retrying && self.timelines.open(member).is_none());
-        }
-        // A peer's settings are repaired by restarting that peer.
-        let has_peer_started = self
-            .timelines
-            .starts
-            .keys()
-            .any(|peer| self.timelines.start_after(*peer, last.to + 1).is_some_and(|at| at <= last.to + QUIET));
-        has_peer_started || self.has_ceased(episodes)
-    }
-
-    /// Whether a member's complaint no longer holds at the end of the logs. That needs evidence: a line
-    /// that shows the recovery, the end of the process that complained, or a long silence.
-    fn is_symptom_over(&self, fault: &Fault, member: Id, peer: Option<&str>, episodes: &[Span]) -> bool {
-        let Some(last) = episodes.last() else { return false };
-        let has_recovered = match fault.kind {
-            // A request that was waiting may fail just after the leader was found.
-            Kind::NoLeader => self.timelines.contact_after(member, last.to - SECOND).is_some(),
-            Kind::Silent => self.has_thawed(peer, *last),
-            Kind::Unreachable => self.is_reachable_again(peer, *last),
-            _ => false,
+        // A server may give up on its storage with one line. Only if it retried does silence suggest success.
+        let is_storage = matches!(
+            kind,
+            Some(
+                Kind::DiskFull
+                    | Kind::LogError
+                    | Kind::DiskAlarm
+                    | Kind::MissingData
+                    | Kind::StorageLimit
+                    | Kind::Memory
+            )
+        );
+        let is_final = is_storage && last.to < last.from + 2 * SECOND;
+        // The member has stopped since, and its latest attempt to start does not say this.
+        let failed = self.endings.get(&member).filter(|ending| ending.error.is_some());
+        let is_superseded = match (failed, groups[0].meaning) {
+            (Some(ending), _) => !groups.iter().any(|group| ending.has(group)),
+            (None, Meaning::Cause(_)) => self.timelines.open(member).is_some_and(|it| it.was_launched),
+            _ => {
+                self.timelines.of_member(member).any(|it| it.reason != Reason::Unreachable && it.from + RETRY > last.to)
+            }
         };
-        // That others could not reach the member does not show that its process exited.
-        let has_stopped_since =
-            self.timelines.of_member(member).any(|it| it.reason != Reason::Unreachable && it.from > last.to);
-        has_recovered || has_stopped_since || self.has_ceased(episodes)
+        if is_superseded || (self.has_ceased(episodes) && !is_final) { Standing::Ceased } else { Standing::Unknown }
     }
 
-    /// The kernel accepts connections for a frozen process, so only the peer's own log shows its return.
-    fn has_thawed(&self, peer: Option<&str>, complaints: Span) -> bool {
-        self.groups.iter().any(|group| {
-            group.topic == Topic::Reached && Some(self.cluster.writer(group)) == peer && group.goes_on_at(complaints.to)
-        })
+    /// etcd's alarms outlast restarts. The releases that log an alarm when it is raised also log its end.
+    fn standing_of_alarm(&self, is_about_space: bool, last: Span) -> Option<Standing> {
+        let alarm = if is_about_space { "NOSPACE" } else { "CORRUPT" };
+        let last_logged = |change: &str| {
+            let lines = self.groups.iter().filter(|it| it.quote.starts_with(change) && it.quote.contains(alarm));
+            lines.filter_map(|group| group.latest.at()).max()
+        };
+        let disarmed = last_logged("alarm disarmed");
+        if disarmed >= Some(last.to) {
+            return Some(Standing::Ended);
+        }
+        (last_logged("alarm raised") > disarmed).then_some(Standing::Lasts)
+    }
+
+    /// Whether a line shows that a member's complaint no longer holds.
+    fn has_recovered(&self, group: &Group, member: Id, peer: Option<&str>, last: Span) -> bool {
+        match group.kind() {
+            // A request that was waiting may fail just after the leader was found.
+            Some(Kind::NoLeader) => self.timelines.leader_after(member, last.to - SECOND).is_some(),
+            // The kernel accepts connections for a frozen process, so only the peer's own log shows its return.
+            Some(Kind::Silent) => self.groups.iter().any(|it| {
+                it.topic == Topic::Reached && Some(self.cluster.writer(it)) == peer && it.goes_on_at(last.to)
+            }),
+            Some(Kind::Unreachable) => self.is_reachable_again(peer, last),
+            _ if matches!(group.meaning, Meaning::Symptom(_)) => false,
+            kind => {
+                let is_up = self.timelines.open(member).is_none_or(|it| it.from > last.to + QUIET);
+                let has_restarted = self.timelines.start_after(member, last.to + 1).is_some();
+                let is_gone = self.death_at(member, last.to).is_some_and(|death| death.to.is_some());
+                // Winning an election takes a write.
+                let mut later = between(&self.cluster.events, last.to + SECOND, i64::MAX).iter();
+                let has_written = matches!(kind, Some(Kind::DiskFull | Kind::LogError))
+                    && later.any(|it| it.is(event::Kind::Leader) && it.is_by(member));
+                (has_restarted && is_up) || is_gone || has_written
+            }
+        }
     }
 
     fn is_reachable_again(&self, peer: Option<&str>, complaints: Span) -> bool {
         // A known member is back once it has found a leader, although a caller that backs off may
         // complain for longer. So is one whose log outlasts the complaints.
         if let Some(member) = peer.and_then(|peer| self.cluster.member_on_host(peer)) {
-            let mut own = self.groups.iter().filter(|group| group.place.member == Some(member));
             return self.timelines.contact_after(member, complaints.from).is_some()
-                || own.any(|group| group.goes_on_at(complaints.to + 1));
+                || self.timelines.last_line(member) > Some(complaints.to + RETRY);
         }
-        // Otherwise a connection must have worked, at most one retry before the last complaint. Logs with
+        // Otherwise a connection must have worked, at most a moment before the last complaint. Logs with
         // Raft messages may call a peer by its ID here and by its address there, so any peer counts.
-        let since = complaints.from.max(complaints.to - RETRY);
+        let since = complaints.from.max(complaints.to - RETRY / 2);
         self.groups.iter().any(|group| {
             let is_same_peer = self.cluster.raft.is_some() || group.peer.as_deref() == peer;
             group.topic == Topic::Reached && is_same_peer && group.goes_on_at(since)
@@ -217,28 +240,6 @@ impl<'a> Sources<'a> {
         self.timelines.logged_after(last.to) > QUIET.max(2 * usual_pause)
     }
 
-    /// Returns an unknown error that began after `time` and continues, so that an outage that is over does
-    /// not pass for the whole story.
-    pub(super) fn new_error(&self, time: i64) -> Option<Finding> {
-        for group in self.groups.iter().filter(|it| it.level == Level::Error && it.meaning == Meaning::Unknown) {
-            if let [span] = joined(group.spans().collect(), QUIET)[..]
-                && span.from > time
-                && span.to >= span.from + RETRY
-                && span.to + RETRY >= self.timelines.end
-                && !self.noise.covers(group, self.since)
-            {
-                let name = self.cluster.writer(group);
-                let text = format!("{name} keeps logging a new error");
-                let step = format!("start with the errors of {name} below; there is no advice for them here");
-                return Some(
-                    Finding::new(Kind::Unhealthy, Weight::Symptom, text, step, &[name].into())
-                        .during(vec![span], false),
-                );
-            }
-        }
-        None
-    }
-
     pub(super) fn of_reset(&self, reset: &Reset) -> Finding {
         let cluster = self.cluster;
         let name = cluster.name(reset.member);
@@ -250,7 +251,7 @@ impl<'a> Sources<'a> {
                     cluster.strings.get(old),
                     cluster.strings.get(new)
                 ),
-                OTHER_CLUSTER_STEP.to_owned(),
+                guarded(Kind::OtherCluster, OTHER_CLUSTER_STEP),
             ),
             Change::Term { old, new } => (
                 Kind::MissingData,
@@ -263,39 +264,61 @@ impl<'a> Sources<'a> {
 
         let death = self.death_at(reset.member, reset.at);
         let weight = if death.is_some() { Weight::Deadly } else { Weight::Cause };
-        let is_over = death.is_none_or(|death| death.to.is_some());
-        Finding::new(kind, weight, text, next_step, &[name].into()).during(vec![Span::at(reset.at)], is_over)
+        let standing = if death.is_none_or(|death| death.to.is_some()) { Standing::Ended } else { Standing::Lasts };
+        Finding::new(kind, weight, text, next_step, &[name].into()).during(vec![Span::at(reset.at)], standing)
+    }
+
+    fn describe(&self, standing: Standing, writers: &BTreeSet<&str>, lines: Lines<'_>) -> Option<Finding> {
+        let latest = *lines.groups.iter().max_by_key(|group| (group.longest, group.latest.order()))?;
+        let (member, fault) = (latest.place.member?, latest.meaning.fault()?);
+        let peers = if lines.peers.is_empty() { "a server".to_owned() } else { list(&lines.peers) };
+        let mut text = steps::for_node(fault.text, list(writers)).replace("{peer}", &peers);
+        if lines.longest() > 0 && matches!(fault.kind, Kind::SlowDisk | Kind::SlowRequests | Kind::Late) {
+            text = format!("{text}, up to {}", duration(lines.longest()));
+        }
+        let subject = match lines.peers.len() {
+            0 if fault.text.contains("{peer}") => "the server in that error".to_owned(),
+            0 if standing.is_over() => list(writers),
+            0 => self.cluster.name(member).to_owned(),
+            1 => peers,
+            _ => format!("each of {peers}"),
+        };
+        let episodes = joined(lines.spans, QUIET);
+        let has_died = episodes.last().is_some_and(|last| self.death_at(member, last.to).is_some());
+        let weight = match (latest.meaning, fault.kind) {
+            (Meaning::Cause(_), _) if has_died || self.is_deadly(latest) => Weight::Deadly,
+            (Meaning::Cause(_), _) => Weight::Cause,
+            (_, Kind::Unreachable | Kind::Silent) => Weight::Unreachable,
+            (_, Kind::SlowDisk | Kind::NoLeader) => Weight::Symptom,
+            _ => Weight::Minor,
+        };
+        let has_left = fault.kind == Kind::NotMember && self.timelines.of_member(member).any(|it| it.was_removed);
+        let step = match standing {
+            _ if !standing.is_over() || latest.topic == Topic::Forced || has_left => &guarded(fault.kind, fault.step),
+            _ if weight == Weight::Minor || fault.kind == Kind::SlowDisk => {
+                &format!("to keep it from returning, {}", fault.step)
+            }
+            Standing::Ceased => "run `raft-tui why`, which shows whether that has ended",
+            _ => "to keep it from returning, find out what happened to {node} at that time",
+        };
+        let since = episodes.last().map_or(i64::MIN, |last| last.from);
+        let evidence = vec![self.cite(latest, since)];
+        let finding = Finding::new(fault.kind, weight, text, steps::for_node(step, subject), writers);
+        Some(Finding { evidence, ..finding }.during(episodes, standing))
     }
 }
 
-fn describe(meaning: Meaning, is_over: bool, lines: Lines<'_>) -> Option<Finding> {
-    let fault = meaning.fault()?;
-    let peers = if lines.peers.is_empty() { "a server".to_owned() } else { list(&lines.peers) };
-    let mut text = steps::for_node(fault.text, list(&lines.writers)).replace("{peer}", &peers);
-    if lines.longest > 0 && matches!(fault.kind, Kind::SlowDisk | Kind::SlowRequests | Kind::Late) {
-        text = format!("{text}, up to {}", duration(lines.longest));
+/// Logs show only the past, which is too little to delete anything on.
+fn guarded(kind: Kind, step: &str) -> String {
+    match kind {
+        Kind::DiskFull
+        | Kind::NoSpace
+        | Kind::MissingData
+        | Kind::DiskAlarm
+        | Kind::OtherCluster
+        | Kind::StorageLimit => {
+            format!("run `raft-tui why` before you delete or replace anything. If the fault lasts, {step}")
+        }
+        _ => step.to_owned(),
     }
-    let subject = match lines.peers.len() {
-        0 if fault.text.contains("{peer}") => "the server in the error below".to_owned(),
-        0 if is_over => list(&lines.writers),
-        0 => lines.last?.1.to_owned(),
-        1 => peers,
-        _ => format!("each of {peers}"),
-    };
-    let weight = match (meaning, fault.kind) {
-        (Meaning::Cause(_), _) if lines.is_deadly => Weight::Deadly,
-        (Meaning::Cause(_), _) => Weight::Cause,
-        (_, Kind::Unreachable | Kind::Silent) => Weight::Unreachable,
-        (_, Kind::SlowDisk | Kind::NoLeader) => Weight::Symptom,
-        _ => Weight::Minor,
-    };
-    let step = if !is_over || fault.step == FORCED_STEP || (fault.kind == Kind::NotMember && lines.has_left) {
-        fault.step
-    } else if weight == Weight::Minor || fault.kind == Kind::SlowDisk {
-        &format!("to keep it from returning, {}", fault.step)
-    } else {
-        "to keep it from returning, find out what happened to {node} at that time"
-    };
-    let finding = Finding::new(fault.kind, weight, text, steps::for_node(step, subject), &lines.writers);
-    Some(finding.during(joined(lines.spans, QUIET), is_over))
 }

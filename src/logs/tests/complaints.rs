@@ -1,9 +1,9 @@
 //! What the members complained about, with or without an election.
 
 use super::*;
-use crate::logs::complaints::GROUPS_PER_LEVEL_MAX;
 use crate::logs::entry::Level;
 use crate::logs::findings::{Finding, State};
+use crate::logs::groups::GROUPS_PER_LEVEL_MAX;
 use crate::logs::main_complaints;
 use crate::logs::overview::{Overview, ROWS, rows};
 
@@ -21,7 +21,7 @@ fn first_screen(report: &Report) -> String {
 #[test]
 fn faults_of_real_servers_are_on_the_first_screen() {
     for (name, kind, texts) in [
-        ("wiped", "missing-data", &["m3 lacked entries", "m3 started 4 times", "3x fatal"][..]),
+        ("wiped", "missing-data", &["m3 lacked entries", "has tried to start 3 times", "3x fatal"][..]),
         ("quota", "no-space", &["NOSPACE", "ctl reclaim"]),
         ("other-token", "other-cluster", &["cluster ID mismatch", "the cluster ID of m2 changed"]),
         ("restored", "missing-data", &["the history of m1 started again"]),
@@ -86,7 +86,7 @@ fn unknown_messages_are_grouped_by_message_and_peer_in_every_layout() {
         let groups: Vec<_> = report.complaints.iter().map(|it| (it.level, it.count, it.peer.as_deref())).collect();
         assert_eq!(
             groups,
-            [(Level::Error, 3, Some("10.0.0.0:7000")), (Level::Error, 1, Some("10.0.0.1:7000"))],
+            [(Level::Error, 1, Some("10.0.0.1:7000")), (Level::Error, 3, Some("10.0.0.0:7000"))],
             "{layout}"
         );
         assert!(first_screen(&report).contains("10:00:00 to 10:00:02") && report.findings.is_empty(), "{report}");
@@ -101,7 +101,7 @@ fn a_panic_is_shown_after_more_messages_than_are_kept() {
         log.extend(["[WARN] trouble with ", &word, "\n"]);
     }
     let screen = first_screen(&analyze(&[log + "panic: the end\n"]));
-    assert!(screen.contains("panic: the end") && screen.contains("left out: 5"), "{screen}");
+    assert!(screen.contains("panic: the end") && screen.contains("3,005x"), "{screen}");
 }
 
 #[test]

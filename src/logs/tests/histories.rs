@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::logs::Bound;
-use crate::logs::faults::{CAUSES, FORCED_STEP};
+use crate::logs::faults::CAUSES;
 use crate::logs::findings::State;
 
 const SETS: [&str; 5] = [ETCD, "nats-2.15.1", "vault-2.0.1", NOMAD, "consul-1.7.3"];
@@ -93,7 +93,7 @@ fn each_stated_fault_comes_first_after_a_rolling_restart_and_after_a_repair() {
             let mut logs = stage.logs.clone();
             logs[0] += &error_line(stage.began + 100, &fault.patterns[0].replace('*', " "));
             let report = analyze(&logs);
-            assert_eq!(report.findings[0].next_step, fault.step.replace("{node}", "m1"), "{report}");
+            assert!(report.findings[0].next_step.ends_with(&fault.step.replace("{node}", "m1")), "{report}");
         }
     }
 }
@@ -104,8 +104,9 @@ fn no_repair_is_advised_for_a_member_that_has_rejoined() {
     let member = killed.members[0] - 1;
     let back = stage(ETCD, "follower-back");
     // A restart clears no alarm.
-    for fault in
-        CAUSES.iter().filter(|it| !["no-space", "diverged"].contains(&it.kind.name()) && it.step != FORCED_STEP)
+    for fault in CAUSES
+        .iter()
+        .filter(|it| !["no-space", "diverged"].contains(&it.kind.name()) && it.patterns[0] != "forcing restart")
     {
         let mut logs = back.logs.clone();
         logs[member]
@@ -113,7 +114,10 @@ fn no_repair_is_advised_for_a_member_that_has_rejoined() {
         let report = analyze(&logs);
         assert!(report.findings.iter().any(|it| it.kind == fault.kind.name()), "{report}");
         let repair = fault.step.replace("{node}", &format!("m{}", member + 1));
-        assert!(report.findings.iter().all(|it| it.state != State::Ongoing && it.next_step != repair), "{report}");
+        assert!(
+            report.findings.iter().all(|it| it.state != State::Ongoing && !it.next_step.ends_with(&repair)),
+            "{report}"
+        );
         assert!(report.to_string().contains("and the logs continue for"), "{report}");
     }
 }
@@ -148,7 +152,8 @@ fn an_unknown_error_that_goes_on_comes_before_an_outage_that_is_over() {
     for seconds in 100..120 {
         stage.logs[0] += &error_line(stage.began + seconds, "wedged");
     }
-    assert_eq!(analyze(&stage.logs).findings[0].text, "m1 keeps logging a new error");
+    let first = analyze(&stage.logs).findings.remove(0);
+    assert_eq!((first.state, first.evidence[0].text.as_str()), (State::Ongoing, "got wedged here"));
 }
 
 #[test]
@@ -256,7 +261,7 @@ fn an_unknown_message_at_a_start_is_shown_and_counted() {
     let warning = start.replace("[INF] Starting nats-server", "[WRN] Error recreating stream ORDERS");
     stage.logs[0] = stage.logs[0].replace(&start, &format!("{start}\n{warning}"));
     let text = analyze(&stage.logs).to_string();
-    assert!(text.contains("but 1 message below") && text.contains("Error recreating stream"), "{text}");
+    assert!(text.contains("but 1 message") && text.contains("Error recreating stream"), "{text}");
 }
 
 #[test]

@@ -48,7 +48,8 @@ fn a_restart_within_one_second_of_the_journal_is_not_a_crash() {
         "Mar 02 08:05:00 cp1 etcd[1]: 2026-03-02 08:05:00.2 N | received terminated signal, shutting down
 Mar 02 08:05:00 cp1 systemd[1]: etcd.service: Main process exited, code=killed, status=15/TERM
 Mar 02 08:05:00 cp1 etcd[2]: etcd Version: 3.4.23
-Mar 02 08:05:00 cp1 etcd[2]: 2026-03-02 08:05:00.7 I | newRaft 1a2b3c4d5e6f7081 [peers: [], term: 2]",
+Mar 02 08:05:00 cp1 etcd[2]: 2026-03-02 08:05:00.7 I | newRaft 1a2b3c4d5e6f7081 [peers: [], term: 2]
+Mar 02 08:05:02 cp1 etcd[2]: 2026-03-02 08:05:02.1 I | 1a2b3c4d5e6f7081 became leader at term 3",
     );
     assert!(report.findings.is_empty() && report.members[0].downtimes[0].planned, "{report}");
 }

@@ -1,0 +1,144 @@
+//! Finds the last words of a member's log, with no knowledge of its product.
+//!
+//! A server that cannot start says why in a fatal line, or in a sentence that it prints past its logger.
+//! Such a line is final if the log ends with it. Only the latest attempt to start counts, because an
+//! earlier one may have failed for a reason that has since been corrected.
+
+use std::cmp::Reverse;
+
+use crate::logs::bursts::{BURSTS_MAX, QUIET, RETRY};
+use crate::logs::complaints::Topic;
+use crate::logs::downtime::Timelines;
+use crate::logs::entry::Level;
+use crate::logs::event::{Id, SECOND};
+use crate::logs::faults::{Meaning, accompanies_restarts};
+use crate::logs::groups::{Group, Latest};
+
+const WORDS_MAX: usize = 2;
+/// A server may flush its buffered lines after it has printed an error.
+const FLUSH: i64 = 2 * SECOND;
+/// A printed error may go on for this many lines.
+const ERROR_LINES: u64 = 10;
+
+pub(in crate::logs) struct Ending<'a> {
+    /// The messages from the last minute of the latest attempt, in order.
+    pub lines: Vec<&'a Group>,
+    /// The line with which the log ends, if it says why the process stopped.
+    pub error: Option<&'a Group>,
+    /// How often the member has tried to start since it last worked.
+    pub attempts: u64,
+    /// Whether older attempts have been forgotten.
+    has_more_attempts: bool,
+}
+
+fn is_final(group: &Group) -> bool {
+    let is_printed = group.is_printed && !matches!(group.meaning, Meaning::Routine | Meaning::Symptom(_));
+    is_printed || (group.level == Level::Fatal && !group.is_by_supervisor)
+}
+
+fn are_close(earlier: &Latest, later: &Latest, time: i64) -> bool {
+    earlier.at().zip(later.at()).is_none_or(|(earlier, later)| earlier + time >= later)
+}
+
+/// Returns the index of the last final line, or of the printed error that it continues.
+fn last_error(lines: &[&Group]) -> Option<usize> {
+    let last = lines.iter().rposition(|it| is_final(it))?;
+    if lines[last].topic == Topic::Problem {
+        return Some(last);
+    }
+    let start = lines[..last].iter().rposition(|it| {
+        it.is_printed && it.topic == Topic::Problem && it.latest.line + ERROR_LINES >= lines[last].latest.line
+    });
+    start.filter(|index| is_final(lines[*index])).or(Some(last))
+}
+
+/// Returns where the attempt begins whose error is the last of `lines`. One that prints its error may
+/// fail before its banner, and then the lines before the error are those of an earlier run.
+fn attempt_start(lines: &[&Group]) -> usize {
+    let [earlier @ .., error] = lines else { return 0 };
+    let first = lines[0];
+    let has_ended =
+        earlier.iter().any(|it| it.topic == Topic::Shutdown || (is_final(it) && it.topic == Topic::Problem));
+    let has_banner = first.topic == Topic::Start && are_close(&first.latest, &error.latest, RETRY) && !has_ended;
+    if error.is_printed && !has_banner { lines.len() - 1 } else { 0 }
+}
+
+impl<'a> Ending<'a> {
+    pub(in crate::logs) fn of(member: Id, groups: &[&'a Group], timelines: &Timelines) -> Self {
+        let mut lines: Vec<&Group> = groups.iter().copied().filter(|it| it.place.member == Some(member)).collect();
+        lines.sort_by_key(|group| group.latest.order());
+        let worked = timelines.starts(member).last().copied().unwrap_or(i64::MIN);
+        let banners = lines.iter().filter(|it| it.topic == Topic::Start);
+        let launches = banners.map(|it| it.count_since(worked + FLUSH)).sum();
+        let has_more_attempts = lines.iter().any(|it| {
+            let is_cut = it.bursts.len() == BURSTS_MAX && it.spans().all(|span| span.from > worked);
+            is_cut && (it.topic == Topic::Start || is_final(it))
+        });
+
+        let end = lines.iter().rfind(|it| !it.is_by_supervisor).map(|it| it.latest.clone()).unwrap_or_default();
+        let is_down = timelines.open(member).is_some();
+        lines.drain(..lines.iter().rposition(|it| it.topic == Topic::Start).unwrap_or(0));
+        lines.retain(|group| {
+            if !group.is_printed {
+                return are_close(&group.latest, &end, QUIET);
+            }
+            // A printed line has the time of the line before it, which may be from an earlier attempt.
+            let is_last = group.latest.file == end.file && group.latest.line + ERROR_LINES >= end.line;
+            are_close(&group.latest, &end, FLUSH) || (is_last && (is_down || group.count_since(worked) > 1))
+        });
+
+        let error = last_error(&lines);
+        let repeats = error.map_or(0, |index| lines[index].count_since(worked));
+        // Without a word of trouble, a sentence that was printed once may be a greeting or a farewell.
+        let error = error.filter(|index| lines[*index].topic == Topic::Problem || repeats > 1);
+        let start = error.map_or(0, |index| attempt_start(&lines[..=index]));
+        let error = error.map(|index| lines[index]);
+        lines.drain(..start);
+        Self { lines, error, attempts: if repeats > 1 { repeats.max(launches) } else { launches }, has_more_attempts }
+    }
+
+    pub(super) fn has(&self, group: &Group) -> bool {
+        self.lines.iter().any(|line| std::ptr::eq(*line, group))
+    }
+
+    pub(super) fn retries(&self) -> String {
+        format!("has tried to start {}{} times", if self.has_more_attempts { "at least " } else { "" }, self.attempts)
+    }
+
+    /// Returns the gravest of the last lines, and the very last if no line says why the process stopped.
+    /// What a quiet member logged long before it `stopped` has nothing to do with that.
+    pub(super) fn words(&self, stopped: Option<i64>) -> Vec<&'a Group> {
+        let last = self.lines.iter().copied().rfind(|it| !it.is_by_supervisor);
+        let recent = last.and_then(|it| it.latest.at()).max(stopped).map(|end| end - RETRY);
+        let last = last.filter(|it| it.latest.at() >= recent);
+        let mut ranked = Vec::new();
+        let mut is_stopping = false;
+        for (index, group) in self.lines.iter().enumerate() {
+            let is_usual = self.error.is_none() && (is_stopping || accompanies_restarts(&group.quote));
+            let is_expected = is_usual || group.meaning == Meaning::Routine;
+            let rank = match group.topic {
+                _ if self.error.is_some_and(|error| std::ptr::eq(error, *group)) => 0,
+                _ if matches!(group.meaning, Meaning::Cause(_)) && group.topic != Topic::Forced => 1,
+                _ if is_final(group) => 2,
+                Topic::Death => 3,
+                Topic::Problem if !is_expected && group.latest.at() >= recent => 4 + group.level as u8,
+                Topic::Shutdown if self.error.is_none() => 9,
+                _ => u8::MAX,
+            };
+            is_stopping |= group.topic == Topic::Shutdown;
+            ranked.push((rank, Reverse(index)));
+        }
+        ranked.retain(|(rank, _)| *rank < u8::MAX);
+        ranked.sort_unstable();
+        let mut words: Vec<&Group> = ranked.iter().map(|(_, index)| self.lines[index.0]).collect();
+        // Go repeats the message of a panic.
+        words.dedup_by_key(|group| group.quote.trim_start_matches("panic: ").to_owned());
+        words.truncate(WORDS_MAX);
+        if self.error.is_none()
+            && let Some(last) = last.filter(|last| words.iter().all(|it| !std::ptr::eq(*it, *last)))
+        {
+            words.push(last);
+        }
+        words
+    }
+}

@@ -1,0 +1,120 @@
+//! Finds the messages that the logs end with and that no pattern names: those that still repeat, and
+//! errors of the last minute.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Finding, Sources, Standing, Weight, list};
+use crate::insight::Kind;
+use crate::logs::bursts::{Burst, QUIET, RETRY, Span, last_series};
+use crate::logs::complaints::Topic;
+use crate::logs::entry::Level;
+use crate::logs::event::SECOND;
+use crate::logs::faults::{Meaning, accompanies_restarts};
+use crate::logs::groups::Group;
+
+/// A message repeats once it has been logged this often, over this much time.
+const REPEATS_MIN: u64 = 3;
+const LENGTH_MIN: i64 = 5 * SECOND;
+const QUOTES_MAX: usize = 3;
+
+const NO_ADVICE: &str = "start with what {node} logged; there is no advice for it here. `raft-tui why` shows whether the \
+    cluster works now";
+
+impl Sources<'_> {
+    /// Returns the lines with which a message still repeats when its member's log ends.
+    pub(super) fn repetition(&self, group: &Group) -> Option<Burst> {
+        let series = last_series(group.bursts.iter().filter(|it| !self.noise.outside_past(it.span()).is_empty()))?;
+        let member = group.place.member?;
+        let has_stopped = self.timelines.open(member).is_some_and(|downtime| downtime.has_stopped());
+        // What each failed start logs is among its last words.
+        let is_retried = self.endings.get(&member).is_some_and(|ending| series.count <= ending.attempts);
+        if has_stopped || is_retried || series.count < REPEATS_MIN || series.last.us < series.first.us + LENGTH_MIN {
+            return None;
+        }
+        // Logs are collected one after the other, so those of the other members may go on a little longer.
+        let own_end = self.timelines.last_line(member).unwrap_or(series.last.us);
+        let is_current = own_end - series.last.us <= LENGTH_MIN + 2 * series.pause()
+            && self.timelines.logged_after(series.last.us) <= QUIET.max(2 * series.pause());
+        is_current.then_some(series)
+    }
+
+    /// Only an error that repeats is a finding. The rest is quoted without a verdict.
+    /// While something else `is_wrong`, single errors and information are mostly its effects.
+    pub(super) fn lasting_messages(&self, is_wrong: bool) -> Vec<Finding> {
+        let mut alike: BTreeMap<u64, Vec<(&Group, Burst)>> = BTreeMap::new();
+        for group in self.groups.iter().filter(|it| matches!(it.meaning, Meaning::Unknown | Meaning::Relayed)) {
+            if let Some(series) = self.worth_quoting(group, is_wrong) {
+                alike.entry(group.template).or_default().push((group, series));
+            }
+        }
+        let mut messages = Vec::new();
+        for all in alike.values() {
+            let Some((group, series)) = all.iter().max_by_key(|(_, series)| series.count) else { continue };
+            let writers = all.iter().map(|(group, _)| self.cluster.writer(group)).collect();
+            messages.push((series.first.us, group.place.line, self.of_message(group, *series, &writers)));
+        }
+        messages.sort_by_key(|(began, line, _)| (*began, *line));
+
+        // One fault often causes several messages.
+        let mut findings: Vec<Finding> = Vec::new();
+        for (began, _, message) in messages {
+            match findings
+                .iter_mut()
+                .rfind(|it| (&it.text, it.weight) == (&message.text, message.weight) && it.began() + RETRY >= began)
+            {
+                Some(known) if known.evidence.len() < QUOTES_MAX => known.evidence.extend(message.evidence),
+                _ => findings.push(message),
+            }
+        }
+        findings
+    }
+
+    fn of_message(&self, group: &Group, series: Burst, writers: &BTreeSet<&str>) -> Finding {
+        let repeats = self.repetition(group).is_some();
+        let verb = match (repeats, writers.len()) {
+            (false, _) => "logged",
+            (true, 1) => "keeps logging",
+            (true, _) => "keep logging",
+        };
+        let (what, weight) = match group.level {
+            _ if group.meaning == Meaning::Relayed => ("the errors of another program", Weight::Remark),
+            Level::Fatal | Level::Error if repeats && !accompanies_restarts(&group.quote) => {
+                ("errors", Weight::Unknown)
+            }
+            Level::Fatal | Level::Error if !repeats => ("an error", Weight::Remark),
+            Level::Fatal | Level::Error => ("errors", Weight::Remark),
+            Level::Warning => ("warnings", Weight::Remark),
+            _ if group.topic == Topic::Problem => ("failures", Weight::Remark),
+            _ => ("new messages", Weight::Aside),
+        };
+        let text = format!("{} {verb} {what}", list(writers));
+        let step = NO_ADVICE.replace("{node}", self.cluster.writer(group));
+        let mut finding = Finding::new(Kind::Unhealthy, weight, text, step, writers);
+        finding.evidence.push(self.cite(group, series.first.us));
+        finding.during(vec![series.span()], if weight == Weight::Unknown { Standing::Lasts } else { Standing::Unknown })
+    }
+
+    fn worth_quoting(&self, group: &Group, is_wrong: bool) -> Option<Burst> {
+        let last = *group.bursts.back()?;
+        if !matches!(group.topic, Topic::Problem | Topic::Note) || group.is_by_supervisor || group.count == 0 {
+            return None;
+        }
+        let is_usual = accompanies_restarts(&group.quote);
+        let end = Span::at(last.last.us);
+        let outside = if is_usual { self.noise.outside(end) } else { self.noise.outside_past(end) };
+        if outside.is_empty() {
+            return None;
+        }
+        let Some(series) = self.repetition(group) else {
+            let is_recent = self.timelines.logged_after(end.to) <= QUIET;
+            return (group.level == Level::Error && is_recent && !is_usual && !is_wrong).then_some(last);
+        };
+        if group.topic == Topic::Problem {
+            return Some(series);
+        }
+        // Healthy servers repeat some information all the time, so only what is new and frequent counts.
+        let is_new = group.bursts.front()?.first.us == series.first.us
+            && self.timelines.logged_before(group.place.member?, series.first.us) >= QUIET;
+        (is_new && series.pause() < RETRY && !is_wrong).then_some(series)
+    }
+}
