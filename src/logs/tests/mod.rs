@@ -3,6 +3,7 @@
 mod acceptance;
 mod archives;
 mod complaints;
+mod corpus;
 mod excerpts;
 mod forms;
 mod histories;
