@@ -10,8 +10,8 @@
 use super::diagnose::reason::NodeProblem;
 use crate::model::timing::{LONGEST_ELECTION, STOPPED_TIMER, Timeouts};
 use crate::model::{
-    AlarmKind, Backlog, Cause, ClusterView, ConnectFailure, Hosting, NodeView, PeerContact, ReadProbe, RunState,
-    STALLED_US, impact,
+    AlarmKind, Backlog, ClusterView, ConnectFailure, Hosting, NodeView, PeerContact, ReadProbe, RunState, STALLED_US,
+    impact,
 };
 use crate::raft::{NodeId, Role, TICK_US, format_node_ids};
 
@@ -378,7 +378,6 @@ impl<'a> Evidence<'a> {
                 && self.slow_disk_us(node).is_none()
                 && !self.is_leaderless(node)
                 && self.view.hindrance(voter).is_none()
-                && !self.causes(node).iter().any(|cause| matches!(cause, Cause::Stuck | Cause::LogError))
         };
         self.counts_toward_quorum(leader, voter) && self.view.node(voter).is_some_and(works)
     }

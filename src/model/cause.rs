@@ -34,6 +34,9 @@ macro_rules! causes {
         }
 
         impl Cause {
+            #[cfg(test)]
+            pub(crate) const ALL: &[Self] = &[$(Self::$cause),*];
+
             const fn row(self) -> Row {
                 match self {
                     $(Self::$cause => Row { name: $name, kind: Kind::$kind, nature: Nature::$nature, looks: $looks, text: $text },)*
@@ -135,6 +138,11 @@ impl Cause {
 
     pub(crate) const fn can_disable(self) -> bool {
         matches!(self.row().nature, Nature::Disabling)
+    }
+
+    /// Whether the member is out of Raft for certain. At `StorageLimit`, it may only be near its limit.
+    pub(crate) const fn disables(self) -> bool {
+        self.can_disable() && !matches!(self, Self::StorageLimit)
     }
 
     pub(crate) const fn is_about_speed(self) -> bool {

@@ -3,7 +3,7 @@
 //! Fault tolerance, membership plans, forecasts and the impact of a fault all ask here. Whether the
 //! voter runs, and can be reached, is for each of them to add.
 
-use super::{AlarmKind, ClusterView, NodeView};
+use super::{AlarmKind, Cause, ClusterView, ConnectFailure, NodeView};
 use crate::raft::NodeId;
 use crate::raft::event::ProgressMode;
 
@@ -17,6 +17,8 @@ pub(crate) enum Hindrance {
     FullMemory,
     /// Its state machine is seconds behind, so it declines entries, or soon will.
     Backlog,
+    /// Its engine reports a problem that keeps entries from it.
+    Disabled,
 }
 
 impl Hindrance {
@@ -27,6 +29,7 @@ impl Hindrance {
             Self::FullDisk => "has a full disk",
             Self::FullMemory => "has no memory for more data",
             Self::Backlog => "is far behind with applying",
+            Self::Disabled => "takes no entries",
         }
     }
 
@@ -47,9 +50,20 @@ impl ClusterView {
             Some(Hindrance::FullMemory)
         } else if self.has_alarm(voter, &AlarmKind::Unapplied) {
             Some(Hindrance::Backlog)
+        } else if self.is_disabled(voter) {
+            Some(Hindrance::Disabled)
         } else {
             None
         }
+    }
+
+    /// Whether a member has a problem that disables it, or is seen to stay at one entry.
+    fn is_disabled(&self, node: NodeId) -> bool {
+        if let Some(ConnectFailure::Reported(cause)) = self.node(node).and_then(NodeView::failure) {
+            return cause.disables();
+        }
+        let mut causes = self.alarms.iter().filter(|alarm| alarm.about == node).filter_map(|alarm| alarm.kind.cause());
+        causes.any(|cause| cause.disables() || cause == Cause::Stuck)
     }
 
     /// A node of release 0.5.0 has one alarm for a low and a full disk. Its disk is known to be full only

@@ -43,10 +43,7 @@ impl Evidence<'_> {
 
     /// Returns the reported problem that prevents a member from communicating with its peers.
     pub(super) fn disabling_cause(&self, node: NodeId) -> Option<NodeProblem> {
-        // `StorageLimit` may only mean that the member is near its limit. That would not explain
-        // why it is disconnected.
-        let explains = |cause: &Cause| cause.can_disable() && *cause != Cause::StorageLimit;
-        self.causes(self.view.node(node)?).into_iter().find(explains).map(NodeProblem::Reported)
+        self.causes(self.view.node(node)?).into_iter().find(|cause| cause.disables()).map(NodeProblem::Reported)
     }
 
     /// Adds the members' reported problems to `found`, skipping symptoms of problems already

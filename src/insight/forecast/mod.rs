@@ -214,10 +214,7 @@ fn worst_case(projected: &ClusterView, now: &Evidence<'_>, timers: &Timers) -> C
         let is_cut_off = now.leader().is_some_and(|leader| !now.view.are_connected(leader.id, node.id));
         matches!(node.run_state, RunState::Unreachable { .. })
             || lagging.contains(&node.id)
-            || matches!(
-                projected.hindrance(node.id),
-                Some(Hindrance::FullDisk | Hindrance::FullMemory | Hindrance::Backlog)
-            )
+            || projected.hindrance(node.id).is_some_and(|hindrance| hindrance != Hindrance::Quarantined)
             || (matches!(before, Some(Presence::Silent { .. } | Presence::NoData)) && !is_cut_off)
     };
     for node in worst.nodes.iter_mut().filter(|node| is_missing(node)) {

@@ -3,7 +3,7 @@
 use crate::insight::{assess, forecast, tolerated_failures};
 use crate::model::grammar::Grammar;
 use crate::model::member_plan::MemberPlan;
-use crate::model::{Alarm, AlarmKind, ClusterView, ExpectedWrites, Operation, impact};
+use crate::model::{Alarm, AlarmKind, Cause, ClusterView, ExpectedWrites, Operation, impact};
 use crate::raft::NodeId;
 use crate::support::views::{change, healthy};
 
@@ -47,6 +47,19 @@ fn hindered_voter_is_no_spare() {
             assert!(loses_quorum(&view, line), "{kind:?}, {line}");
             assert_eq!(writes_after(&view, line), expected, "{kind:?}, {line}");
         }
+    }
+}
+
+#[test]
+fn voter_is_no_spare_with_any_cause_that_disables_it() {
+    assert!(Cause::PeerAddress.disables() && Cause::LogError.disables() && !Cause::StorageLimit.disables());
+    for cause in Cause::ALL.iter().copied() {
+        let view = with_alarm(&AlarmKind::Reported(cause), &[1]);
+        let is_out = cause.disables() || cause == Cause::Stuck;
+        assert_eq!(tolerated_failures(&view), Some(usize::from(!is_out)), "{cause:?}");
+        assert_eq!(loses_quorum(&view, "crash n2"), is_out, "{cause:?}");
+        assert_eq!(refusal(&view, "member remove n2").is_some(), is_out, "{cause:?}");
+        assert_eq!(writes_after(&view, "crash n2") != ExpectedWrites::Continue, is_out, "{cause:?}");
     }
 }
 
