@@ -5,6 +5,7 @@
 use std::cmp::Reverse;
 use std::fmt::Write as _;
 
+use super::diagnose::reason::NodeProblem;
 use super::evidence::{Evidence, is_known};
 use super::finding::{Finding, Severity, Subject};
 use super::group_list::SurveyResult;
@@ -12,7 +13,7 @@ use super::kind::{Kind, Resource, Role};
 use super::rules;
 use super::text::reason::{describe_problems, is_alike};
 use super::verdict::is_electing;
-use crate::model::{ClusterView, NodeView, RunState};
+use crate::model::{AlarmKind, ClusterView, NodeView, RunState};
 use crate::raft::{NodeId, format_node_ids};
 
 /// The most lines of evidence for one finding. Further lines are replaced by a count.
@@ -181,6 +182,16 @@ pub(super) fn explains(cause: &Finding, symptom: &Finding) -> bool {
     for (node, problem) in &cause.problems {
         if rules::kind_of(problem).explains(symptom.kind) && symptom.members().contains(node) {
             return true;
+        }
+    }
+    // A node whose certificate is refused raises an alarm about itself.
+    if let Some(alarm) =
+        symptom.alarm.as_ref().filter(|alarm| alarm.kind == AlarmKind::Tls && alarm.node == alarm.about)
+    {
+        for (_, problem) in &cause.problems {
+            if matches!(problem, NodeProblem::Excluded { kind: AlarmKind::Tls, by } if by.contains(&alarm.node)) {
+                return true;
+            }
         }
     }
     // If no member is known, the endpoints are all that the verdict on writes can point to.

@@ -10,8 +10,7 @@
 use super::diagnose::reason::NodeProblem;
 use crate::model::timing::{LONGEST_ELECTION, STOPPED_TIMER, Timeouts};
 use crate::model::{
-    AlarmKind, Backlog, ClusterView, ConnectFailure, Hosting, NodeView, PeerContact, ReadProbe, RunState, STALLED_US,
-    impact,
+    Backlog, ClusterView, ConnectFailure, Hosting, NodeView, PeerContact, ReadProbe, RunState, STALLED_US, impact,
 };
 use crate::raft::{NodeId, Role, TICK_US, format_node_ids};
 
@@ -273,27 +272,6 @@ impl<'a> Evidence<'a> {
         node.label.as_ref().is_some_and(|label| label.pending_address.is_some())
             && !self.is_reporting(node)
             && !self.has_peer_contact(node)
-    }
-
-    /// If an alarm explains why `node` cannot talk to its peers, returns the alarm's kind.
-    pub(super) fn exclusion(&self, node: NodeId) -> Option<AlarmKind> {
-        let alarms = || self.view.alarms.iter().filter(|alarm| alarm.about == node && alarm.kind.excludes_node());
-        let of_directory = alarms().find(|alarm| matches!(alarm.kind, AlarmKind::DataDirectory | AlarmKind::Duplicate));
-        // After a failed handshake, each node raises an alarm about the other. Trust the leader's
-        // alarm.
-        let of_leader =
-            || self.leader().and_then(|leader| alarms().find(|alarm| alarm.node == leader.id && node != leader.id));
-        of_directory.or_else(of_leader).map(|alarm| alarm.kind.clone())
-    }
-
-    /// Returns why a node cannot communicate with its peers, and which of them say so.
-    pub(super) fn exclusion_problem(&self, node: NodeId) -> Option<NodeProblem> {
-        let kind = self.exclusion(node)?;
-        let alarms = self.view.alarms.iter().filter(|alarm| alarm.about == node && alarm.kind == kind);
-        let mut by: Vec<_> = alarms.map(|alarm| alarm.node).filter(|peer| *peer != node).collect();
-        by.sort_unstable();
-        by.dedup();
-        Some(NodeProblem::Excluded { kind, by })
     }
 
     /// Whether a polled member has been without a leader for longer than an election takes.

@@ -215,6 +215,11 @@ impl Evidence<'_> {
         is_sending || campaigns || leads || answers
     }
 
+    /// Whether messages are seen to arrive on a link.
+    pub(super) fn delivers(&self, from: NodeId, to: NodeId) -> bool {
+        matches!(self.reachability(from, to), Reachability::Open { .. })
+    }
+
     /// Returns how long a link has been silent, if the link is closed.
     pub(super) fn closed_for_us(&self, from: NodeId, to: NodeId) -> Option<u64> {
         if let Reachability::Closed { for_us } = self.reachability(from, to) { Some(for_us) } else { None }
@@ -244,8 +249,11 @@ impl Evidence<'_> {
             || self.view.alarms.iter().any(|it| (it.about, it.kind.cause()) == (node, Some(Cause::LossyNetwork)))
     }
 
-    /// Returns the problem for a link that is blocked without an injected fault.
+    /// Returns the problem for a link that carries nothing without an injected fault.
     pub(super) fn broken_link_problem(&self, from: NodeId, to: NodeId) -> NodeProblem {
+        if let Some(alarm) = self.refusal(from, to) {
+            return NodeProblem::Excluded { kind: alarm.kind.clone(), by: vec![from] };
+        }
         let is_polled = self.view.node(to).is_some_and(|node| node.vitals.polling.is_some());
         if is_polled { NodeProblem::Blocked { from, to } } else { NodeProblem::Broken { from, to } }
     }
@@ -321,6 +329,11 @@ impl Evidence<'_> {
             .any(|alarm| alarm.kind == AlarmKind::NoConnection && (alarm.node, alarm.about) == (from, to))
     }
 
+    /// Returns what a node or its peers say keeps it from using its links.
+    fn reported_obstacle(&self, node: NodeId) -> Option<NodeProblem> {
+        self.disabling_cause(node).or_else(|| self.exclusion_problem(node))
+    }
+
     /// Returns the broken links to or from `node`, or all broken links if `node` is `None`. Each
     /// link is paired with its receiver's ID.
     pub(super) fn broken_links(&self, node: Option<NodeId>) -> Vec<(NodeId, NodeProblem)> {
@@ -329,8 +342,9 @@ impl Evidence<'_> {
         let concerned = |from, to| from != to && node.is_none_or(|node| node == from || node == to);
         let broken = pairs.filter(|(from, to)| concerned(*from, *to) && self.is_broken(*from, *to));
         // Skip the links of a node whose silence is already explained by an alarm.
-        let is_explained = |node| self.exclusion(node).is_some() || self.disabling_cause(node).is_some();
-        let unexplained = broken.filter(|(from, to)| !is_explained(*from) && !is_explained(*to));
+        let is_explained = |node| self.reported_obstacle(node).is_some();
+        let unexplained = broken
+            .filter(|(from, to)| !is_explained(*from) && !is_explained(*to) && self.refusal(*from, *to).is_none());
         unexplained.map(|(from, to)| (to, self.broken_link_problem(from, to))).collect()
     }
 
@@ -357,7 +371,8 @@ impl Evidence<'_> {
         } else if let Some(problem) = self.link_fault_problem(from, to) {
             Some((to, problem))
         } else if self.is_broken(from, to) {
-            Some((to, self.broken_link_problem(from, to)))
+            let reported = [to, from].into_iter().find_map(|end| Some((end, self.reported_obstacle(end)?)));
+            Some(reported.unwrap_or_else(|| (to, self.broken_link_problem(from, to))))
         } else {
             gone
         };

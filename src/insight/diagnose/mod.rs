@@ -13,6 +13,7 @@ pub(super) mod next_step;
 mod observations;
 mod procedures;
 pub(super) mod reason;
+mod refusals;
 pub(super) mod watch_time;
 
 use self::entries::apply_lag;
@@ -285,7 +286,8 @@ impl Evidence<'_> {
             };
         }
         let absent = if self.is_known_stopped() { Some(self.inactive_voters()) } else { self.absent_majority() };
-        let disabled = self.reported_problems(Cause::can_disable);
+        let mut disabled = self.reported_problems(Cause::can_disable);
+        disabled.extend(self.excluded_voters());
         if absent.is_some() && !view.knows_voters() {
             if !disabled.is_empty() {
                 return Reason::NoViableCandidate { problems: disabled };

@@ -123,7 +123,7 @@ impl Evidence<'_> {
 
     /// Returns the reporting node with the newest log, from which the cluster could be recovered.
     fn best_survivor(&self) -> Option<NodeId> {
-        let intact = self.reporting().filter(|node| self.exclusion(node.id).is_none());
+        let intact = self.reporting().filter(|node| self.refused_directory(node.id).is_none());
         intact.max_by_key(|node| (node.last, node.commit)).map(|node| node.id)
     }
 
@@ -288,7 +288,8 @@ impl Evidence<'_> {
             ));
         }
         let step = NextStep::new(format!("start {node} on its own data directory"));
-        step.only_if("that is lost", self.procedure(Repair::Replace, node))
+        // A replacement needs a leader.
+        step.only_if("that is lost", self.commit_source().and_then(|_| self.procedure(Repair::Replace, node)))
     }
 
     fn restore_majority(&self, problems: &[(NodeId, NodeProblem)]) -> NextStep {
@@ -409,6 +410,12 @@ impl Evidence<'_> {
         self.peer_logs_step(node).after(&format!("{}. If so, ", steps::for_node(steps::UNREACHABLE, node)))
     }
 
+    /// Returns advice for a server that runs, but whose TLS or credentials do not match this console's.
+    fn rejection_step(&self, member: &NodeView) -> NextStep {
+        let check = self.console_connection_step(member);
+        self.peer_logs_step(member.id).after(&format!("{check}. If nothing is wrong there, "))
+    }
+
     /// Returns advice for a link that carries nothing. A name or a certificate can cause that too.
     fn link_step(&self, link: &str, mut ends: [NodeId; 2]) -> NextStep {
         ends.sort_unstable();
@@ -458,6 +465,7 @@ impl Evidence<'_> {
                     ConnectFailure::Refused => self.restart_step(member),
                     ConnectFailure::NoAnswer => return Some(self.unanswered_step(member)),
                     ConnectFailure::Timeout | ConnectFailure::Other => self.unreachable_step(node),
+                    _ if failure.is_rejection() => return Some(self.rejection_step(member)),
                     _ => return Some(self.unreachable_step(node)),
                 };
                 if silent_us.is_some() || is_lost_by_peers(member) { self.or_removal(step, node) } else { step }
@@ -484,9 +492,10 @@ impl Evidence<'_> {
             NodeProblem::Excluded { kind: AlarmKind::DataDirectory, .. } => self.refused_directory_step(node),
             NodeProblem::Excluded { kind: AlarmKind::Duplicate, .. } => duplicate_step(node),
             NodeProblem::Excluded { kind: AlarmKind::Address, .. } => self.procedure(Repair::MoveMember, node)?,
-            NodeProblem::Excluded { .. } => {
-                NextStep::new(format!("correct the certificate or the settings of {node}; see its alarm for details"))
-            }
+            NodeProblem::Excluded { by, .. } => NextStep::new(format!(
+                "compare the certificate, the CA and the settings of {node} with those of {}, and correct what the alarm names",
+                format_node_ids(by)
+            )),
             NodeProblem::Disk { .. } | NodeProblem::SlowSync { .. } => self.slow_disk_step(node),
             NodeProblem::DiskStuck { .. } => {
                 NextStep::new(format!("check the disk of {node}, and restart {node} if the disk works"))

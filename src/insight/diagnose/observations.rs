@@ -69,6 +69,9 @@ impl Evidence<'_> {
             NodeProblem::OtherCluster => matches!(kind, AlarmKind::OtherCluster { .. }),
             _ => false,
         }));
+        if let Some(alarm) = self.exclusion_alarm(node, problem).filter(|alarm| alarm.about != node) {
+            lines.push(alarm.prefix() + &alarm.text);
+        }
         if let NodeProblem::Late { .. } = problem {
             let late = self.view.alarms.iter().filter(|alarm| alarm.kind == AlarmKind::LateMessages);
             let own = late.filter(|alarm| alarm.node == node || alarm.about == node);

@@ -36,7 +36,7 @@ pub enum NodeProblem {
     /// An alarm explains why the node cannot communicate with its peers.
     Excluded {
         kind: AlarmKind,
-        /// The peers that have raised the alarm.
+        /// The peers that refuse the node, or that it refuses.
         by: Vec<NodeId>,
     },
     /// The node is running, but its links to and from the leader are both blocked.

@@ -31,10 +31,7 @@ pub(super) fn finding(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProbl
         careful_step.or_else(|| evidence.step_for(node, problem)).unwrap_or_else(|| usual_step(evidence, node, kind));
     let mut text = describe_problems(&problems);
     // The alarm says which of several things is wrong, and `check` prints no evidence.
-    if let NodeProblem::Excluded { kind, .. } = problem
-        && let Some(alarm) =
-            evidence.view.distinct_alarms().into_iter().find(|alarm| alarm.about == node && alarm.kind == *kind)
-    {
+    if let Some(alarm) = evidence.exclusion_alarm(node, problem) {
         let _ = write!(text, " ({})", alarm.text);
     }
     let mut faults = evidence.view.faults.iter().filter(|fault| fault.nodes.contains(&node));

@@ -8,5 +8,6 @@ mod handovers;
 mod hindered_voters;
 mod links;
 mod outages;
+mod refusals;
 mod signals;
 mod verdict;

@@ -59,18 +59,13 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
         }
         Some(NodeProblem::Blocked { from, to }) if is_singular => format!("traffic from {from} to {to} is blocked"),
         Some(NodeProblem::Blocked { .. }) => links("are blocked"),
+        Some(NodeProblem::Unreachable { failure, .. }) if failure.is_rejection() => {
+            format!("{names} {are} running but cannot be asked ({})", describe_failure(*failure))
+        }
         Some(NodeProblem::Unreachable { failure, .. }) => {
             format!("{names} {does} not respond ({})", describe_failure(*failure))
         }
-        Some(NodeProblem::Excluded { kind: AlarmKind::DataDirectory, by }) => {
-            describe_refused_directory(&names, by, is_singular)
-        }
-        Some(NodeProblem::Excluded { kind: AlarmKind::Duplicate, .. }) => format!("{names} {are} running twice"),
-        Some(NodeProblem::Excluded { kind: AlarmKind::Tls, .. }) => format!("TLS fails between {names} and the leader"),
-        Some(NodeProblem::Excluded { kind: AlarmKind::Address, .. }) => {
-            format!("the leader cannot connect to the address of {names}")
-        }
-        Some(NodeProblem::Excluded { .. }) => format!("{names} and the leader reject each other's connections"),
+        Some(NodeProblem::Excluded { kind, by }) => describe_exclusion(&names, kind, by, is_singular),
         Some(NodeProblem::Isolated { leader }) => {
             format!("{names} {are} running but cut off from {leader} in both directions")
         }
@@ -112,6 +107,16 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
             format!("{names} has {} to apply", entries(lacks))
         }
         Some(NodeProblem::Applying { .. }) => format!("{names} have entries to apply"),
+    }
+}
+
+fn describe_exclusion(names: &str, kind: &AlarmKind, by: &[NodeId], is_singular: bool) -> String {
+    match kind {
+        AlarmKind::DataDirectory => describe_refused_directory(names, by, is_singular),
+        AlarmKind::Duplicate => format!("{names} {} running twice", if is_singular { "is" } else { "are" }),
+        AlarmKind::Tls => format!("TLS fails between {names} and {}", format_node_ids(by)),
+        AlarmKind::Address => format!("the leader cannot connect to the address of {names}"),
+        _ => format!("{names} and {} reject each other's connections", format_node_ids(by)),
     }
 }
 

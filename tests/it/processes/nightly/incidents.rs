@@ -387,13 +387,13 @@ let node = NodeId(incident.host("A"));
             let moved = |flags: String, name: &String| flags.replace(name, &other.file(name).to_string_lossy());
             ["ca.pem".to_owned(), format!("{node}.pem"), format!("{node}.key")].iter().fold(flags, moved)
         });
-        incident.expect("{A}", WARNING, &["TLS fails between {A} and the leader", "certificate"]);
+        incident.expect("{A}", WARNING, &["TLS fails between {A} and {L}", "certificate"]);
     }
     follower_without_tls_is_diagnosed(5, incident) {
         incident.restart("A", |flags| {
             format!("{} --insecure-i-know", flags.split(" --tls-ca").next().expect("the text should not be empty"))
         });
-        incident.expect("{A}", WARNING, &["TLS fails between {A} and the leader"]);
+        incident.expect("{A}", WARNING, &["TLS fails between {A} and {L}"]);
     }
     follower_with_other_tokens_is_diagnosed(5, incident) {
         incident.lan.write_tokens("other", "7c");
