@@ -139,7 +139,7 @@ pub(super) fn procedures(product: &Product, options: &EngineOptions) -> Vec<Proc
         Procedure::fix(Cause::NotMember, JOIN),
         Procedure::fix(
             Cause::Dropped,
-            "start the server at {node}, which joins again by itself; autopilot removes dead servers. If it was retired, take it out of --endpoints",
+            "if {node} was retired, take it out of --endpoints. Otherwise start the server at {node}, which joins again by itself; autopilot removes dead servers",
         ),
         Procedure::fix(Cause::Disconnected, JOIN),
         Procedure::fix(

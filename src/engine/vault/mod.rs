@@ -143,7 +143,7 @@ fn procedures(options: &EngineOptions) -> Vec<Procedure> {
         ),
         Procedure::fix(
             Cause::RequestsFail,
-            "check the audit devices of {node}, because Vault serves no request that it cannot audit. If they work, {logs}",
+            "check the disk and the audit devices of {node}, because Vault serves no request that it cannot store or audit. If its disk hangs, stop or kill {node}, so that a standby takes over. If both work, {logs}",
         ),
         Procedure::fix(
             Cause::PeerAddress,

@@ -85,10 +85,19 @@ impl Evidence<'_> {
         })
     }
 
+    /// Returns advice for a server that is known only by its address.
+    pub(crate) fn step_at(&self, cause: Cause, address: &str) -> NextStep {
+        match self.procedure_at(Repair::Fix(cause), address) {
+            Some(step) if cause == Cause::Dropped => self.or_logs(&step, address),
+            Some(step) => step,
+            None => self.logs_step(address),
+        }
+    }
+
     /// Returns advice for a configured endpoint that belongs to no known member.
     pub(super) fn endpoint_step(&self) -> Option<NextStep> {
         self.view.alarms.iter().find_map(|alarm| match &alarm.kind {
-            AlarmKind::Endpoint { address, cause } => self.procedure_at(Repair::Fix(*cause), address),
+            AlarmKind::Endpoint { address, cause } => Some(self.step_at(*cause, address)),
             _ => None,
         })
     }

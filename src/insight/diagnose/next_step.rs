@@ -12,7 +12,7 @@ use crate::insight::maintenance::is_nearly_full;
 use crate::insight::rules::kind_of;
 use crate::model::narrate::safe;
 use crate::model::steps;
-use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, ElectionRules, Figure, NodeView, Repair};
+use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, ElectionRules, Figure, NodeView, Repair, RunState};
 use crate::raft::{NodeId, format_node_ids};
 
 /// Advice for the operator. `text` and `command` are sanitized for display.
@@ -335,8 +335,7 @@ impl Evidence<'_> {
             format!("start {nodes}")
         };
         let of_pod = absent.iter().find_map(|node| pod_step(self.view.node(*node)?));
-        let first =
-            of_pod.unwrap_or_else(|| self.logs_step(&nodes).after(&format!("{first}. If that does not help, ")));
+        let first = of_pod.unwrap_or_else(|| self.or_logs(&NextStep::new(first), &nodes));
         if let [(_, NodeProblem::NotJoined)] = problems
             && self.view.nodes.len() == 2
             && let Some(alone) =
@@ -388,11 +387,10 @@ impl Evidence<'_> {
             return step;
         }
         let node = member.id;
-        let start = self.procedure(Repair::Start, node).map_or_else(|| format!("start {node}"), |step| step.text);
-        match member.failure() {
-            None => self.peer_logs_step(node).after(&format!("{start}. If it is running already, or exits again, ")),
-            Some(_) => self.logs_step(node).after(&format!("{start}. If it exits again, ")),
-        }
+        let start = self.procedure(Repair::Start, node).unwrap_or_else(|| NextStep::new(format!("start {node}")));
+        // A member that only its peers have lost may be running, and its leader may know more.
+        let is_lost_by_peers = member.failure().is_none() && matches!(member.run_state, RunState::Unreachable { .. });
+        self.or_logs(&start, if is_lost_by_peers { self.with_leader(node) } else { node.to_string() })
     }
 
     /// Adds the removal of a member that its peers have lost. That needs a leader.
@@ -447,18 +445,19 @@ impl Evidence<'_> {
     pub(crate) fn step_for(&self, node: NodeId, problem: &NodeProblem) -> Option<NextStep> {
         let member = self.view.node(node)?;
         Some(match problem {
-            NodeProblem::Down => NextStep::new(format!("start {node}")),
+            NodeProblem::Down => self.restart_step(member),
             NodeProblem::NotJoined => {
                 let command = self.procedure(Repair::Replace, node).and_then(|replace| replace.command);
                 let removal = NextStep { command, ..NextStep::new("remove it") };
-                let step = self.logs_step(node).after(&format!("start {node}. If it is running already, or exits, "));
+                let step = self.or_logs(&NextStep::new(format!("start {node}")), node);
                 step.only_if("it will never run", Some(removal))
             }
             NodeProblem::Sealed if member.is_learner => self.procedure(Repair::UnsealLearner, node)?,
             NodeProblem::Sealed => self.procedure(Repair::Unseal, node)?,
             NodeProblem::Paused => NextStep::new(format!("thaw the process of {node}")),
             NodeProblem::Halted => {
-                NextStep::new(format!("fix the cause of the halt on the machine of {node}, and start it again"))
+                let step = format!("fix the cause of the halt on the machine of {node}, and start it again");
+                self.or_logs(&NextStep::new(step), node)
             }
             NodeProblem::Unreachable { failure, silent_us } => {
                 let step = match failure {

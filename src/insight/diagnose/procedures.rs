@@ -76,8 +76,21 @@ impl Evidence<'_> {
 
     /// Like [`Self::logs_step`], for a fault that the leader may have logged instead of the member.
     pub(crate) fn peer_logs_step(&self, node: NodeId) -> NextStep {
+        self.logs_step(self.with_leader(node))
+    }
+
+    /// Formats the names of a member and of its leader.
+    pub(super) fn with_leader(&self, node: NodeId) -> String {
         let leader = self.leader().map(|leader| leader.id).filter(|leader| *leader != node);
-        self.logs_step(format_node_ids([node].iter().chain(&leader)))
+        format_node_ids([node].iter().chain(&leader))
+    }
+
+    /// Ends a step that brings servers back. Whatever has stopped them may do so again, and only their
+    /// logs show it, so every such step goes through here.
+    pub(crate) fn or_logs(&self, step: &NextStep, servers: impl std::fmt::Display) -> NextStep {
+        let logs = self.logs_step(servers);
+        let text = format!("{step}. If that does not help, {}", logs.text);
+        NextStep { text, command: step.command.clone().or(logs.command) }
     }
 
     pub(super) fn with_logs(&self, step: NextStep, server: &str) -> NextStep {

@@ -67,8 +67,7 @@ pub(super) fn of_endpoints(evidence: &Evidence<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for alarm in &view.alarms {
         let AlarmKind::Endpoint { address, cause } = &alarm.kind else { continue };
-        let step = evidence.procedure_at(Repair::Fix(*cause), address);
-        let step = step.unwrap_or_else(|| evidence.logs_step(address));
+        let step = evidence.step_at(*cause, address);
         // What the servers outside the cluster say about themselves.
         let outside =
             view.alarms.iter().filter(|it| matches!(it.kind, AlarmKind::Reported(_)) && view.node(it.about).is_none());

@@ -68,7 +68,7 @@ pub(super) fn member_count(evidence: &Evidence<'_>) -> Vec<Finding> {
     let members = view.nodes.len() as u64;
     let add = view.leader().and_then(|leader| evidence.procedure(Repair::Add, leader.id));
     let add = add.unwrap_or_else(|| NextStep::new("add it again, or add a new one"));
-    let add = add.after("find out whether a member has left or was removed. If so, ");
+    let add = evidence.or_logs(&add.after("find out whether a member has left or was removed. If so, "), "it");
     let finding = match view.limits.members {
         // The finding about the split gives the numbers.
         Some(expected) if members < expected && endpoints_disagree(view) => return Vec::new(),

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::engine::{EngineDescriptor, EngineOptions, consul, etcd, nomad, vault};
+use crate::engine::{ENGINES, EngineDescriptor, EngineOptions, consul, etcd, nomad, vault};
 use crate::insight::answer;
 use crate::model::{
-    ClusterView, ConnectFailure, ConnectionInfo, DatabaseSize, EngineInfo, Figure, PeerContact, RunState, Topic,
+    Alarm, AlarmKind, Cause, ClusterView, ConnectFailure, ConnectionInfo, DatabaseSize, EngineInfo, Figure, Hosting,
+    MemberLabel, PeerContact, Repair, RunState, Topic,
 };
+use crate::raft::NodeId;
 use crate::support::views::{change, healthy};
 
 /// Returns three nodes led by n3. `None` selects the native engine.
@@ -141,4 +143,56 @@ fn expired_server_certificate_is_the_fault_of_its_member() {
     assert!(answer.other_findings().is_empty(), "{:?}", answer.other_findings());
     assert!(advice(&view).contains("both its server and its peer certificate"));
     assert_eq!(crate::insight::WorstFigures::of(&view).certificate_days, Some(-3));
+}
+
+fn pending_label() -> MemberLabel {
+    MemberLabel { name: "n1".into(), native_id: "1".into(), pending_address: Some("host:2".into()), verbatim: None }
+}
+
+#[test]
+fn every_step_for_a_member_that_is_down_leads_to_its_log() {
+    type Fault = fn(&mut ClusterView);
+    let faults: [(&str, Fault); 9] = [
+        ("crashed", |view| view.nodes[0].run_state = RunState::Crashed { at_us: 1 }),
+        ("halted", |view| view.nodes[0].run_state = RunState::Halted { reason: "a reason".into() }),
+        ("refuses connections", |view| disconnect(view, 0, ConnectFailure::Refused)),
+        ("times out", |view| disconnect(view, 0, ConnectFailure::Timeout)),
+        ("frozen", |view| disconnect(view, 0, ConnectFailure::NoAnswer)),
+        ("never joined", |view| {
+            disconnect(view, 0, ConnectFailure::Refused);
+            view.nodes[0].label = Some(pending_label());
+        }),
+        ("majority", |view| {
+            disconnect(view, 0, ConnectFailure::Refused);
+            disconnect(view, 2, ConnectFailure::Refused);
+            change(&mut view.nodes[1], |report| report.status.leader = None);
+        }),
+        ("removed", |view| {
+            *view = ClusterView { engine: Arc::clone(&view.engine), ..healthy(3) };
+            let kind = AlarmKind::Endpoint { address: "host:4".into(), cause: Cause::Dropped };
+            view.alarms.push(Alarm::of_kind(NodeId(3), kind, "it is gone".into()));
+        }),
+        ("removed and not listed", |view| {
+            *view = ClusterView { engine: Arc::clone(&view.engine), ..healthy(3) };
+            view.limits.members = Some(4);
+        }),
+    ];
+    for engine in ENGINES.iter().copied().map(Some).chain([None]) {
+        for (name, fault) in faults {
+            let mut view = cluster(engine);
+            view.session.hosting = Hosting::Attached;
+            change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = 500);
+            fault(&mut view);
+            let text = advice(&view);
+            let first = text.split("Only if").next().unwrap();
+            let has_command = engine.is_none() || first.contains("| raft-tui logs`");
+            assert!(first.contains("look for the cause in what") && has_command, "{engine:?}, {name}: {text}");
+        }
+    }
+}
+
+#[test]
+fn step_for_hanging_vault_requests_names_both_causes() {
+    let step = cluster(Some(&vault::ENGINE)).engine.procedure(Repair::Fix(Cause::RequestsFail)).unwrap().steps.clone();
+    assert!(["disk", "audit devices", "standby takes over"].iter().all(|part| step.contains(part)), "{step}");
 }
