@@ -4,7 +4,7 @@ use crate::insight::describe_membership;
 use crate::insight::diagnose::elections::flapping;
 use crate::insight::diagnose::integrity::endpoints_disagree;
 use crate::insight::diagnose::next_step::NextStep;
-use crate::insight::evidence::Evidence;
+use crate::insight::evidence::{Evidence, Presence};
 use crate::insight::finding::{Finding, Severity, Subject};
 use crate::insight::kind::Kind;
 use crate::model::Repair;
@@ -51,8 +51,10 @@ pub(super) fn voters(evidence: &Evidence<'_>) -> Vec<Finding> {
     if view.members.voters().len() >= 3 || view.nodes.len() < 3 {
         return Vec::new();
     }
-    let step = evidence.procedure(Repair::Promote, *learner);
-    let step = step.unwrap_or_else(|| NextStep::new(format!("make {learner} a voter once it has caught up")));
+    // The promotion of a learner that is not up would be refused.
+    let is_up = view.node(*learner).is_some_and(|node| evidence.presence(node) == Presence::Up);
+    let step = if is_up { evidence.procedure(Repair::Promote, *learner) } else { None };
+    let step = step.unwrap_or_else(|| NextStep::new(format!("make {learner} a voter once it runs and has caught up")));
     let text = format!("{}: cannot tolerate a voter failure", describe_membership(view));
     vec![Finding::new(Kind::TooFewVoters, Subject::Cluster, text, step)]
 }

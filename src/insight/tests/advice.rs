@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use crate::engine::{ENGINES, EngineDescriptor, EngineOptions, consul, etcd, nomad, vault};
-use crate::insight::answer;
+use crate::insight::{Kind, answer, assess};
 use crate::model::{
     Alarm, AlarmKind, Cause, ClusterView, ConnectFailure, ConnectionInfo, DatabaseSize, EngineInfo, Figure, Hosting,
     MemberLabel, PeerContact, Repair, RunState, Topic,
 };
-use crate::raft::NodeId;
+use crate::raft::{Configuration, Index, NodeId};
 use crate::support::views::{change, healthy};
 
 /// Returns three nodes led by n3. `None` selects the native engine.
@@ -195,4 +195,19 @@ fn every_step_for_a_member_that_is_down_leads_to_its_log() {
 fn step_for_hanging_vault_requests_names_both_causes() {
     let step = cluster(Some(&vault::ENGINE)).engine.procedure(Repair::Fix(Cause::RequestsFail)).unwrap().steps.clone();
     assert!(["disk", "audit devices", "standby takes over"].iter().all(|part| step.contains(part)), "{step}");
+}
+
+#[test]
+fn promotion_is_offered_only_for_a_learner_that_is_up() {
+    for has_joined in [true, false] {
+        let mut view = cluster(Some(&etcd::ENGINE));
+        view.members = Configuration::observed(vec![NodeId(2), NodeId(3)], vec![NodeId(1)], NodeId(3), Index(1));
+        view.nodes[0].is_learner = true;
+        if !has_joined {
+            disconnect(&mut view, 0, ConnectFailure::Refused);
+            view.nodes[0].label = Some(pending_label());
+        }
+        let finding = assess(&view, None).findings.into_iter().find(|it| it.kind == Kind::TooFewVoters).unwrap();
+        assert_eq!(finding.advice().contains("member promote"), has_joined, "{finding:?}");
+    }
 }

@@ -28,7 +28,7 @@ impl MemberTracker {
         let member = |(native_id, location): &(&String, Option<Location>)| {
             Some(Member {
                 id: directory.id(native_id)?,
-                peer_address: String::new(),
+                peer_address: self.peer_address(native_id),
                 control_address: location.as_ref().map(|location| location.address.clone()),
             })
         };
@@ -73,6 +73,12 @@ impl MemberTracker {
             data: None,
         };
         Some((self.identity(id), state))
+    }
+
+    /// Returns the Raft address of a listed member, or an empty string.
+    fn peer_address(&self, native_id: &str) -> String {
+        let mut listed = self.history.members.iter().flat_map(|(members, _)| members);
+        listed.find(|member| member.id == native_id).map_or_else(String::new, |member| text(&member.peer_address))
     }
 
     fn polled_state(

@@ -262,6 +262,26 @@ async fn vault_standbys_seen_only_by_peers_still_count_as_up_in_recording() {
 }
 
 #[test]
+fn members_have_the_peer_addresses_that_their_engine_lists() {
+    #[tokio::main(flavor = "current_thread", start_paused = true)]
+    async fn peer_addresses(row: &Row) -> Vec<String> {
+        let spec = row.engine.attach_spec(Replies::load(&row.name).unwrap().options());
+        let (session, _guard) = attach(spec).await.unwrap();
+        let view = session.status(std::time::Duration::from_secs(5)).await;
+        view.nodes.iter().map(|node| node.connection.as_ref().unwrap().peer_address.clone()).collect()
+    }
+    in_own_process(|| {
+        for (engine, port) in [("etcd", 2380), ("vault", 8201), ("nomad", 4647), ("consul", 8300)] {
+            let addresses = peer_addresses(&Row::named(&format!("{engine}/production/healthy")));
+            assert!(
+                addresses.len() == 3 && addresses.iter().all(|it| it.ends_with(&format!(":{port}"))),
+                "{addresses:?}"
+            );
+        }
+    });
+}
+
+#[test]
 fn commit_index_drop_after_restart_behind_proxy_is_not_a_violation() {
     in_own_process(|| {
         let row = Row::named("nomad/default/leader-killed");
