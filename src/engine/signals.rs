@@ -44,6 +44,8 @@ pub(super) const PAUSE: f64 = 500.0 * MS;
 pub(super) const DELAYED_READ: f64 = 150.0 * MS;
 /// A write to the disk has stalled if it takes this long.
 pub(super) const STALL: f64 = SECOND;
+/// One stall of this length is worth a warning. However long it lasts, it is counted only once.
+pub(super) const LONG_STALL: f64 = 2.0 * SECOND;
 /// etcd's alert for slow links has this limit, which is 15 % of its default election timeout.
 pub(super) const SLOW_LINK: f64 = 150.0 * MS;
 pub(super) const SLOW_LINK_SHARE: f64 = 0.15;

@@ -1,8 +1,8 @@
 //! etcd's table of signals. It covers the alert rules of etcd's `contrib/mixin`.
 
 use crate::engine::signals::{
-    DISK_STALLS, GIB, IDLE_CALL, LATE, MEMORY, READ_DELAYS, READ_TIME, SLOW_DISK, SLOW_LINK, SLOW_LINK_SHARE,
-    SLOW_PROCESS, STALL,
+    DISK_STALLS, GIB, IDLE_CALL, LATE, LONG_STALL, MEMORY, READ_DELAYS, READ_TIME, SLOW_DISK, SLOW_LINK,
+    SLOW_LINK_SHARE, SLOW_PROCESS, STALL,
 };
 use crate::model::signal::{
     Aggregation, Corroboration, Fault, Form, MS, Peers, RESTARTING, SECOND, Signal, SignalTable, Source, When,
@@ -66,6 +66,7 @@ const RESIDENT: Source = metric("process_resident_memory_bytes", Aggregation::Ga
 const SLOW_APPLIES: Source = metric("etcd_server_slow_apply_total", Aggregation::Sum);
 const SYNCS: Source = timer("etcd_disk_wal_fsync_duration_seconds", Aggregation::Mean);
 const SYNC_STALLS: Source = SYNCS.taking(Aggregation::Above(STALL));
+const LONG_SYNC_STALLS: Source = SYNCS.taking(Aggregation::Above(LONG_STALL));
 const LATE_HEARTBEATS: Source = metric("etcd_server_heartbeat_send_failures_total", Aggregation::Sum);
 const ROUND_TRIPS: Source = timer("etcd_network_peer_round_trip_time_seconds", Aggregation::SparseMean);
 const DISCONNECTS: Source =
@@ -108,8 +109,8 @@ const ROWS: &[Signal] = &[
         SLOW_COMMITS,
         "a backend commit takes {}",
     ),
-    Signal::new(SYNC_STALLS, Form::Total, 2.0, DISK_STALLS, "{} sync{s} took over a second").times_peers(4.0),
-    Signal::new(SYNC_STALLS, Form::Total, 10.0, DISK_STALLS, "{} sync{s} took over a second"),
+    Signal::new(SYNC_STALLS, Form::Total, 2.0, DISK_STALLS, "{} sync{s} took over a second"),
+    Signal::new(LONG_SYNC_STALLS, Form::Total, 1.0, DISK_STALLS, "{} sync{s} took over two seconds"),
     Signal::new(SYNCS, Form::Level(2), 20.0 * MS, SLOW_DISK, "a sync takes {}")
         .times_peers(4.0)
         .with(Corroboration::Hint),

@@ -32,8 +32,7 @@ const ROWS: &[Signal] = &[
     Signal::new(PAUSES, Form::Total, 2.0, SLOW_PROCESS, "its process has paused {} time{s} for half a second or more")
         .times_peers(2.0),
     Signal::new(SYNCS, Form::Level(3), 100.0 * MS, SLOW_DISK, "a sync takes {}"),
-    Signal::new(SYNC_STALLS, Form::Total, 2.0, DISK_STALLS, "{} sync{s} took over a second").times_peers(4.0),
-    Signal::new(SYNC_STALLS, Form::Total, 10.0, DISK_STALLS, "{} sync{s} took over a second"),
+    Signal::new(SYNC_STALLS, Form::Total, 2.0, DISK_STALLS, "{} sync{s} took over a second"),
     // A process that waits for its disk may be kept waiting too.
     Signal::new(WAITING, Form::Rate, 600.0 * MS, SLOW_PROCESS, STARVED).with(Corroboration::Excluding(0)),
     Signal::new(HICCUPS, Form::Total, 1.0, SLOW_PROCESS, "").times_peers(2.0).with(Corroboration::Veto),

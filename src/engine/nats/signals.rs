@@ -68,7 +68,6 @@ const ROWS: &[Signal] = &[
         DISK_STALLS,
         "{} read{s} waited over a second for a stream that was writing",
     )
-    .times_peers(2.0)
     .with(Corroboration::Excluding(0)),
     // The network.
     Signal::new(ROUND_TRIP, Form::Level(1), SLOW_LINK, SLOW_NETWORK, "a round trip to its nearest peer takes {}"),

@@ -2,7 +2,7 @@
 //! for telemetry. They cover the key metrics of the three monitoring guides.
 
 use crate::engine::signals::{
-    DISK_STALLS, LATE, LOSSY_NETWORK, SLOW_DISK, SLOW_LINK, SLOW_NETWORK, SLOW_PROCESS, STALL,
+    DISK_STALLS, LATE, LONG_STALL, LOSSY_NETWORK, SLOW_DISK, SLOW_LINK, SLOW_NETWORK, SLOW_PROCESS, STALL,
 };
 use crate::model::signal::{
     Aggregation, CONSOLE, Corroboration, Fault, Form, MS, Peers, RESTARTING, SECOND, Signal, Source, TELEMETRY,
@@ -65,6 +65,7 @@ pub(in crate::engine) const LATEST_STALLS: &str = "disk stalls of the last ten s
 
 const SLOW_STORE: &str = "it takes {} to store new entries";
 const STALLED_STORE: &str = "storing entries took over a second in {} period{s} of ten seconds";
+const LONG_STORE: &str = "storing entries took over two seconds in {} period{s} of ten seconds";
 
 /// The rows that point to one resource.
 pub(in crate::engine) const RESOURCES: &[Signal] = &[
@@ -85,6 +86,8 @@ pub(in crate::engine) const RESOURCES: &[Signal] = &[
     Signal::new(FOLLOWER_STORE, Form::Level(3), 100.0 * MS, SLOW_DISK, SLOW_STORE),
     Signal::new(LEADER_STORE.taking(Aggregation::Above(STALL)), Form::Total, 2.0, DISK_STALLS, STALLED_STORE),
     Signal::new(FOLLOWER_STORE.taking(Aggregation::Above(STALL)), Form::Total, 2.0, DISK_STALLS, STALLED_STORE),
+    Signal::new(LEADER_STORE.taking(Aggregation::Above(LONG_STALL)), Form::Total, 1.0, DISK_STALLS, LONG_STORE),
+    Signal::new(FOLLOWER_STORE.taking(Aggregation::Above(LONG_STALL)), Form::Total, 1.0, DISK_STALLS, LONG_STORE),
     // The network. A follower answers heartbeats without touching its disk.
     Signal::new(
         LINK.taking(Aggregation::Least),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::engine::ENGINES;
 use crate::insight::answer;
 use crate::insight::signals::{Evaluation, SignalHistory, evaluate};
 use crate::model::signal::{
@@ -424,5 +425,31 @@ fn leader_whose_term_is_not_always_known_was_not_elected_again() {
         cluster.view.nodes[2].term = if round % 2 == 0 { None } else { term };
         cluster.wait(3);
         assert_eq!(cluster.evaluate().coverage.elections, None);
+    }
+}
+
+#[test]
+fn stalls_warn_on_every_engine_however_many_members_share_them() {
+    let tables = ENGINES.iter().map(|engine| engine.signals).chain([&crate::engine::native::signals::TABLE]);
+    for table in tables {
+        let of_own_disk =
+            |signal: &&Signal| signal.fault.cause == Cause::DiskStalls && signal.source.peers == Peers::Own;
+        let sources: Vec<_> = table.signals().filter(of_own_disk).map(|signal| signal.source).collect();
+        assert!(!sources.is_empty());
+        for (source, stalled) in sources.iter().flat_map(|source| [(*source, 1), (*source, 2), (*source, 3)]) {
+            let stalls = if source.aggregation == Aggregation::Above(1e6) { 2.0 } else { 1.0 };
+            let Cluster { view, mut past, mut now_ms } = Cluster::new();
+            for count in [0.0, stalls] {
+                now_ms += 30_000;
+                past.look(&view, now_ms);
+                for node in &view.nodes {
+                    let value = Value::Totals { sum: if node.id.0 <= stalled { count } else { 0.0 }, count: 100.0 };
+                    past.record(table, node, Reading::Value { source, peer: None, value }, now_ms);
+                }
+            }
+            let alarms = evaluate(table, &view, &mut past, BEGAN_MS, now_ms).alarms;
+            let named: Vec<_> = alarms.iter().map(|alarm| alarm.about.0).collect();
+            assert_eq!(named, (1..=stalled).collect::<Vec<_>>(), "{source}");
+        }
     }
 }
