@@ -1,11 +1,12 @@
 //! Polls one Nomad or Consul server.
 
 use std::collections::BTreeMap;
+use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde_json::Value;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::autopilot::Autopilot;
 use super::client_agent::{self, ClientAgent, Upstream};
@@ -35,6 +36,9 @@ const AUTOPILOT_DENIED_INTERVAL: Duration = Duration::from_secs(30);
 /// If a server has not responded for this long, its state is taken from autopilot's health report
 /// instead.
 const SILENT_AFTER: Duration = Duration::from_millis(1_500);
+
+/// How long a server that rejects the token waits to be compared with one that accepts it.
+const RESPONDER_WAIT: Duration = Duration::from_millis(500);
 
 /// How many times a denied request is retried without backoff. Followers may briefly reject a new
 /// token until it has been replicated to them.
@@ -89,6 +93,12 @@ impl SharedState {
         self.responded_at.get(id).is_none_or(|at| at.elapsed() > SILENT_AFTER)
     }
 
+    /// Returns the Raft addresses of the members that have just answered a call with the token.
+    fn responding_peers(&self) -> Vec<String> {
+        let responding = self.members.iter().filter(|member| !self.is_silent(&member.id));
+        responding.map(|member| member.peer_address.clone()).collect()
+    }
+
     /// Returns whether some other unjoined server sees fewer gossip members than this server's
     /// `gossip_size`. If so, the other server is the more likely reason that the cluster has not
     /// formed.
@@ -101,6 +111,19 @@ impl Cluster {
     pub(super) fn new(product: &'static Product, options: EngineOptions) -> Self {
         Self { product, token: Arc::new(BearerToken::new(&options)), options, known: Mutex::default() }
     }
+
+    /// All servers are first asked at the same moment, so the others may need a little longer to answer.
+    async fn wait_for_responder(&self) {
+        let until = Instant::now() + RESPONDER_WAIT;
+        while lock(&self.known).responding_peers().is_empty() && Instant::now() < until {
+            sleep(RESPONDER_WAIT / 25).await;
+        }
+    }
+}
+
+/// Returns a member that is known only by its Raft address.
+fn member_at(peer_address: String) -> ListedMember {
+    ListedMember { id: peer_address.clone(), name: peer_address.clone(), peer_address, ..ListedMember::default() }
 }
 
 pub(super) struct Agent {
@@ -178,25 +201,54 @@ impl Agent {
         Some(contacts)
     }
 
-    /// A server without a leader may reject all tokens. This fallback reads its state from the
-    /// endpoints that need no token. Returns `None` if the server has a leader.
-    async fn read_without_token(&mut self) -> Option<SourceReading> {
-        let leader: String = self.channel.get("/v1/status/leader?stale", TIMEOUT).await.ok()?.json().ok()?;
-        if !leader.is_empty() {
-            return None;
-        }
+    /// Returns the Raft address of the server's leader, or an empty string. This needs no token.
+    async fn read_leader(&mut self) -> Option<String> {
+        self.channel.get("/v1/status/leader?stale", TIMEOUT).await.ok()?.json().ok()
+    }
+
+    /// Returns the Raft addresses of the server's members. This needs no token.
+    async fn read_peers(&mut self) -> Option<Vec<String>> {
         let peers: Vec<String> = self.channel.get("/v1/status/peers?stale", TIMEOUT).await.ok()?.json().ok()?;
         check_member_count(peers.len()).ok()?;
+        Some(peers)
+    }
+
+    /// A server that has formed a cluster of its own rejects the token of ours. Returns a reading that
+    /// shows this, if the server has a leader and lists none of the servers that accept the token.
+    async fn read_other_cluster(&mut self, leader: String) -> Option<SourceReading> {
+        let peers = self.read_peers().await.filter(|peers| peers.contains(&leader))?;
+        if self.denials == 0 && self.cluster.options.addresses.len() > 1 {
+            self.cluster.wait_for_responder().await;
+        }
+        let ours = lock(&self.cluster.known).responding_peers();
+        if ours.is_empty() || ours.iter().any(|peer| peers.contains(peer)) {
+            return None;
+        }
+        let on_host: Vec<_> = peers.iter().filter(|peer| address::host(peer) == address::host(&self.address)).collect();
+        let id = if let [only] = on_host[..] { only.clone() } else { self.address.clone() };
+        let role = if id == leader { Role::Leader } else { Role::Follower };
+        let name = format!("led by {leader}");
+        let reading = SourceReading {
+            member: Some(id),
+            members: Some(peers.into_iter().map(member_at).collect()),
+            position: Some(RaftPosition {
+                leader: Some(leader),
+                reports_leader: true,
+                ..RaftPosition::with_role(role)
+            }),
+            ..SourceReading::default()
+        };
+        Some(reading.with_cluster_name(name))
+    }
+
+    /// A server without a leader may reject all tokens. This fallback reads its state from the
+    /// endpoints that need none.
+    async fn read_leaderless(&mut self) -> Option<SourceReading> {
+        let peers = self.read_peers().await?;
         let mut members = lock(&self.cluster.known).members.clone();
         if members.is_empty() {
             // Use the Raft addresses as member IDs until a server reports the real ones.
-            let by_address = |peer: String| ListedMember {
-                id: peer.clone(),
-                name: peer.clone(),
-                peer_address: peer,
-                ..ListedMember::default()
-            };
-            members = peers.into_iter().map(by_address).collect();
+            members = peers.into_iter().map(member_at).collect();
         }
         let on_host: Vec<_> = members
             .iter()
@@ -272,23 +324,35 @@ impl Agent {
             }
             _ => false,
         };
-        if may_lack_leader && let Some(reading) = self.read_without_token().await {
+        let leader = if may_lack_leader { self.read_leader().await } else { None };
+        if leader.as_ref().is_some_and(String::is_empty)
+            && let Some(reading) = self.read_leaderless().await
+        {
             return Ok(reading);
         }
         if error.failure != ConnectFailure::Denied {
             return Err(error);
+        }
+        let leader = leader.filter(|leader| !leader.is_empty());
+        if let Some(leader) = &leader
+            && let Some(reading) = self.read_other_cluster(leader.clone()).await
+        {
+            return Ok(reading);
         }
         if self.channel.clearance().is_none() && self.cluster.token.get().is_some() {
             return Err(SourceError { message: secret::withheld("token"), ..error });
         }
         self.denials = if self.cluster.token.reload() { 0 } else { self.denials.saturating_add(1) };
         let variable = self.cluster.product.variables.token;
-        let message = match self.cluster.token.get() {
+        let mut message = match self.cluster.token.get() {
             Some(_) => format!(
                 "permission denied: it rejects the token from {variable} or --token-file. Check that the token is valid and has agent read access; if other tokens fail too, read the server's log"
             ),
             None => format!("permission denied: pass a token with agent read access in {variable} or --token-file"),
         };
+        if let Some(leader) = leader {
+            let _ = write!(message, " (it names {leader} as its leader)");
+        }
         Err(SourceError { message, is_persistent: self.denials > QUICK_RETRIES, ..error })
     }
 

@@ -88,6 +88,9 @@ impl Evidence<'_> {
     /// Returns advice for a server that is known only by its address.
     pub(crate) fn step_at(&self, cause: Cause, address: &str) -> NextStep {
         match self.procedure_at(Repair::Fix(cause), address) {
+            None if matches!(cause, Cause::CredentialRejected | Cause::HandshakeError) => {
+                self.logs_step(address).after("if it is listed by mistake, take it out of --endpoints. Otherwise ")
+            }
             Some(step) if cause == Cause::Dropped => self.or_logs(&step, address),
             Some(step) => step,
             None => self.logs_step(address),

@@ -69,6 +69,8 @@ fn outside(endpoint: &Node, leader: &Node, open: &[Node], engine: &EngineInfo) -
     }
     let all_respond =
         leader.members().all(|member| open.iter().any(|node| node.is_live() && node.id() == Some(member.id)));
+    // An engine has no advice for a dropped server if it is normal that one is no member of the group.
+    let is_unexpected = all_respond && engine.procedure(Repair::Fix(Cause::Dropped)).is_some();
     let (cause, text) = match &endpoint.snapshot.connection {
         // Raise no alarm for a server that does not run Raft, or has no replica of this group. Both
         // are normal.
@@ -85,10 +87,14 @@ fn outside(endpoint: &Node, leader: &Node, open: &[Node], engine: &EngineInfo) -
         ConnectionState::Lost { failure: Some(ConnectFailure::Reported(cause)), message: reason, .. } => {
             (*cause, format!("{address}: {reason}"))
         }
-        // An engine has no advice for this if it is normal that a server is no member of the group.
-        ConnectionState::Lost { message: reason, .. }
-            if all_respond && engine.procedure(Repair::Fix(Cause::Dropped)).is_some() =>
+        ConnectionState::Lost { failure: Some(failure), message: reason, .. }
+            if is_unexpected && failure.is_rejection() =>
         {
+            let cause =
+                if *failure == ConnectFailure::Denied { Cause::CredentialRejected } else { Cause::HandshakeError };
+            (cause, format!("{address} is running, but is not a member, and cannot be asked ({reason})"))
+        }
+        ConnectionState::Lost { message: reason, .. } if is_unexpected => {
             (Cause::Dropped, format!("{address} is not a member, and does not respond ({reason})"))
         }
         ConnectionState::Lost { .. } | ConnectionState::Connecting => return None,

@@ -1,6 +1,7 @@
 //! Checks the diagnosis of every row in the deployment table (`tests/deployments`). Recorded
 //! replies take the place of real servers.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use raft_tui::engine::attach;
@@ -9,7 +10,7 @@ use raft_tui::insight;
 use raft_tui::recording::{Record, SessionRecorder};
 
 use super::agreement;
-use super::replies::Replies;
+use super::replies::{Call, Replies, StoredReply};
 use super::table::{Diagnosis, Row, TABLES, rows};
 use crate::support::golden::assert_golden;
 use crate::support::own_process::in_own_process;
@@ -277,6 +278,48 @@ fn members_have_the_peer_addresses_that_their_engine_lists() {
                 addresses.len() == 3 && addresses.iter().all(|it| it.ends_with(&format!(":{port}"))),
                 "{addresses:?}"
             );
+        }
+    });
+}
+
+/// Makes the server at `address` reject the token, and name a leader and peers without one.
+fn reject_token(replies: &mut Replies, address: &str, leader: &str, peers: &[&str]) {
+    for (path, status, body) in [
+        ("/v1/agent/self", 403, "Permission denied".to_owned()),
+        ("/v1/status/leader?stale", 200, format!("{leader:?}")),
+        ("/v1/status/peers?stale", 200, format!("{peers:?}")),
+    ] {
+        let reply = StoredReply { status, headers: BTreeMap::new(), body, is_new_connection: false, certificate: None };
+        let call = Call { began_ms: 0, outcome: Some((1, Ok(reply))) };
+        replies.calls.insert(format!("{address} {path}"), vec![call]);
+    }
+}
+
+#[test]
+fn server_that_rejects_the_token_is_asked_for_its_leader_and_never_said_to_be_down() {
+    in_own_process(|| {
+        for (name, port, raft_port) in [("nomad/default/healthy", 4646, 4647), ("consul/exposed/healthy", 8500, 8300)] {
+            let row = Row::named(name);
+            let peers = [1, 2, 3, 4].map(|host| format!("10.9.0.{host}:{raft_port}"));
+            let peers = peers.each_ref().map(String::as_str);
+            for (host, is_alone, exit, cause) in [
+                (4, true, 2, "different clusters"),
+                (4, false, 1, "is running, but is not a member"),
+                (3, true, 2, "another cluster responds"),
+            ] {
+                let mut replies = Replies::load(name).unwrap();
+                let address = format!("10.9.0.{host}:{port}");
+                if host == 4 {
+                    replies.settings.addresses.push(address.clone());
+                    replies.members += u64::from(is_alone);
+                }
+                let its_peers = if is_alone { &peers[host - 1..host] } else { &peers[..3] };
+                reject_token(&mut replies, &address, its_peers[0], its_peers);
+                let diagnosis = replies.replay(row.engine);
+                let first = diagnosis.first_finding();
+                assert!(diagnosis.exit == exit && first.contains(cause), "{name}: {diagnosis}");
+                assert!(first.contains(its_peers[0]) && !first.contains("start the server"), "{name}: {diagnosis}");
+            }
         }
     });
 }
