@@ -355,6 +355,7 @@ impl<'a> Evidence<'a> {
             self.presence(node) == Presence::Up
                 && self.slow_disk_us(node).is_none()
                 && !self.is_leaderless(node)
+                && self.lost_entries(node).is_none()
                 && self.view.hindrance(voter).is_none()
         };
         self.counts_toward_quorum(leader, voter) && self.view.node(voter).is_some_and(works)

@@ -16,7 +16,7 @@ use super::diagnose::{Explanation, explain};
 use super::evidence::{Evidence, count_up, is_up_by_peers};
 use super::finding::{Finding, Severity, Subject, describe_groups};
 use super::kind::{Kind, Resource};
-use super::rules::{members, writes};
+use super::rules::{integrity, members, writes};
 use super::verdict::{Verdict, verdict};
 use crate::model::confirmation::Confirmation;
 use crate::model::lag_trend::{LagTrend, Positions};
@@ -182,7 +182,7 @@ struct Suspect {
     subject: Subject,
     /// The entry at which a member stays. If it moves on, that is a new suspicion.
     stuck_at: Option<Index>,
-    /// The advice for this finding discards a replica, so no other problem of the member confirms it.
+    /// The advice for this finding discards data, so no other problem of the member confirms it.
     lacks_data: bool,
 }
 
@@ -224,10 +224,8 @@ impl GroupAssessor {
                 _ if finding.kind == Kind::FallingBehind => (None, 0),
                 _ => (None, finding.confirm_us.max(SECOND_LOOK_US)),
             };
-            self.confirmation.confirms(
-                Suspect { group: view.name.clone(), subject, stuck_at, lacks_data: finding.kind == Kind::MissingData },
-                needed_us,
-            )
+            let lacks_data = matches!(finding.kind, Kind::MissingData | Kind::LostEntries);
+            self.confirmation.confirms(Suspect { group: view.name.clone(), subject, stuck_at, lacks_data }, needed_us)
         });
         for node in &view.nodes {
             if let Some(label) = &node.label {
@@ -322,6 +320,7 @@ fn find(view: &ClusterView) -> Vec<Finding> {
         finding.resource != Some(Resource::Network)
             || disabled.iter().all(|(node, _)| !finding.members().contains(node))
     });
+    found.extend(integrity::lost_entries(&evidence));
     found.extend(members::leaders(&evidence));
     found.extend(members::lag(&evidence));
     let is_stalled = matches!(verdict(view), Verdict::Stalled { .. });

@@ -93,6 +93,8 @@ kinds! {
     Diverged: "diverged", Some(Disk), Fault, Clear, "the members no longer hold different data";
     /// One of Raft's safety properties is violated.
     Safety: "safety", None, Fault, Clear, "safety is no longer violated";
+    /// A member's log ends before an entry that it knows to be committed.
+    LostEntries: "lost-entries", None, Fault, Clear, "the log of {} reaches its commit index again";
     /// Another cluster responds at a member's address, or the member has formed one.
     OtherCluster: "other-cluster", Some(Configuration), Fault, Clear, "{} no longer serves another cluster";
     /// The endpoints belong to different clusters.

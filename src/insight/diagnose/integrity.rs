@@ -4,7 +4,7 @@
 use super::next_step::NextStep;
 use crate::insight::evidence::Evidence;
 use crate::model::{AlarmKind, Cause, ClusterView, NodeView, Repair};
-use crate::raft::{NodeId, format_node_ids};
+use crate::raft::{Index, NodeId, format_node_ids};
 
 pub(in crate::insight) const SPLIT_STEP: &str = "if an endpoint is listed by mistake, take it out of --endpoints. Otherwise a server was bootstrapped, restored or \
      forced into a cluster of its own: decide which cluster has the right data, and stop the servers of the others. Move \
@@ -27,6 +27,16 @@ impl Evidence<'_> {
 
     pub(crate) fn has_diverged(&self, node: NodeId) -> bool {
         self.has_alarm(node, &AlarmKind::Diverged { is_outlier: true })
+    }
+
+    /// Returns the last index and the commit index of a polled member whose log ends too early. That is
+    /// normal only while it copies a snapshot. Our own nodes halt or go into quarantine instead.
+    pub(crate) fn lost_entries(&self, node: &NodeView) -> Option<(Index, Index)> {
+        if node.vitals.polling.is_none() || !self.is_reporting(node) || self.is_copying_from_leader(node) {
+            return None;
+        }
+        let (last, commit) = (node.last?.index, node.commit?);
+        (last < commit).then_some((last, commit))
     }
 
     /// Whether a member now belongs to another cluster. Returns false if it is still in contact

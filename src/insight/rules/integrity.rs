@@ -5,8 +5,12 @@ use crate::insight::diagnose::next_step::NextStep;
 use crate::insight::evidence::Evidence;
 use crate::insight::finding::{Finding, Severity, Subject};
 use crate::insight::kind::Kind;
+use crate::model::timing::SECOND_LOOK_US;
 use crate::model::{AlarmKind, ClusterView, SafetyVerdict};
 use crate::util::units::counted;
+
+const OVERWRITTEN_STEP: &str = "stop the clients, and copy the data directories of all members before you restart any. \
+    If a server with an empty data directory has bootstrapped itself and taken over, restore a backup. To find out, ";
 
 pub(super) fn safety(evidence: &Evidence<'_>) -> Vec<Finding> {
     let view = evidence.view;
@@ -22,6 +26,30 @@ pub(super) fn safety(evidence: &Evidence<'_>) -> Vec<Finding> {
     let others = view.alarms.iter().filter(|alarm| Some(*alarm) != view.data_alarm());
     let differences = others.filter(|alarm| matches!(alarm.kind, AlarmKind::Diverged { .. }));
     vec![finding.with_evidence(differences.map(|alarm| alarm.text.clone()))]
+}
+
+/// Finds the members that have lost committed entries. That is critical unless the leader has them.
+///
+/// A server reads its two indices one after the other, so a second look must confirm this.
+pub(in crate::insight) fn lost_entries(evidence: &Evidence<'_>) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for node in &evidence.view.nodes {
+        let Some((last, commit)) = evidence.lost_entries(node) else { continue };
+        let id = node.id;
+        let text = format!("{id} has lost committed entries: its log ends at {last}, but it had committed {commit}");
+        let leader_last = evidence.leader().and_then(|leader| leader.last);
+        let (severity, step) = if leader_last.is_some_and(|last| last.index >= commit) {
+            (
+                Severity::Warning,
+                format!("restart no other member until {id} has them from the leader again. Meanwhile, "),
+            )
+        } else {
+            (Severity::Critical, OVERWRITTEN_STEP.to_owned())
+        };
+        let finding = Finding::new(Kind::LostEntries, Subject::Member(id), text, evidence.logs_step(id).after(&step));
+        found.push(finding.with_severity(severity).confirmed_after(SECOND_LOOK_US));
+    }
+    found
 }
 
 /// Returns the texts of the alarms of one kind.

@@ -4,7 +4,7 @@
 mod alarms;
 mod cluster;
 pub(super) mod groups;
-mod integrity;
+pub(super) mod integrity;
 mod maintenance;
 pub(super) mod members;
 mod problems;
@@ -16,6 +16,7 @@ pub(super) use problems::{has_just_found_leader, kind_of, subject_of};
 
 const RULES: &[fn(&Evidence<'_>) -> Vec<Finding>] = &[
     integrity::safety,
+    integrity::lost_entries,
     integrity::other_clusters,
     integrity::split,
     writes::verdict,

@@ -3,7 +3,7 @@
 use super::outages::polled;
 use crate::insight::{Kind, ProblemLog, Resource, Severity, assess, link};
 use crate::model::{Alarm, AlarmKind, Cause, ClusterEventKind, ClusterView, Hosting, LinkTraffic, RunState, Topic};
-use crate::raft::NodeId;
+use crate::raft::{Index, LogPosition, NodeId};
 use crate::support::views::{change, healthy, replacing};
 
 fn attached() -> ClusterView {
@@ -204,5 +204,50 @@ fn node_that_only_a_learner_refuses_is_not_to_be_replaced() {
         let found = findings.iter().find(|finding| finding.kind == Kind::Excluded).expect("n2 should be excluded");
         assert!(found.text.contains(&format!("n{refuser} refuses the data directory of n2")), "{}", found.text);
         assert!(found.next_step.text.contains(step), "{}", found.next_step.text);
+    }
+}
+
+/// Returns five polled members, of which the first has committed entry 340 and has a log up to `last`.
+fn with_short_log(now_us: u64, last: u64, leader_last: u64) -> ClusterView {
+    let mut view = polled(now_us, 3, 7);
+    for (node, (last, commit)) in
+        view.nodes.iter_mut().zip([(last, 340)].into_iter().chain([(leader_last, leader_last); 4]))
+    {
+        node.last = Some(LogPosition::new(last, 7));
+        node.commit = Some(Index(commit));
+        node.applied = node.commit;
+    }
+    view
+}
+
+#[test]
+fn log_that_ends_before_the_commit_index_is_critical_unless_the_leader_has_the_entries() {
+    for (last, leader_last, is_copying, expected) in [
+        (17, 17, false, Some(Severity::Critical)),
+        (17, 400, false, Some(Severity::Warning)),
+        (17, 400, true, None),
+        (340, 340, false, None),
+    ] {
+        let mut view = with_short_log(1, last, leader_last);
+        if is_copying {
+            report(&mut view, 1, Cause::CatchingUp);
+        }
+        let findings = assess(&view, None).findings;
+        let found = findings.iter().find(|finding| finding.kind == Kind::LostEntries);
+        assert_eq!(found.map(|finding| finding.severity), expected, "{findings:?}");
+    }
+}
+
+#[test]
+fn one_reading_of_a_short_log_is_no_finding() {
+    for (lasts, expected) in [([339, 340, 339, 340], false), ([17; 4], true)] {
+        let mut log = ProblemLog::default();
+        let mut is_found = false;
+        for (second, last) in (1..).zip(lasts) {
+            let mut view = with_short_log(second * 1_000_000, last, 340);
+            log.update(&mut view);
+            is_found |= kinds(&view).contains(&Kind::LostEntries);
+        }
+        assert_eq!(is_found, expected, "{lasts:?}");
     }
 }

@@ -40,7 +40,7 @@ impl Causes {
 fn area(finding: &Finding) -> &'static str {
     match finding.kind {
         kind if kind.is_about_writes() => "writes",
-        Kind::Diverged | Kind::Safety => "safety",
+        Kind::Diverged | Kind::Safety | Kind::LostEntries => "safety",
         Kind::OtherCluster | Kind::MemberCount | Kind::MembersUnknown => "membership",
         Kind::Split if finding.severity == Severity::Critical => "membership",
         Kind::Certificate
