@@ -11,6 +11,8 @@ pub(super) const BYPASS_REVERSE_PROXY: &str = "give a server's own address inste
 pub struct Addressing {
     /// The URL that the client uses if no variable gives one.
     pub default_url: &'static str,
+    /// The names of compatible products, which users may try as a scheme.
+    pub aliases: &'static [&'static str],
     /// The variable with the URL of a local agent, which is used if no server's URL is set.
     pub agent_variable: &'static str,
     /// The variable that makes the client find its servers in DNS instead of using `default_url`.
@@ -28,6 +30,7 @@ pub struct Addressing {
 impl Addressing {
     pub(super) const NONE: Self = Self {
         default_url: "",
+        aliases: &[],
         agent_variable: "",
         discovery_variable: "",
         tls_port: None,

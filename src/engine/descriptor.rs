@@ -59,6 +59,8 @@ pub struct EngineDescriptor {
     pub groups: Option<NewGroupReader>,
     /// The path at which the servers stream their warnings and errors, if they do.
     pub log: Option<&'static str>,
+    /// Returns the name of the servers' systemd unit, if that is not always the scheme.
+    pub unit: Option<fn() -> &'static str>,
     /// Set if `--engine` can start a local cluster.
     pub launcher: Option<LocalLauncher>,
     /// Whether the console refuses all changes to this engine's clusters.
@@ -95,6 +97,7 @@ impl EngineDescriptor {
             watching_needs_token: true,
             groups: None,
             log: None,
+            unit: None,
             launcher: None,
             is_read_only: true,
             planner: None,
@@ -129,7 +132,7 @@ impl EngineDescriptor {
             (None, Some(preset)) => (preset.logs_command.to_owned(), "there"),
             // The star covers units such as nats-server.
             (None, None) => (
-                format!("journalctl -u '{}*' -n 5000 | raft-tui logs", self.scheme),
+                format!("journalctl -u '{}*' -n 5000 | raft-tui logs", self.unit.map_or(self.scheme, |unit| unit())),
                 "there, or pass the files to `raft-tui logs`",
             ),
         };

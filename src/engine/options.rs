@@ -58,16 +58,21 @@ impl ClientVariables {
 
     /// Returns the name and the value of a variable that is set and not empty.
     ///
-    /// Each `VAULT_` variable may also be spelled with `BAO_`. If both addresses are set, they may
-    /// belong to different clusters, so `BAO_` variables are ignored.
+    /// Each `VAULT_` variable may also be spelled with `BAO_`.
     pub(crate) fn look_up(name: &str, environment: &dyn Fn(&str) -> Option<String>) -> Option<(String, String)> {
         let get = |name: &str| Some((name.to_owned(), environment(name).filter(|value| !value.is_empty())?));
         let bao = || get(&format!("BAO_{}", name.strip_prefix("VAULT_")?));
         match (get("VAULT_ADDR"), get("BAO_ADDR")) {
-            (Some((_, vault)), Some((_, bao))) if vault != bao => get(name),
+            _ if Self::ignores_bao(environment) => get(name),
             (None, Some(_)) => bao().or_else(|| get(name)),
             _ => get(name).or_else(bao),
         }
+    }
+
+    /// Whether Vault and OpenBao have different addresses, which may belong to different clusters.
+    pub(super) fn ignores_bao(environment: &dyn Fn(&str) -> Option<String>) -> bool {
+        let [vault, bao] = ["VAULT_ADDR", "BAO_ADDR"].map(|name| environment(name).filter(|value| !value.is_empty()));
+        vault.is_some() && bao.is_some() && vault != bao
     }
 
     /// Prefixes the shell `command` with the environment variables that it needs to connect to

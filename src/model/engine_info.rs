@@ -49,6 +49,8 @@ pub enum Repair {
     ReadLogs,
     /// Add a member that is not in the cluster.
     Add,
+    /// The name of the engine's own client, for `{client}` in the step of a signal.
+    Client,
 }
 
 /// The instructions for a [`Repair`] on one engine.

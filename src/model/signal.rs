@@ -195,7 +195,8 @@ pub(crate) enum When {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Fault {
     pub cause: Cause,
-    /// The next step. `{node}` stands for the member, and `{logs}` for looking in its log.
+    /// The next step. `{node}` stands for the member, `{logs}` for looking in its log, and `{client}`
+    /// for the engine's own program.
     pub step: &'static str,
 }
 

@@ -3,6 +3,8 @@
 
 /// Stands for the step that looks for a cause in the member's log. Only `insight` fills it in.
 pub(crate) const LOGS: &str = "{logs}";
+/// Stands for the name of the engine's own program, where that depends on the environment.
+pub(crate) const CLIENT: &str = "{client}";
 
 pub(crate) const SLOW_DISK: &str = "find out why the disk of {node} is slow, or use a faster disk";
 pub(crate) const FAILING_DISK: &str =

@@ -74,12 +74,19 @@ fn unknown_scheme(endpoint: &str) -> TargetError {
     let advice = match scheme.as_str() {
         "http" | "https" | "tls" => suggest_by_port(endpoint),
         "unix" | "unixs" => Some(format!("For a socket, use a form such as {}://unix:PATH", ENGINES[0].scheme)),
-        _ => None,
+        _ => suggest_by_alias(&scheme),
     };
     match advice {
         Some(advice) => TargetError::Setting(format!("`{scheme}://` does not name an engine. {advice}")),
         None => TargetError::Scheme(endpoint.to_owned()),
     }
+}
+
+/// Suggests the scheme for a product that shares the engine of another.
+fn suggest_by_alias(scheme: &str) -> Option<String> {
+    let name = scheme.trim_end_matches("+tls");
+    let engine = EngineDescriptor::matching(|engine| engine.addressing.aliases.contains(&name)).next()?;
+    Some(format!("Use {}", Scheme { engine, tls: name != scheme }))
 }
 
 /// Suggests an endpoint for a URL or an address whose port is typical of an engine.

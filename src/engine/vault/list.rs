@@ -38,7 +38,6 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
 /// Autopilot's update interval. The contact times that it reports may be too low by this much.
 const AUTOPILOT_INTERVAL_US: u64 = 2_000_000;
 
-const NEEDS_TOKEN: &str = "it is unknown whether requests work. That test, like the member list, needs a valid token that can read sys/storage/raft/autopilot/state and sys/ha-status in the root namespace: set VAULT_TOKEN or --token-file (token helpers are not run)";
 pub(super) const RATE_LIMITED: &str = "a rate limit quota rejects this console's calls, so indices or members are unknown: exempt sys/leader, sys/ha-status and sys/storage/raft/autopilot/state";
 
 pub(super) struct Cluster {
@@ -217,6 +216,13 @@ impl List {
     }
 }
 
+fn needs_token() -> String {
+    let variable = super::Client::in_use().variables.token;
+    format!(
+        "it is unknown whether requests work. That test, like the member list, needs a valid token that can read sys/storage/raft/autopilot/state and sys/ha-status in the root namespace: set {variable} or --token-file (token helpers are not run)"
+    )
+}
+
 impl Cluster {
     pub(super) fn new(options: EngineOptions) -> Self {
         Self {
@@ -254,7 +260,7 @@ impl Cluster {
     }
 
     async fn get(&self, channel: &mut Channel, path: &str) -> Result<Value, SourceError> {
-        let denied = || SourceError::new(ConnectFailure::Denied, NEEDS_TOKEN).persistent();
+        let denied = || SourceError::new(ConnectFailure::Denied, needs_token()).persistent();
         let Some(token) = self.token.get() else {
             // Vault Agent and Vault Proxy add a token of their own. Once that has worked, only a denial ends it.
             let has_worked = !lock(&self.list).members.is_empty();

@@ -27,7 +27,7 @@ use list::Cluster;
 use member::Member;
 
 pub static ENGINE: EngineDescriptor = EngineDescriptor {
-    advice: procedures,
+    advice: |options| procedures(Client::in_use(), options),
     signals: &signals::TABLE,
     conventions: Conventions {
         token_header: Some("x-vault-token"),
@@ -38,6 +38,7 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
     variables: VARIABLES,
     addressing: Addressing {
         default_url: "https://127.0.0.1:8200",
+        aliases: &["openbao", "bao"],
         agent_variable: AGENT_VARIABLE,
         other_ports: &[8201],
         unsupported: &[
@@ -51,6 +52,7 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
         ..Addressing::NONE
     },
     proxy: PROXY,
+    unit: Some(|| Client::in_use().unit),
     ..EngineDescriptor::new("vault", "Vault", 8200, connect)
 };
 
@@ -80,19 +82,68 @@ const HEARTBEAT_US: u64 = 5_000_000;
 /// The first release whose standbys report their contact with the active member.
 const OLDEST_VERSION: &str = "1.19";
 
-fn procedures(options: &EngineOptions) -> Vec<Procedure> {
-    // The `vault` command prefers the agent to `VAULT_ADDR`, and would send it the unseal key.
-    let vault =
-        if std::env::var_os(AGENT_VARIABLE).is_some() { format!("{AGENT_VARIABLE}= vault") } else { "vault".into() };
-    let unseal = VARIABLES.command(options, PROXY, "{address}", &format!("{vault} operator unseal"));
-    let remove =
-        VARIABLES.command(options, PROXY, "{leader_address}", &format!("{vault} operator raft remove-peer {{id}}"));
-    let step_down = VARIABLES.command(options, PROXY, "{leader_address}", &format!("{vault} operator step-down"));
+/// The program that the steps name, and the variables that it reads.
+struct Client {
+    program: &'static str,
+    unit: &'static str,
+    agent_variable: &'static str,
+    variables: ClientVariables,
+    proxy: ClientProxy,
+}
+
+const VAULT: Client =
+    Client { program: "vault", unit: "vault", agent_variable: AGENT_VARIABLE, variables: VARIABLES, proxy: PROXY };
+
+/// `bao` prefers these variables to Vault's, so a command that set only those could reach another server.
+const OPENBAO: Client = Client {
+    program: "bao",
+    unit: "openbao",
+    agent_variable: "BAO_AGENT_ADDR",
+    variables: ClientVariables {
+        endpoints: "BAO_ADDR",
+        ca: "BAO_CACERT",
+        ca_directory: "BAO_CAPATH",
+        skip_verify: ("BAO_SKIP_VERIFY", true),
+        cert: "BAO_CLIENT_CERT",
+        key: "BAO_CLIENT_KEY",
+        server_name: "BAO_TLS_SERVER_NAME",
+        token: "BAO_TOKEN",
+        ..ClientVariables::NONE
+    },
+    proxy: ClientProxy { own_variables: &["BAO_PROXY_ADDR", "BAO_HTTP_PROXY"], ..PROXY },
+};
+
+impl Client {
+    fn in_use() -> &'static Self {
+        Self::of(&|name| std::env::var(name).ok())
+    }
+
+    /// Chooses OpenBao if one of its main variables is set, and the console does not ignore it.
+    fn of(environment: &dyn Fn(&str) -> Option<String>) -> &'static Self {
+        let bao = &OPENBAO.variables;
+        let names = [bao.endpoints, bao.token, bao.ca, OPENBAO.agent_variable];
+        let is_set = names.iter().any(|name| environment(name).is_some_and(|value| !value.is_empty()));
+        if is_set && !ClientVariables::ignores_bao(environment) { &OPENBAO } else { &VAULT }
+    }
+
+    fn command(&self, options: &EngineOptions, address: &str, arguments: &str) -> String {
+        // The program prefers an agent to the address, and would send it the unseal key.
+        let has_agent = [AGENT_VARIABLE, self.agent_variable].iter().any(|name| std::env::var_os(name).is_some());
+        let no_agent = if has_agent { format!("{}= ", self.agent_variable) } else { String::new() };
+        self.variables.command(options, self.proxy, address, &format!("{no_agent}{} {arguments}", self.program))
+    }
+}
+
+fn procedures(client: &Client, options: &EngineOptions) -> Vec<Procedure> {
+    let unseal = client.command(options, "{address}", "operator unseal");
+    let remove = client.command(options, "{leader_address}", "operator raft remove-peer {id}");
+    let step_down = client.command(options, "{leader_address}", "operator step-down");
     // The joining server makes the call to the active member, so it needs the CA too.
     let ca = options.tls.as_ref().and_then(|tls| tls.files[0].as_ref()).filter(|file| file.is_file());
     let ca = ca.map(|file| format!(" -leader-ca-cert=@{}", absolute_shell_path(file))).unwrap_or_default();
-    let join = VARIABLES.command(options, PROXY, "{address}", &format!("{vault} operator raft join{ca} URL"));
+    let join = client.command(options, "{address}", &format!("operator raft join{ca} URL"));
     vec![
+        Procedure::new(Repair::Client, client.program, None),
         Procedure::new(Repair::MoveLeader, "let a standby take over", Some(&step_down)),
         Procedure::new(Repair::Unseal, "unseal {node}", Some(&unseal)),
         Procedure::new(
@@ -165,4 +216,39 @@ fn connect(options: &EngineOptions) -> Dial {
             Box::new(LeaderRead::new(options, address, list::HA_STATUS, Some(Arc::clone(&cluster.token)))),
         ]
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn openbao_is_chosen_by_its_variables_unless_they_are_ignored() {
+        for (variables, program) in [
+            ("", "vault"),
+            ("VAULT_ADDR=a VAULT_TOKEN=t BAO_ADDR=", "vault"),
+            ("VAULT_ADDR=a BAO_ADDR=b BAO_TOKEN=t", "vault"),
+            ("BAO_ADDR=a", "bao"),
+            ("BAO_TOKEN=t", "bao"),
+            ("VAULT_ADDR=a BAO_ADDR=a", "bao"),
+        ] {
+            let environment = |name: &str| {
+                variables.split(' ').find_map(|pair| Some(pair.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
+            };
+            assert_eq!(Client::of(&environment).program, program, "{variables}");
+        }
+    }
+
+    #[test]
+    fn no_step_for_openbao_has_the_program_or_a_variable_of_vault() {
+        let mut texts: Vec<_> = signals::TABLE.signals().map(|signal| signal.fault.step.to_owned()).collect();
+        for procedure in procedures(&OPENBAO, &EngineOptions::default()) {
+            texts.extend(procedure.command);
+            texts.push(procedure.steps);
+        }
+        assert!(texts.contains(&"BAO_ADDR=http://{address} bao operator unseal".to_owned()));
+        for text in texts {
+            assert!(!text.contains("VAULT_") && !text.contains("vault "), "{text}");
+        }
+    }
 }

@@ -30,11 +30,11 @@ const AUDIT: Fault = Fault {
 const SERVER_ERRORS: Fault = Fault { cause: Cause::FailedRequests, step: steps::LOGS };
 const RATE_LIMIT: Fault = Fault {
     cause: Cause::Throttled,
-    step: "find the clients that exceed a quota in `vault list sys/quotas/rate-limit`, or raise it",
+    step: "find the clients that exceed a quota in `{client} list sys/quotas/rate-limit`, or raise it",
 };
 const LEASE_LIMIT: Fault = Fault {
     cause: Cause::Throttled,
-    step: "find the clients that exceed a quota in `vault list sys/quotas/lease-count`, or raise it",
+    step: "find the clients that exceed a quota in `{client} list sys/quotas/lease-count`, or raise it",
 };
 const LEASES: Fault = Fault {
     cause: Cause::Backlog,
@@ -42,7 +42,7 @@ const LEASES: Fault = Fault {
 };
 const IRREVOCABLE: Fault = Fault {
     cause: Cause::Backlog,
-    step: "list them with `vault read sys/leases type=irrevocable`, repair their backend, and revoke them again",
+    step: "list them with `{client} read sys/leases type=irrevocable`, repair their backend, and revoke them again",
 };
 
 const ROWS: &[Signal] = &[

@@ -3,7 +3,7 @@
 use super::next_step::NextStep;
 use super::reason::NodeProblem;
 use crate::insight::evidence::Evidence;
-use crate::model::{AlarmKind, Cause, ConnectFailure, NodeView, Repair};
+use crate::model::{AlarmKind, Cause, ConnectFailure, NodeView, Repair, steps};
 use crate::raft::NodeId;
 
 impl Evidence<'_> {
@@ -69,8 +69,10 @@ impl Evidence<'_> {
             if let AlarmKind::Signal { cause: failed, step } = &alarm.kind
                 && *failed == cause
             {
+                let client = self.view.engine.procedure(Repair::Client).map_or("", |client| &client.steps);
+                let step = step.replace(steps::CLIENT, client);
                 let step =
-                    if cause.is_about_speed() { self.with_other_leader(node, step) } else { NextStep::new(step) };
+                    if cause.is_about_speed() { self.with_other_leader(node, &step) } else { NextStep::new(step) };
                 return self.with_logs(step, &node.to_string());
             }
         }

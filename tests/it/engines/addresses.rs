@@ -39,6 +39,8 @@ fn failed_connection_names_the_address_and_unsupported_variables() {
         ("etcd://", format!("ETCDCTL_ENDPOINTS=\"{port}\""), &*server.address),
         ("etcd://", "ETCDCTL_DISCOVERY_SRV=example.invalid".to_owned(), "does not use ETCDCTL_DISCOVERY_SRV"),
         ("vault://", format!("BAO_ADDR=http://{port} BAO_HEADERS=hunter2"), "does not use BAO_HEADERS"),
+        ("openbao://127.0.0.1:1", String::new(), "Use vault://"),
+        ("bao+tls://", String::new(), "Use vault+tls://"),
         ("vault://", format!("VAULT_ADDR=http://{port} BAO_ADDR=/"), &server.address),
         ("nomad://", format!("NOMAD_ADDR=http://ann:hunter2@{port}"), "NOMAD_ADDR has a user"),
         ("consul://", format!("CONSUL_HTTP_ADDR={port} CONSUL_HTTP_AUTH=ann:hunter2"), "does not use CONSUL_HTTP_AUTH"),
