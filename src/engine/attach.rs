@@ -11,7 +11,7 @@ use super::dial::{Dialer, Kube};
 use super::native::member;
 use crate::machine::CommandSet;
 use crate::model::signal::SignalTable;
-use crate::model::{Access, Capabilities, Cause, ConnectFailure, EngineInfo, Hosting, Limits, Pace, Supported};
+use crate::model::{Access, Capabilities, ConnectFailure, EngineInfo, Hosting, Limits, Pace, Supported};
 use crate::raft::Ticks;
 use crate::server::control::client::ConnectionSpec;
 use crate::server::control::protocol::SubscriptionLevel;
@@ -263,8 +263,8 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
             let step = if is_external { PASS_LOGS } else { "the server is frozen or overloaded" };
             ClusterError::Unreachable { reason: format!("{reason}. If the route is not too slow, {step}") }
         }
-        ClusterError::NoRaftState { reason } if hub.has_failure(ConnectFailure::Reported(Cause::NotReady)) => {
-            ClusterError::NoRaftState { reason: format!("{reason}. Start any member that is down, and {PASS_LOGS}") }
+        ClusterError::NoRaftState { reason, outage: outage @ Some(_) } => {
+            ClusterError::NoRaftState { reason: format!("{reason}. `raft-tui why` has the next step"), outage }
         }
         ClusterError::Unreachable { reason } => ClusterError::Unreachable { reason: format!("{reason}. {advice}") },
         other => other,

@@ -134,6 +134,19 @@ fn slow_requests(view: &ClusterView) -> String {
 }
 
 impl Answer {
+    /// Returns the answer that consists of one finding.
+    pub(super) fn of_finding(reason: Reason, finding: Finding) -> Self {
+        Self {
+            reason,
+            headline: finding.to_string(),
+            evidence: finding.evidence.clone(),
+            remedy: None,
+            next_step: Some(finding.next_step.clone()),
+            findings: vec![finding],
+            stated: 1,
+        }
+    }
+
     fn lead_with_worst(&mut self) {
         let Some(worst) = self.findings.first() else { return };
         self.headline = worst.to_string();

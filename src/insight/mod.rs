@@ -17,6 +17,7 @@ pub mod logs;
 mod lost_elections;
 mod maintenance;
 mod member_changes;
+mod no_service;
 mod outages;
 pub(crate) mod paper_rules;
 mod problem_log;
@@ -50,6 +51,7 @@ pub use kind::{Kind, Resource};
 pub(crate) use lost_elections::LostElections;
 pub(crate) use maintenance::{WorstFigures, describe_database, engine_warnings, unmeasured};
 pub(crate) use member_changes::MemberChanges;
+pub use no_service::NoService;
 pub(crate) use outages::outage_cause;
 pub(crate) use problem_log::ProblemLog;
 pub(crate) use text::forecast::{

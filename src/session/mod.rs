@@ -18,6 +18,7 @@ mod tests;
 
 use std::path::PathBuf;
 
+use crate::insight::NoService;
 use crate::node::driver::HaltReason;
 use crate::storage::StorageError;
 pub use handle::{NoReply, Reply, Session};
@@ -94,6 +95,8 @@ pub enum ClusterError {
     NoRaftState {
         /// The reply from each address.
         reason: String,
+        /// Set if the replies show that the cluster is at fault.
+        outage: Option<Box<NoService>>,
     },
     /// No node responds at any of the addresses.
     #[error("no node is reachable at {reason}")]

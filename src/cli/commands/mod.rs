@@ -253,6 +253,8 @@ pub struct SessionOptions {
     pub requires_one_cluster: bool,
     /// Whether to read the nodes' journals for events from before the command started.
     pub reads_journals: bool,
+    /// Whether the command reports on a cluster in which no server serves, and needs that error as it is.
+    pub explains_outage: bool,
     /// How long faults last.
     pub faults_last: FaultDuration,
     /// The thresholds for the findings in events.
@@ -304,8 +306,7 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOption
     let to = target.cluster.endpoints.join(", ");
     let timeout_text = units::exact_duration(u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX));
     let route = spec.route.timeout_suffix();
-    let mut message =
-        format!("no node at {to} responded within {timeout_text}{route}; check that a node is running there");
+    let mut last_error = None;
     let grace = if endpoints.timeout.is_none() { ATTACH_GRACE } else { Duration::ZERO };
     let began = tokio::time::Instant::now();
     let attached = tokio::time::timeout(timeout + grace, async {
@@ -314,7 +315,7 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOption
                 Err(error @ (ClusterError::Unreachable { .. } | ClusterError::NoRaftState { .. }))
                     if !needs.fail_fast && began.elapsed() < timeout =>
                 {
-                    message = error.to_string();
+                    last_error = Some(error);
                 }
                 attached => return attached,
             }
@@ -322,11 +323,21 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOption
     });
     let error = match attached.await {
         Ok(Ok(attached)) => return Ok(attached),
-        Ok(Err(error @ (ClusterError::Unreachable { .. } | ClusterError::NoRaftState { .. }))) => {
+        Ok(Err(error)) => Some(error),
+        Err(_) => last_error,
+    };
+    let error = match error {
+        Some(error @ ClusterError::NoRaftState { outage: Some(_), .. }) if needs.explains_outage => {
+            return Err(error.into());
+        }
+        Some(error @ (ClusterError::Unreachable { .. } | ClusterError::NoRaftState { .. })) => {
             UnreachableError(error.to_string()).into()
         }
-        Ok(Err(error)) => error.into(),
-        Err(_) => UnreachableError(message).into(),
+        Some(error) => error.into(),
+        None => UnreachableError(format!(
+            "no node at {to} responded within {timeout_text}{route}; check that a node is running there"
+        ))
+        .into(),
     };
     Err(explain_failure(error, &target.cluster.endpoints))
 }
@@ -394,11 +405,15 @@ impl Headless {
                 ..SessionOptions::default()
             },
             Self::Read(_) | Self::Submit(_) => SessionOptions::client(),
-            Self::Check(arguments) => {
-                SessionOptions { fail_fast: true, ..SessionOptions::diagnosing(arguments.limits()) }
-            }
+            Self::Check(arguments) => SessionOptions {
+                fail_fast: true,
+                explains_outage: true,
+                ..SessionOptions::diagnosing(arguments.limits())
+            },
             Self::Groups(_) => SessionOptions { fail_fast: true, ..SessionOptions::default() },
-            Self::Why(arguments) => SessionOptions::diagnosing(arguments.limits.limits()),
+            Self::Why(arguments) => {
+                SessionOptions { explains_outage: true, ..SessionOptions::diagnosing(arguments.limits.limits()) }
+            }
             Self::Status(arguments) => SessionOptions::diagnosing(arguments.limits.limits()),
             Self::Ctl(arguments) => SessionOptions {
                 faults_last: arguments.fault_lifetime(),
@@ -406,6 +421,22 @@ impl Headless {
                 ..SessionOptions::default()
             },
             _ => SessionOptions::default(),
+        }
+    }
+
+    /// Reports a failure to connect. `check` always prints a result, and `why` can explain an outage.
+    fn report_failure(&self, error: anyhow::Error, out: &mut dyn Write) -> anyhow::Result<Exit> {
+        let outage = match error.downcast_ref() {
+            Some(ClusterError::NoRaftState { outage, .. }) => outage.as_deref(),
+            _ => None,
+        };
+        match (self, outage) {
+            (Self::Why(arguments), Some(outage)) => why::explain_outage(outage, arguments, out),
+            (Self::Check(arguments), Some(outage)) => check::report_outage(outage, arguments, out),
+            (Self::Check(arguments), None) if error.is::<UnreachableError>() || !arguments.sysexits => {
+                check::CheckResult::unknown(&super::errors::with_causes(&error), arguments).write(arguments.output, out)
+            }
+            _ => Err(error),
         }
     }
 
@@ -446,14 +477,7 @@ impl Headless {
                 return Box::pin(recorder::run(directory, arguments, self.session_options(), out, &end)).await;
             }
             let (session, guard) = match connect(&endpoints, access, self.session_options()).await {
-                // `check` reports a connection error in the monitoring plugin format.
-                Err(error) => match self {
-                    Self::Check(arguments) if error.is::<UnreachableError>() || !arguments.sysexits => {
-                        let verdict = check::CheckResult::unknown(&super::errors::with_causes(&error), arguments);
-                        return verdict.write(arguments.output, out);
-                    }
-                    _ => return Err(error),
-                },
+                Err(error) => return self.report_failure(error, out),
                 Ok(connected) => connected,
             };
             let result = match self {

@@ -6,7 +6,7 @@ use super::VERSION;
 use super::coverage::CoverageDocument;
 use super::finding::FindingDocument;
 use crate::insight::{self, Answer};
-use crate::model::{ClusterView, Topic, grammar};
+use crate::model::{ClusterView, Topic, VerdictKind, grammar};
 
 /// A diagnosis in its JSON form.
 #[derive(Debug, Serialize)]
@@ -42,6 +42,11 @@ impl WhyDocument {
     #[must_use]
     pub fn of(view: &ClusterView, topic: Topic) -> Self {
         Self::new(view, topic, &insight::answer(view, None, topic))
+    }
+
+    /// Sets a verdict that does not come from a view.
+    pub(crate) fn with_verdict(self, verdict: VerdictKind) -> Self {
+        Self { verdict: verdict.name(), ..self }
     }
 
     pub(crate) fn new(view: &ClusterView, topic: Topic, answer: &Answer) -> Self {

@@ -1,8 +1,10 @@
 //! Waits for the first responses when attaching to a remote cluster.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Hub, nodes, other_clusters, requests};
+use crate::insight::NoService;
 use crate::model::ConnectFailure;
 use crate::model::exchange::ConnectionState;
 use crate::session::ClusterError;
@@ -70,12 +72,25 @@ impl Hub {
                     return Err(ClusterError::Full { reason });
                 }
                 if states.iter().any(|(_, state)| matches!(state.failure(), Some(ConnectFailure::Reported(_)))) {
-                    return Err(ClusterError::NoRaftState { reason });
+                    let outage = self.no_service(reason.clone()).map(Box::new);
+                    return Err(ClusterError::NoRaftState { reason, outage });
                 }
                 return Err(ClusterError::Unreachable { reason });
             }
             self.clock.sleep_until(self.clock.now() + Duration::from_millis(20)).await;
         }
+    }
+
+    fn no_service(&self, replies: String) -> Option<NoService> {
+        let mut endpoints = Vec::new();
+        for node in self.nodes.all() {
+            let failure = match &node.snapshot.connection {
+                ConnectionState::Lost { failure, .. } => (*failure)?,
+                ConnectionState::Connecting | ConnectionState::Live => ConnectFailure::Timeout,
+            };
+            endpoints.push((node.address.clone(), failure));
+        }
+        NoService::of(Arc::clone(&self.config.engine), endpoints, replies)
     }
 
     /// Whether the connection to any address has failed in this way.

@@ -24,9 +24,9 @@ use crate::insight::group_list::GroupList;
 use crate::insight::report::coverage::{self, CoverageDocument};
 use crate::insight::report::finding::FindingDocument;
 use crate::insight::report::{Number, VERSION};
-use crate::insight::{self, Finding, Severity, Verdict, WorstFigures};
+use crate::insight::{self, Finding, NoService, Severity, Verdict, WorstFigures};
 use crate::model::narrate::safe;
-use crate::model::{ClusterView, Limits};
+use crate::model::{ClusterView, Limits, VerdictKind};
 use crate::session::Session;
 use crate::session::handle::is_reached;
 
@@ -148,6 +148,26 @@ pub async fn run(
 ) -> anyhow::Result<Exit> {
     let observer = Observer::new(arguments.endpoints.timeout_or_default(), arguments.limits());
     judge(&observer.observe(&session, groups).await, arguments).write(arguments.output, out)
+}
+
+/// Prints the result for a cluster in which no listed server serves.
+pub fn report_outage(outage: &NoService, arguments: &CheckArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+    let finding = outage.finding(Some(arguments.expect));
+    let mut result = CheckResult::unknown(&finding.text, arguments);
+    if finding.severity == Severity::Critical {
+        result = CheckResult {
+            exit: CheckState::Critical.exit(arguments),
+            line: format!("CRITICAL - {}", finding.text.replace('|', "/")),
+            document: CheckDocument {
+                critical: vec![finding.text.clone()],
+                verdict: VerdictKind::Stalled.name(),
+                ..CheckDocument::empty(CheckState::Critical, arguments)
+            },
+            causes: Causes::of_outage(outage),
+        };
+    }
+    result.document.findings = FindingDocument::list(&[finding]);
+    result.write(arguments.output, out)
 }
 
 /// The state that a monitoring plugin reports.

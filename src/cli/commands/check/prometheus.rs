@@ -7,7 +7,7 @@ use std::io::{self, Write};
 
 use super::{CheckResult, CheckState};
 use crate::insight::report::Number;
-use crate::insight::{self, Assessment, Finding, Kind, Severity, Subject};
+use crate::insight::{self, Assessment, Finding, Kind, NoService, Severity, Subject};
 use crate::model::{ClusterView, Topic};
 
 /// The causes of a result, as names that stay the same from one check to the next.
@@ -33,6 +33,10 @@ impl Causes {
         let reason = insight::diagnose_topic(view, Topic::Writes).reason;
         let nodes = reason.problems().iter().map(|(node, problem)| (node.to_string(), problem.name())).collect();
         Self { areas, reason: Some(reason.name()), nodes }
+    }
+
+    pub(super) fn of_outage(outage: &NoService) -> Self {
+        Self { areas: ["writes"].into(), reason: Some(outage.answer().reason.name()), nodes: BTreeSet::new() }
     }
 }
 

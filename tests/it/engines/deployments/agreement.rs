@@ -53,7 +53,8 @@ pub fn check_worst_finding(diagnosis: &Diagnosis) -> Result<(), String> {
             return Err(format!("the text of `{name}` does not begin with the finding of its JSON"));
         }
     }
-    let Some(worst) = worst else { return Ok(()) };
+    // Without a session, there is no dashboard and no event log.
+    let Some(worst) = worst.filter(|_| !json.status.is_empty()) else { return Ok(()) };
     for screen in &diagnosis.screens {
         if !essence(screen).contains(&format!("cause{}", text_of(&worst))) {
             return Err(format!("the dashboard does not show {worst} in\n{screen}"));

@@ -9,8 +9,9 @@ use raft_tui::cli::commands::status::{self, StatusArguments};
 use raft_tui::cli::commands::why::{self, WhyArguments};
 use raft_tui::cli::commands::{Output, OutputArguments, groups};
 use raft_tui::engine::{EngineDescriptor, EngineOptions, attach};
+use raft_tui::insight::NoService;
 use raft_tui::model::{Limits, Operation};
-use raft_tui::session::Session;
+use raft_tui::session::{ClusterError, Session};
 use tokio::time::{sleep, sleep_until};
 
 use super::replies::Tape;
@@ -102,6 +103,22 @@ impl Commands {
     }
 }
 
+/// Only `check` and `why` report on a cluster in which no server serves.
+fn diagnose_outage(outage: &NoService, members: u64) -> Diagnosis {
+    let (exit, Printed { check, why, .. }) = print_outage(outage, members, Output::Table, CheckOutput::Table);
+    let (_, json) = print_outage(outage, members, Output::Jsonl, CheckOutput::Jsonl);
+    Diagnosis { exit, check, why, json, ..Diagnosis::default() }
+}
+
+fn print_outage(outage: &NoService, members: u64, output: Output, check_output: CheckOutput) -> (i32, Printed) {
+    let (mut check, mut why) = (Vec::new(), Vec::new());
+    let arguments = CheckArguments { expect: members, output: check_output, ..CheckArguments::default() };
+    let exit = check::report_outage(outage, &arguments, &mut check).expect("`check` should succeed");
+    let arguments = WhyArguments { output: OutputArguments { output }, ..WhyArguments::default() };
+    why::explain_outage(outage, &arguments, &mut why).expect("`why` should succeed");
+    (exit as i32, Printed { check: text(check), why: text(why), ..Printed::default() })
+}
+
 /// Member names are registered process-wide, so the calling test needs a process of its own.
 pub async fn diagnose(engine: &'static EngineDescriptor, options: EngineOptions, members: u64) -> Diagnosis {
     diagnose_with(engine, options, members, None).await
@@ -115,6 +132,7 @@ pub async fn diagnose_with(
 ) -> Diagnosis {
     let session = match attach(engine.attach_spec(options.clone())).await {
         Ok((session, _)) => session,
+        Err(ClusterError::NoRaftState { outage: Some(outage), .. }) => return diagnose_outage(&outage, members),
         Err(error) => {
             return Diagnosis { exit: 3, check: error.to_string(), why: error.to_string(), ..Diagnosis::default() };
         }
