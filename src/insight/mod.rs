@@ -37,7 +37,7 @@ pub(crate) use diagnose::links::{MeasuredLink, Reachability, connected_groups, l
 pub use diagnose::next_step::NextStep;
 pub(crate) use diagnose::next_step::best_successor;
 pub use diagnose::reason::{NodeProblem, Reason, VoterSet};
-pub(crate) use diagnose::watch_time::time_to_diagnose;
+pub(crate) use diagnose::watch_time::wait_to_diagnose;
 pub use diagnose::{Explanation, diagnose_topic, explain};
 pub use evidence::{Presence, count_up, presence, spare_voters};
 pub(crate) use evidence::{is_known, quorum_margin, route_failure, tolerated_failures};

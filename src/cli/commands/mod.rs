@@ -41,15 +41,17 @@ pub mod submit;
 pub mod theme;
 pub mod token;
 pub mod trace_check;
+mod waiting;
 pub mod watch;
 pub mod why;
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal as _, Write};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand, ValueEnum};
 
+use self::waiting::Waiting;
 use super::Exit;
 use super::connect::addresses::explain_failure;
 use super::connect::contexts::ContextsFile;
@@ -275,6 +277,7 @@ impl SessionOptions {
 ///
 /// Connecting is retried until `--timeout`, so that a command can run right after the nodes start.
 pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOptions) -> anyhow::Result<(Session, Guard)> {
+    let _waiting = Waiting::on("a response from any endpoint");
     let target = endpoints.resolve()?;
     let timeout = endpoints.timeout_or_default();
     if let Some(nodes) = target.lab() {
@@ -461,7 +464,7 @@ impl Headless {
             groups::source(&arguments.endpoints)?;
         }
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting threads")?;
-        let exit = runtime.block_on(async {
+        let command = async {
             let end = shutdown_on_signal(SIGNAL_GRACE, Exit::Io)?;
             let (endpoints, access) = self.endpoints();
             let access = match (self, &script) {
@@ -506,7 +509,14 @@ impl Headless {
             };
             wait_for_shutdown(guard).await;
             result
-        });
+        };
+        let is_one_answer = matches!(self, Self::Status(_) | Self::Groups(_) | Self::Why(_) | Self::Check(_));
+        let exit = if is_one_answer && io::stderr().is_terminal() {
+            // A failure to write to standard error cannot be reported.
+            runtime.block_on(waiting::explained(Box::pin(command), |line| drop(writeln!(io::stderr(), "{line}"))))
+        } else {
+            runtime.block_on(command)
+        };
         runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
         exit
     }

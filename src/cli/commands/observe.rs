@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use super::waiting::Waiting;
 use crate::insight::{self, Assessment, Finding, Kind, Severity, Verdict};
 use crate::model::confirmation::Confirmation;
 use crate::model::timing::{CHECK_WATCH_US, FIRST_LOOK_EXTRA_US, FIRST_LOOK_US, SECOND_LOOK_US, WHY_WATCH_US};
@@ -113,6 +114,8 @@ impl Observer {
             if !std::mem::replace(&mut has_waited, true) {
                 announce();
             }
+            // A patient command has announced this wait itself.
+            let _waiting = (!is_patient).then(|| Waiting::on("more readings of a member that may be slow"));
             sleep(VIEW_INTERVAL).await;
             view = session.latest();
         }
@@ -135,7 +138,9 @@ impl Observer {
     async fn add_groups(self, session: &Session, mut view: Arc<ClusterView>, groups: Groups) -> Observation {
         let Some(mut source) = groups else { return Observation::of(&view, self.limits) };
         let began = Instant::now();
+        let waiting = Waiting::on("a second look at the Raft groups");
         let list = groups::list(&mut *source, self.limits).await;
+        drop(waiting);
         if began.elapsed() > VIEW_AGE_MAX {
             view = self.view(session).await;
         }
@@ -144,6 +149,7 @@ impl Observer {
 
     /// Watches until the evidence is complete, and what it shows has had its second look.
     async fn view(self, session: &Session) -> Arc<ClusterView> {
+        let _waiting = Waiting::on("the first readings of all members");
         let mut view = session.status(self.timeout).await;
         let until_us = FIRST_LOOK_US.min(view.watched_us() + FIRST_LOOK_EXTRA_US);
         while view.coverage.is_some() && view.watched_us() < until_us && !session.is_closed() {
@@ -157,6 +163,7 @@ impl Observer {
         // The view of an external engine can be incomplete if a load balancer has just switched to
         // another member. Wait for it to settle.
         if view.is_polled() && !is_settled(&view) {
+            let _waiting = Waiting::on("the first readings of all members");
             view = session.settled(self.timeout).await;
         }
         let began = Instant::now();
@@ -166,13 +173,16 @@ impl Observer {
             if leader_found_after.is_none() && view.leader().is_some() {
                 leader_found_after = Some(began.elapsed());
             }
-            if began.elapsed() >= insight::time_to_diagnose(&view, leader_found_after.unwrap_or_default()) {
+            let wait = insight::wait_to_diagnose(&view, leader_found_after.unwrap_or_default())
+                .filter(|wait| began.elapsed() < wait.limit);
+            if wait.is_none() {
                 // Later doubts are left to the next command, so that this one ends.
                 let complete_us = *complete_us.get_or_insert_with(|| view.watched_us());
                 if view.stopped || session.is_closed() || view.doubts.values().all(|since_us| *since_us > complete_us) {
                     return view;
                 }
             }
+            let _waiting = Waiting::on(wait.map_or("a second look at a possible problem", |wait| wait.what));
             sleep(VIEW_INTERVAL).await;
             view = session.settled(self.timeout).await;
         }

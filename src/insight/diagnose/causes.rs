@@ -42,7 +42,7 @@ impl Evidence<'_> {
     }
 
     /// Returns the reported problem that prevents a member from communicating with its peers.
-    pub(super) fn disabling_cause(&self, node: NodeId) -> Option<NodeProblem> {
+    pub(crate) fn disabling_cause(&self, node: NodeId) -> Option<NodeProblem> {
         self.causes(self.view.node(node)?).into_iter().find(|cause| cause.disables()).map(NodeProblem::Reported)
     }
 

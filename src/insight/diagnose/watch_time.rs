@@ -20,20 +20,31 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(7);
 /// The least time that an election of native nodes gets to finish.
 const ELECTION_WAIT_MIN: Duration = Duration::from_secs(1);
 
-/// Returns the longest time to watch the cluster before diagnosing it. Returns zero if waiting
-/// would reveal nothing more.
+const ELECTION: &str = "the election of a leader";
+
+/// Something that a diagnosis has to wait for.
+#[derive(Clone, Copy)]
+pub(crate) struct Wait {
+    /// Words that follow "waiting for".
+    pub what: &'static str,
+    pub limit: Duration,
+}
+
+/// Returns what to watch for before diagnosing the cluster, or `None` if waiting would reveal
+/// nothing more.
 ///
 /// `leader_found_after` is the part of the watch that passed before a leader appeared. It does not
 /// count against the wait for a member's peers, because their report comes from the leader.
-pub(crate) fn time_to_diagnose(view: &ClusterView, leader_found_after: Duration) -> Duration {
+pub(crate) fn wait_to_diagnose(view: &ClusterView, leader_found_after: Duration) -> Option<Wait> {
     let evidence = Evidence::of(view);
     let timeouts = |timeouts| Duration::from_micros(evidence.timeouts_us(timeouts));
     if !view.is_polled() {
         return match explain(view).map(|explanation| explanation.reason) {
             Some(Reason::Electing { .. } | Reason::NoLeader { .. } | Reason::LeaderNotReporting { .. }) => {
-                ELECTION_WAIT_MIN.max(Duration::from_micros(evidence.max_election_timeout_us))
+                let limit = ELECTION_WAIT_MIN.max(Duration::from_micros(evidence.max_election_timeout_us));
+                Some(Wait { what: ELECTION, limit })
             }
-            _ => Duration::ZERO,
+            _ => None,
         };
     }
     let awaits_peers = |node: &NodeView| {
@@ -54,18 +65,22 @@ pub(crate) fn time_to_diagnose(view: &ClusterView, leader_found_after: Duration)
         leader.is_some_and(|leader| !leader.indirect().is_out_of_reach || !evidence.has_peer_contact(leader));
     let is_sealed_member_counted = crate::insight::count_up(view) == Some(view.nodes.len())
         && view.alarms.iter().any(|alarm| matches!(alarm.kind, AlarmKind::Endpoint { cause: Cause::Sealed, .. }));
-    match verdict(view) {
-        _ if !evidence.is_known() => Duration::ZERO,
-        Verdict::Stalled { .. } => Duration::ZERO,
-        Verdict::Unknown { .. } if evidence.commit_source().is_none() => timeouts(LEADERLESS_STALL),
-        Verdict::Slow { .. } => timeouts(SLOW_WRITES),
+    let (what, limit) = match verdict(view) {
+        _ if !evidence.is_known() => return None,
+        Verdict::Stalled { .. } => return None,
+        Verdict::Unknown { .. } if evidence.commit_source().is_none() => (ELECTION, timeouts(LEADERLESS_STALL)),
+        Verdict::Slow { .. } if evidence.commit_source().is_none() => (ELECTION, timeouts(SLOW_WRITES)),
+        Verdict::Slow { .. } => ("slow writes to commit or to stall", timeouts(SLOW_WRITES)),
         _ if view.nodes.iter().any(awaits_peers) || is_sealed_member_counted => {
-            leader_found_after + PEER_REPORT_TIMEOUT
+            ("the peers of a silent member to report on it", leader_found_after + PEER_REPORT_TIMEOUT)
         }
-        _ if evidence.reporting().any(may_be_stuck) => PROGRESS_TIMEOUT,
-        _ if may_have_died || evidence.leads_without_majority() => timeouts(FINDING_LEADER),
-        _ => Duration::ZERO,
-    }
+        _ if evidence.reporting().any(may_be_stuck) => ("a lagging member to advance", PROGRESS_TIMEOUT),
+        _ if may_have_died || evidence.leads_without_majority() => {
+            ("the followers to confirm or replace their leader", timeouts(FINDING_LEADER))
+        }
+        _ => return None,
+    };
+    Some(Wait { what, limit })
 }
 
 /// Whether a member lags by more than the time between two readings explains.

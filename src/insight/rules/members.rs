@@ -87,7 +87,12 @@ pub(in crate::insight) fn leaders(evidence: &Evidence<'_>) -> Vec<Finding> {
                 Some(other) if is_same_term => format!("{id} follows {other}"),
                 _ => format!("{id} follows no leader"),
             };
-            let wait_us = NEW_LEADER_US.max(evidence.timeouts_us(FINDING_LEADER));
+            // A member that says why it cannot take part will find no leader, however long it gets.
+            let wait_us = if evidence.disabling_cause(id).is_some() {
+                SECOND_LOOK_US
+            } else {
+                NEW_LEADER_US.max(evidence.timeouts_us(FINDING_LEADER))
+            };
             let finding = Finding::new(Kind::NoLeader, Subject::Member(id), text, step());
             found.push(finding.confirmed_after(wait_us));
         }

@@ -251,3 +251,18 @@ fn one_reading_of_a_short_log_is_no_finding() {
         assert_eq!(is_found, expected, "{lasts:?}");
     }
 }
+
+#[test]
+fn member_that_says_why_it_has_no_leader_gets_no_time_to_find_one() {
+    for cause in Cause::ALL.iter().copied().filter(|cause| cause.disables()) {
+        let mut log = ProblemLog::default();
+        for second in 1..=3 {
+            let mut view = polled(second * 1_000_000, 3, 7);
+            view.nodes.iter_mut().for_each(|node| node.vitals.election_timeout_us = Some(4_000_000));
+            view.nodes[0].leader = None;
+            report(&mut view, 1, cause);
+            log.update(&mut view);
+            assert!(view.doubts.is_empty() || second < 3, "{cause:?}");
+        }
+    }
+}
