@@ -36,7 +36,11 @@ pub fn assess(view: &ClusterView, groups: Option<&SurveyResult>) -> Assessment {
     if let Some(groups) = groups {
         rules::groups::add(&mut found, view, groups);
     }
-    Assessment::of(found)
+    let mut assessment = Assessment::of(found);
+    if let Some(Ok(list)) = groups {
+        rules::groups::add_transfers(&mut assessment.findings, list, view);
+    }
+    assessment
 }
 
 /// Whether the session has yet to confirm a finding.

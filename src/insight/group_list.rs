@@ -129,7 +129,16 @@ pub struct GroupList {
     findings: BTreeMap<(Kind, Subject), Finding>,
     /// The IDs that the engine has for the members.
     engine_ids: BTreeMap<NodeId, String>,
+    /// The groups that each member leads.
+    led: BTreeMap<NodeId, Vec<LedGroup>>,
     unreplicated: Option<Unreplicated>,
+}
+
+/// A group, and the followers that could lead it instead.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct LedGroup {
+    pub name: String,
+    pub successors: Vec<NodeId>,
 }
 
 impl GroupList {
@@ -160,6 +169,12 @@ impl GroupList {
         let node =
             view.nodes.iter().find(|node| node.label.as_ref().is_some_and(|label| label.native_id == *engine_id));
         node.map(|node| node.id)
+    }
+
+    /// Returns the groups that a member of `view` leads.
+    pub(super) fn led_by(&self, view: &ClusterView, member: NodeId) -> &[LedGroup] {
+        let own = self.led.iter().find(|(leader, _)| self.same_member_in(view, **leader) == Some(member));
+        own.map_or(&[], |(_, groups)| groups)
     }
 
     /// Formats a summary such as `1000 groups: 2 critical, 0 warning, 998 ok`.
@@ -234,6 +249,11 @@ impl GroupAssessor {
         }
         for finding in &found {
             self.join(finding, &view.name);
+        }
+        let evidence = Evidence::of(&view);
+        if let Some(leader) = evidence.leader() {
+            let successors = evidence.successors(leader).map(|node| node.id).collect();
+            self.list.led.entry(leader.id).or_default().push(LedGroup { name: view.name.clone(), successors });
         }
         self.list.groups.push(GroupHealth::of(&view, Assessment::of(found)));
     }

@@ -11,7 +11,7 @@ mod leaderless;
 pub(super) mod links;
 pub(super) mod next_step;
 mod observations;
-mod procedures;
+pub(super) mod procedures;
 pub(super) mod reason;
 mod refusals;
 pub(super) mod watch_time;

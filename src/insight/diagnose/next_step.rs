@@ -551,10 +551,14 @@ impl Evidence<'_> {
             && self.causes(follower).iter().all(|cause| cause.is_secondary() || cause.is_note())
     }
 
+    /// Returns the followers that are fit to lead.
+    pub(in crate::insight) fn successors(&self, leader: &NodeView) -> impl Iterator<Item = &NodeView> {
+        self.reporting().filter(|node| node.id != leader.id && self.is_fit_to_lead(leader, node))
+    }
+
     /// Returns the follower that is fit to lead and has the fewest symptoms.
     fn successor(&self, leader: &NodeView) -> Option<NodeId> {
-        let fit = self.reporting().filter(|node| node.id != leader.id && self.is_fit_to_lead(leader, node));
-        fit.min_by_key(|node| self.causes(node).len()).map(|node| node.id)
+        self.successors(leader).min_by_key(|node| self.causes(node).len()).map(|node| node.id)
     }
 
     /// Returns `advice` for a slow member. A slow leader delays all writes, so for a leader it adds a

@@ -22,7 +22,7 @@ fn fill(template: &str, values: &[(&str, Option<String>)]) -> Option<String> {
 
 /// Quotes a value for the shell. Returns `None` if it cannot be displayed exactly or looks like a
 /// flag.
-fn argument(value: &str) -> Option<String> {
+pub(in crate::insight) fn argument(value: &str) -> Option<String> {
     (is_safe(value) && !value.is_empty() && !value.starts_with('-') && !value.contains('`')).then(|| shell_word(value))
 }
 

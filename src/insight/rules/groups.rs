@@ -2,11 +2,13 @@
 
 use crate::insight::diagnose::diagnose_topic;
 use crate::insight::diagnose::next_step::{NextStep, pod_step};
+use crate::insight::diagnose::procedures::argument;
+use crate::insight::diagnose::reason::NodeProblem;
 use crate::insight::evidence::Evidence;
 use crate::insight::finding::{Finding, Severity, Subject, describe_groups};
-use crate::insight::group_list::{GroupList, SurveyResult};
+use crate::insight::group_list::{GroupList, LedGroup, SurveyResult};
 use crate::insight::kind::Kind;
-use crate::model::{ClusterView, Topic};
+use crate::model::{ClusterView, Repair, Topic};
 use crate::raft::{NodeId, format_node_ids};
 use crate::util::text::safe;
 
@@ -44,6 +46,46 @@ pub(in crate::insight) fn add(found: &mut Vec<Finding>, view: &ClusterView, grou
         }
     }
     found.extend(unreplicated(found, list));
+}
+
+/// A slow server delays the writes of every group that it leads, and the session knows only one of them.
+pub(in crate::insight) fn add_transfers(findings: &mut [Finding], list: &GroupList, view: &ClusterView) {
+    let slow: Vec<_> = findings.iter().flat_map(slow_members).collect();
+    for finding in findings {
+        for transfer in slow_members(finding).into_iter().filter_map(|member| transfer_step(member, &slow, list, view))
+        {
+            let step = &finding.next_step;
+            let command = step.command.clone().or_else(|| transfer.command.clone());
+            finding.next_step = NextStep { text: format!("{step}. {transfer}"), command };
+        }
+    }
+}
+
+fn slow_members(finding: &Finding) -> Vec<NodeId> {
+    let mut members = Vec::new();
+    for (member, problem) in &finding.problems {
+        if matches!(problem, NodeProblem::Reported(cause) if cause.is_about_speed()) && !members.contains(member) {
+            members.push(*member);
+        }
+    }
+    members
+}
+
+/// Returns the step that moves the groups of `member` to a server that is not `slow`.
+fn transfer_step(member: NodeId, slow: &[NodeId], list: &GroupList, view: &ClusterView) -> Option<NextStep> {
+    let led = list.led_by(view, member);
+    // The step has the transfer for the session's own group already.
+    let is_own = |group: &&LedGroup| view.name.rsplit(':').next() == Some(&group.name);
+    let others: Vec<_> = led.iter().filter(|group| !is_own(group)).collect();
+    let (group, successor) = others.iter().find_map(|group| {
+        let mut successors = group.successors.iter().filter_map(|id| list.same_member_in(view, *id));
+        Some((group, successors.find(|id| !slow.contains(id))?))
+    })?;
+    let transfer = Evidence::of(view).procedure(Repair::MoveLeader, successor)?.command?;
+    let names: Vec<_> = others.iter().map(|group| group.name.clone()).collect();
+    let step =
+        NextStep::new(format!("Move the leadership of {} away from {member}, one at a time", describe_groups(&names)));
+    Some(NextStep { command: argument(&group.name).map(|name| format!("{transfer} --group {name}")), ..step })
 }
 
 /// Adds what only the session knows about the pods of the servers that do not respond.

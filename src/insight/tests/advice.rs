@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::engine::{ENGINES, EngineDescriptor, EngineOptions, consul, etcd, nomad, vault};
+use crate::engine::{ENGINES, EngineDescriptor, EngineOptions, consul, etcd, nats, nomad, vault};
+use crate::insight::group_list::GroupAssessor;
 use crate::insight::{Kind, answer, assess};
 use crate::model::{
     Alarm, AlarmKind, Cause, ClusterView, ConnectFailure, ConnectionInfo, DatabaseSize, EngineInfo, Figure, Hosting,
-    MemberLabel, PeerContact, Repair, RunState, Topic,
+    Limits, MemberLabel, PeerContact, Repair, RunState, Topic,
 };
 use crate::raft::{Configuration, Index, NodeId};
 use crate::support::views::{change, healthy};
@@ -209,5 +210,30 @@ fn promotion_is_offered_only_for_a_learner_that_is_up() {
         }
         let finding = assess(&view, None).findings.into_iter().find(|it| it.kind == Kind::TooFewVoters).unwrap();
         assert_eq!(finding.advice().contains("member promote"), has_joined, "{finding:?}");
+    }
+}
+
+#[test]
+fn slow_server_is_relieved_of_the_groups_that_it_leads() {
+    let mut view = cluster(Some(&nats::ENGINE));
+    for node in &mut view.nodes {
+        node.label = Some(MemberLabel {
+            name: node.id.to_string(),
+            native_id: node.id.to_string(),
+            pending_address: None,
+            verbatim: None,
+        });
+    }
+    let mut assessor = GroupAssessor::new(Limits::default());
+    assessor.begin(0, None);
+    assessor.add(ClusterView { name: "MY ORDERS".into(), ..view.clone() });
+    let groups = Ok(Arc::new(assessor.finish()));
+    for (slow, successor) in [(&[3][..], Some("n1")), (&[3, 1], Some("n2")), (&[1], None), (&[3, 1, 2], None)] {
+        let kind = AlarmKind::Signal { cause: Cause::SlowDisk, step: "check the disk".into() };
+        view.alarms = slow.iter().map(|node| Alarm::of_kind(NodeId(*node), kind.clone(), "slow".into())).collect();
+        let text = answer(&view, Some(&groups), Topic::Writes).lines().join("\n");
+        let expected =
+            successor.map(|to| format!("transfer {to} --access operator --arm rebalance --group 'MY ORDERS'"));
+        assert!(expected.map_or_else(|| !text.contains("--group"), |expected| text.contains(&expected)), "{text}");
     }
 }

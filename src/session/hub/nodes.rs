@@ -783,7 +783,7 @@ impl Nodes {
                 let since = *self.unreached_since.entry(id).or_insert(now);
                 let reason = match self.labels.get(&id).and_then(|label| label.pending_address.as_ref()) {
                     Some(address) => format!("it was added with the peer address {address}, and has not joined"),
-                    None if self.labels.contains_key(&id) => "no endpoint is known to lead to it".to_owned(),
+                    None if self.labels.contains_key(&id) => self.describe_missing_endpoint(),
                     None => "its address is unknown: add it to --endpoints".to_owned(),
                 };
                 RunState::Unreachable { since_us: self.since_us(since), reason }
@@ -796,6 +796,23 @@ impl Nodes {
             ..ConnectionInfo::default()
         };
         NodeView { connection: Some(reach), ..NodeView::new(id, run_state, None) }
+    }
+
+    /// Says that a member has no known address. A listed one that has never responded may be its own.
+    fn describe_missing_endpoint(&self) -> String {
+        let mut failures = Vec::new();
+        for node in self.open.iter().filter(|node| self.listed.contains(&node.address) && node.id().is_none()) {
+            let is_taken = self.members.values().any(|member| member.control_address.as_ref() == Some(&node.address));
+            if let ConnectionState::Lost { message, .. } = &node.snapshot.connection
+                && !is_taken
+            {
+                failures.push((node.address.clone(), message.clone()));
+            }
+        }
+        if failures.is_empty() {
+            return "no endpoint is known to lead to it".to_owned();
+        }
+        format!("it may be at a listed address that fails ({})", super::requests::group_by_message(failures))
     }
 
     /// Returns whether a node's latest report was made after `moment`.
