@@ -30,7 +30,7 @@ pub(super) enum Meaning {
     /// A row of `SYMPTOMS`.
     Symptom(usize),
     Unknown,
-    /// It has the words of a fault, but passes on the error of something else.
+    /// It passes on the error of something that the server manages or calls.
     Relayed,
     Routine,
 }
@@ -77,17 +77,22 @@ impl Meaning {
         if entry.level == Some(Level::Fatal) {
             return if meaning == Self::Routine { Self::Unknown } else { meaning };
         }
-        let Some(fault) = meaning.fault() else { return meaning };
-        if fault.kind == Kind::Unreachable {
-            // A server also connects to services, agents and clouds, which says nothing about the cluster.
-            let is_incoming = peer.is_some_and(|peer| peer.parse::<std::net::IpAddr>().is_ok());
-            let is_about_peer = PEER_WORDS.iter().any(|word| entry.body.contains(word) || entry.prefix.contains(word));
-            return if is_about_peer && !is_incoming { meaning } else { Self::Unknown };
+        let module = module(entry);
+        let is_reply = has_one(&quote.to_ascii_lowercase(), REPLIES);
+        if meaning != Self::Routine && (is_reply || module.split('.').any(|part| MANAGERS.contains(&part))) {
+            return Self::Relayed;
         }
-        // A peer's certificate is a matter for the cluster, and its disk is not this server's.
-        let is_storage = matches!(fault.kind, Kind::DiskFull | Kind::LogError);
-        let is_reply = has_one(&quote.to_ascii_lowercase(), REPLIES) || (is_storage && quote.contains("rpc error"));
-        if matches!(meaning, Self::Cause(_)) && (is_reply || manages_others(entry)) { Self::Relayed } else { meaning }
+        let is_about_itself = match meaning.fault().map(|fault| fault.kind) {
+            // A server also connects to services, agents and clouds, which says nothing about the cluster.
+            Some(Kind::Unreachable) => {
+                let is_incoming = peer.is_some_and(|peer| peer.parse::<std::net::IpAddr>().is_ok());
+                !is_incoming && PEER_WORDS.iter().any(|word| entry.body.contains(word) || entry.prefix.contains(word))
+            }
+            // The disk in the reply to a call is another server's.
+            Some(Kind::DiskFull | Kind::LogError) => !quote.contains("rpc error"),
+            _ => true,
+        };
+        if is_about_itself { meaning } else { Self::Unknown }
     }
 
     pub(super) fn fault(self) -> Option<&'static Fault> {
@@ -99,23 +104,39 @@ impl Meaning {
     }
 }
 
-/// Vault, Nomad and Consul name the module that wrote a line. Most of their modules run plugins, tasks
-/// and checks, and new ones are added all the time, so this lists those that belong to the server itself.
-fn manages_others(entry: &Entry<'_>) -> bool {
+/// Returns the part of Vault, Nomad or Consul that wrote a line, such as `auth.jwt.auth_jwt_1a2b`.
+fn module<'a>(entry: &Entry<'a>) -> &'a str {
     let module = match &entry.structure {
         Some(_) => after(entry.body, "\"@module\":\"").and_then(word),
-        None if entry.prefix.trim_end().ends_with(']') => first_word(entry.message).0.strip_suffix(':'),
+        None if entry.level.is_some() => first_word(entry.message).0.strip_suffix(':'),
         None => None,
     };
-    let Some(module) = module.filter(|module| module.starts_with(char::is_lowercase)) else { return false };
-    !OWN_MODULES.contains(&module) && !module.split('.').any(|part| OWN_PARTS.contains(&part))
+    module.unwrap_or_default()
 }
 
-const OWN_MODULES: [&str; 6] = ["agent", "agent.server", "consul", "core", "nomad", "nats-server"];
-const OWN_PARTS: [&str; 10] =
-    ["raft", "storage", "snapshot", "fsm", "memberlist", "serf", "rpc", "http", "cluster-listener", "stats_fetcher"];
+/// The modules that run plugins, tasks and proxies, or call other services, and so log their errors.
+const MANAGERS: [&str; 17] = [
+    "expiration",
+    "rollback",
+    "secrets",
+    "auth",
+    "identity",
+    "client",
+    "vault",
+    "sync",
+    "csi_volume",
+    "volumes_watcher",
+    "plugin",
+    "connect",
+    "proxycfg",
+    "envoy",
+    "dns",
+    "watch",
+    "template",
+];
 /// These show that an error is another program's reply, or the result of a health check.
-const REPLIES: &[&str] = &["response code", "status code", "error making api request", " check=", "plugin"];
+const REPLIES: &[&str] =
+    &["response code", "status code", "error making api request", "sqlstate", " pq: ", " check=", "plugin"];
 
 const PEER_WORDS: [&str; 9] =
     ["raft", "Raft", "peer", "member", "etcd", "connect to route", "rpc error", "leader_addr", "server health"];

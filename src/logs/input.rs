@@ -48,18 +48,18 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    pub(crate) fn new(window: Window) -> io::Result<Self> {
-        Ok(Self {
+    pub(crate) fn new(window: Window) -> Self {
+        Self {
             window,
             mixed_products: None,
-            messages: Messages::new()?,
+            messages: Messages::new(),
             strings: Strings::default(),
             store: Store::default(),
             groups: Vec::new(),
             omissions: Omissions::default(),
             has_own_lines: false,
             log_lines: 0,
-        })
+        }
     }
 
     /// Returns all files below a directory. What cannot be listed becomes a warning.
@@ -345,9 +345,13 @@ impl Scan<'_> {
 
         let sentences = groups.iter().filter(|group| group.is_printed && !group.is_by_supervisor).count();
         let is_all_text = sentences > SENTENCES_MAX && 2 * sentences > groups.len();
+        let is_alone = self.log_lines == 0 && sentences == 1;
         for group in &mut groups {
             group.is_printed &= !is_all_text && !group.is_by_supervisor;
-            if group.is_printed && group.topic == Topic::Note && complaints::mentions_trouble(&group.quote) {
+            // `PROGRAM: MESSAGE` and nothing else is how a program refuses to start.
+            let is_refusal = is_alone && group.quote.contains(": ") && group.quote.split(' ').count() > 3;
+            let is_failure = is_refusal || complaints::mentions_trouble(&group.quote);
+            if group.is_printed && group.topic == Topic::Note && is_failure {
                 group.topic = Topic::Problem;
                 group.level = Level::Warning;
             }

@@ -1,6 +1,6 @@
 //! Searches a message for the texts in the tables of `etcd`, `hashicorp` and `complaints`.
 
-use std::io;
+use std::sync::LazyLock;
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind, MatchKind, packed};
 use xxhash_rust::xxh3::xxh3_64;
@@ -24,17 +24,22 @@ pub(super) struct Recognized<'a> {
     pub topic: Option<Topic>,
 }
 
-pub(super) struct Messages {
+struct Table {
     rows: Vec<Row>,
     /// The faster search, if the processor supports it.
     simd: Option<packed::Searcher>,
     search: AhoCorasick,
+}
+
+static TABLE: LazyLock<Table> = LazyLock::new(Table::new);
+
+pub(super) struct Messages {
     /// The hashes of recent messages that had no known text. Servers repeat themselves.
     unknown: Vec<u64>,
 }
 
-impl Messages {
-    pub(super) fn new() -> io::Result<Self> {
+impl Table {
+    fn new() -> Self {
         let mut rows = Vec::new();
         for (library, table) in [(Library::Etcd, etcd::MESSAGES), (Library::Hashicorp, hashicorp::MESSAGES)] {
             rows.extend(table.iter().map(|message| Row {
@@ -56,7 +61,13 @@ impl Messages {
             .kind(Some(AhoCorasickKind::DFA))
             .prefilter(false)
             .build(texts);
-        Ok(Self { rows, unknown: vec![0; REMEMBERED], simd, search: search.map_err(io::Error::other)? })
+        Self { rows, simd, search: search.expect("a few short texts should fit in an automaton") }
+    }
+}
+
+impl Messages {
+    pub(super) fn new() -> Self {
+        Self { unknown: vec![0; REMEMBERED] }
     }
 
     /// Recognizes `message`, whose details may be anywhere in `body`.
@@ -66,9 +77,9 @@ impl Messages {
         if *slot == hash {
             return None;
         }
-        let found = match &self.simd {
+        let found = match &TABLE.simd {
             Some(simd) if message.len() >= simd.minimum_len() => simd.find(message),
-            _ => self.search.find(message),
+            _ => TABLE.search.find(message),
         };
         let Some(found) = found else {
             *slot = hash;
@@ -78,7 +89,7 @@ impl Messages {
         if line.is_client_data() {
             return None;
         }
-        let row = &self.rows[found.pattern().as_usize()];
+        let row = &TABLE.rows[found.pattern().as_usize()];
         let event = match row.event {
             Some((library, &(_, kind, parse))) => Some((library, parse(&line, Fact::new(kind))?)),
             None => None,

@@ -63,7 +63,8 @@ pub(super) fn runs(cluster: &Cluster, groups: &[&Group], since: i64) -> BTreeMap
         let Some(known) = group.place.member.map(|member| runs.entry(member).or_default()) else { continue };
         match group.topic {
             Topic::Start => known.starts += group.count,
-            Topic::Shutdown => known.shutdowns += group.count,
+            // A server may announce one shutdown in several messages.
+            Topic::Shutdown => known.shutdowns = known.shutdowns.max(group.count),
             _ => {}
         }
     }

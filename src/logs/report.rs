@@ -241,6 +241,11 @@ impl Report {
             .map(|id| cluster.name(id))
             .collect();
 
+        if cluster.raft.is_some() && timelines.lives.values().all(|life| !life.logs_information) {
+            warnings.push(
+                "these logs have no informational lines, so they may miss shutdowns, returns and elections".into(),
+            );
+        }
         if !missing.is_empty() && !cluster.is_etcd() && !periods.is_empty() {
             warnings.push(format!(
                 "only the winner logs an election, so any won by {} may be missing",

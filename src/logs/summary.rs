@@ -35,7 +35,7 @@ pub(super) fn conclude(report: &mut Report, timelines: &Timelines) {
     if first.is_some_and(|it| it.state != State::Ongoing)
         && let Some(last) = report.findings.iter().filter_map(|it| it.last_at).max()
     {
-        let rest = duration(timelines.end - last.0);
+        let rest = duration((timelines.end - last.0) / 1_000 * 1_000);
         report.summary.push(format!("The last fault was seen at {last}, and the logs continue for {rest}."));
     }
 }

@@ -108,7 +108,7 @@ impl Read for Counted<'_> {
 
 fn analyze(paths: &[PathBuf], window: Window) -> anyhow::Result<Report> {
     let name = |path: &Path| safe(&path.display().to_string());
-    let mut reader = Reader::new(window)?;
+    let mut reader = Reader::new(window);
     let mut files = Vec::new();
     for path in paths {
         if path.is_dir() {

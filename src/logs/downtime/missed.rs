@@ -213,7 +213,8 @@ impl Timelines {
         // A witness that gets no response may be the one that is cut off, so that takes longer to mean anything.
         let is_refused = misses.iter().any(|miss| matches!(miss.sign, Sign::Refused | Sign::Closed));
         let silence = if is_refused { BRIEF } else { RETRY };
-        let is_silent = life.last_line.is_some_and(|line| line <= from + SECOND && line + silence <= self.end)
+        let is_silent = life.logs_information
+            && life.last_line.is_some_and(|line| line <= from + SECOND && line + silence <= self.end)
             && misses.iter().any(|miss| miss.sign != Sign::AmongOthers);
         // Autopilot removes a dead server, which ends the complaints about it.
         let may_be_forgotten = is_silent && cluster.raft.is_some() && !cluster.is_etcd();

@@ -53,6 +53,8 @@ pub(in crate::logs) struct Life {
     pub last_line: Option<i64>,
     /// The lines at the end of its log that show it looking for a leader.
     pub seeking: Option<Span>,
+    /// Shutdowns, starts, returns and victories are information, which a log of warnings lacks.
+    pub logs_information: bool,
     /// Whether its latest run has had a leader.
     pub(super) has_joined: bool,
 }
@@ -137,15 +139,15 @@ pub(super) fn lives(cluster: &Cluster, groups: &[&Group]) -> BTreeMap<Id, Life> 
         let banners = joined(banners.map(|span| span.widened(SECOND, 0)).collect(), 0);
         marks.retain(|(at, mark)| *mark != Mark::Line || !uncovered(Span::at(*at), &banners).is_empty());
 
-        // Shutdowns and Raft's start are information, which a log of warnings lacks.
-        let logs_information = groups.iter().any(|it| it.level == Level::Info && !it.is_printed && it.first.is_some());
+        let logs_information =
+            groups.iter().any(|it| (it.topic == Topic::Note && !it.is_printed) || it.is_banner_of("nats-server"));
         let has_no_raft = groups.iter().any(|it| it.topic == Topic::Client || it.is_banner_of("nats-server"));
         let mut reader = Reader {
             member,
             cluster,
             logs_shutdowns: logs_information && is_known_product,
             starts_at_launch: !logs_information || (has_no_raft && !has_raft),
-            life: Life::default(),
+            life: Life { logs_information, ..Life::default() },
             run: Run::default(),
         };
         for (at, mark) in marks {

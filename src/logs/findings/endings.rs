@@ -36,6 +36,10 @@ fn is_final(group: &Group) -> bool {
     is_printed || (group.level == Level::Fatal && !group.is_by_supervisor)
 }
 
+fn is_error(group: &Group) -> bool {
+    is_final(group) && group.topic == Topic::Problem
+}
+
 fn are_close(earlier: &Latest, later: &Latest, time: i64) -> bool {
     earlier.at().zip(later.at()).is_none_or(|(earlier, later)| earlier + time >= later)
 }
@@ -46,21 +50,24 @@ fn last_error(lines: &[&Group]) -> Option<usize> {
     if lines[last].topic == Topic::Problem {
         return Some(last);
     }
+    // The lines of one error are close together, and are printed equally often.
     let start = lines[..last].iter().rposition(|it| {
-        it.is_printed && it.topic == Topic::Problem && it.latest.line + ERROR_LINES >= lines[last].latest.line
+        let is_near = it.latest.line + ERROR_LINES >= lines[last].latest.line;
+        is_error(it) && it.is_printed && is_near && it.count >= lines[last].count
     });
-    start.filter(|index| is_final(lines[*index])).or(Some(last))
+    start.or(Some(last))
 }
 
-/// Returns where the attempt begins whose error is the last of `lines`. One that prints its error may
-/// fail before its banner, and then the lines before the error are those of an earlier run.
+/// Returns where the attempt begins whose error is the last of `lines`. An attempt may fail before
+/// its banner, and then the lines before its error are those of an earlier run or attempt.
 fn attempt_start(lines: &[&Group]) -> usize {
     let [earlier @ .., error] = lines else { return 0 };
-    let first = lines[0];
-    let has_ended =
-        earlier.iter().any(|it| it.topic == Topic::Shutdown || (is_final(it) && it.topic == Topic::Problem));
-    let has_banner = first.topic == Topic::Start && are_close(&first.latest, &error.latest, RETRY) && !has_ended;
-    if error.is_printed && !has_banner { lines.len() - 1 } else { 0 }
+    if !error.is_printed {
+        return earlier.iter().rposition(|it| is_error(it) && it.count < error.count).map_or(0, |index| index + 1);
+    }
+    let has_banner = lines[0].topic == Topic::Start && are_close(&lines[0].latest, &error.latest, RETRY);
+    let has_ended = earlier.iter().any(|it| it.topic == Topic::Shutdown || is_error(it));
+    if has_banner && !has_ended { 0 } else { earlier.len() }
 }
 
 impl<'a> Ending<'a> {
@@ -113,6 +120,7 @@ impl<'a> Ending<'a> {
         let last = last.filter(|it| it.latest.at() >= recent);
         let mut ranked = Vec::new();
         let mut is_stopping = false;
+        let mut has_died = false;
         for (index, group) in self.lines.iter().enumerate() {
             let is_usual = self.error.is_none() && (is_stopping || accompanies_restarts(&group.quote));
             let is_expected = is_usual || group.meaning == Meaning::Routine;
@@ -120,12 +128,13 @@ impl<'a> Ending<'a> {
                 _ if self.error.is_some_and(|error| std::ptr::eq(error, *group)) => 0,
                 _ if matches!(group.meaning, Meaning::Cause(_)) && group.topic != Topic::Forced => 1,
                 _ if is_final(group) => 2,
-                Topic::Death => 3,
-                Topic::Problem if !is_expected && group.latest.at() >= recent => 4 + group.level as u8,
+                Topic::Death if !has_died => 3,
+                Topic::Problem if !is_expected && !has_died && group.latest.at() >= recent => 4 + group.level as u8,
                 Topic::Shutdown if self.error.is_none() => 9,
                 _ => u8::MAX,
             };
             is_stopping |= group.topic == Topic::Shutdown;
+            has_died |= group.topic == Topic::Death;
             ranked.push((rank, Reverse(index)));
         }
         ranked.retain(|(rank, _)| *rank < u8::MAX);

@@ -77,7 +77,7 @@ impl Sources<'_> {
             (true, _) => "keep logging",
         };
         let (what, weight) = match group.level {
-            _ if group.meaning == Meaning::Relayed => ("the errors of another program", Weight::Remark),
+            _ if group.meaning == Meaning::Relayed => ("errors from something that it calls or runs", Weight::Remark),
             Level::Fatal | Level::Error if repeats && !accompanies_restarts(&group.quote) => {
                 ("errors", Weight::Unknown)
             }

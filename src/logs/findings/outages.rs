@@ -39,26 +39,49 @@ impl Sources<'_> {
     /// Describes the logs that end badly although they show no stop, as when they hold only the latest start.
     pub(super) fn failed_starts(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
+        let mut sealed = BTreeSet::new();
+        for (&member, ending) in &self.endings {
+            if self.is_vault() && self.is_starting(member) && ending.error.is_none() {
+                sealed.insert(self.cluster.name(member));
+            }
+        }
         for (&member, ending) in self.endings.iter().filter(|(member, _)| self.timelines.open(**member).is_none()) {
             let name = self.cluster.name(member);
-            let is_sealed = self.is_vault() && ending.attempts > 0 && self.timelines.starts(member).is_empty();
-            let (kind, text, step) = match ending.error {
-                // A fatal error with a time is a downtime, which has ended.
-                Some(error) if error.level == Level::Fatal && self.timelines.of_member(member).next().is_some() => {
-                    continue;
-                }
-                Some(error) if error.level == Level::Fatal => (Kind::Down, format!("{name} {FATAL}"), FATAL_STEP),
-                Some(_) if ending.attempts > 1 => (Kind::Down, format!("{name} {}", ending.retries()), FATAL_STEP),
-                Some(_) => (Kind::Unhealthy, format!("the log of {name} ends with an error"), FATAL_STEP),
-                None if is_sealed => (Kind::Sealed, format!("{name} has started, and has logged no unseal"), UNSEAL),
-                None => continue,
+            let words = ending.words(None);
+            let is_fatal = ending.error.is_some_and(|error| error.level == Level::Fatal);
+            let has_error = words.iter().any(|it| it.level == Level::Error) && self.is_starting(member);
+            let (kind, text) = if is_fatal {
+                (Kind::Down, format!("{name} {FATAL}"))
+            } else if sealed.contains(name) {
+                (Kind::Sealed, format!("{name} has started, and has logged no unseal"))
+            } else if ending.attempts > 1 {
+                (Kind::Down, format!("{name} {}", ending.retries()))
+            } else if has_error || ending.error.is_some() {
+                (Kind::Unhealthy, format!("the log of {name} ends with an error"))
+            } else {
+                continue;
             };
-            let finding = Finding::new(kind, Weight::Down, text, steps::for_node(step, name), &[name].into());
+            // A fatal error with a time is a downtime, and a known error has a finding of its own.
+            let is_named = kind == Kind::Unhealthy && words.first().is_some_and(|it| it.kind().is_some());
+            if is_named || (is_fatal && self.timelines.of_member(member).next().is_some()) {
+                continue;
+            }
+            let step = if kind == Kind::Sealed {
+                steps::for_node(UNSEAL, list(&sealed))
+            } else {
+                steps::for_node(FATAL_STEP, name)
+            };
+            let finding = Finding::new(kind, Weight::Down, text, step, &[name].into());
             let end = Vec::from_iter(self.timelines.last_line(member).map(Span::at));
             let standing = if kind == Kind::Down { Standing::Lasts } else { Standing::Unknown };
-            findings.push(self.with_last_words(finding, &ending.words(None)).during(end, standing));
+            findings.push(self.with_last_words(finding, &words).during(end, standing));
         }
         findings
+    }
+
+    /// Whether a member's log has a banner, and no start of Raft.
+    fn is_starting(&self, member: Id) -> bool {
+        self.endings[&member].attempts > 0 && self.timelines.starts(member).is_empty()
     }
 
     fn is_vault(&self) -> bool {
@@ -141,7 +164,11 @@ impl Sources<'_> {
         }
         let episodes: Vec<_> = downtimes.iter().map(|it| self.episode(it)).collect();
         let complaints = self.complaints_about(last);
-        let is_missed = complaints.iter().any(|group| self.repetition(group).is_some());
+        // A log of warnings ends with the last complaint, even if the member is back.
+        let is_missed = complaints.iter().any(|group| {
+            let witness = group.place.member.and_then(|member| self.timelines.lives.get(&member));
+            witness.is_some_and(|life| life.logs_information) && self.repetition(group).is_some()
+        });
         let standing = match last.to {
             None if last.reason == Reason::Unreachable && !is_missed => Standing::Unknown,
             None => Standing::Lasts,
@@ -342,7 +369,7 @@ impl Sources<'_> {
         let mut names = BTreeSet::new();
         let mut spans = Vec::new();
         for (&member, life) in &self.timelines.lives {
-            let Some(span) = life.seeking else { continue };
+            let (Some(span), true) = (life.seeking, life.logs_information) else { continue };
             let is_down = self.timelines.open(member).is_some_and(|it| it.reason != Reason::Unreachable);
             if !is_down && elected < Some(span.to) && self.timelines.leader_after(member, span.to).is_none() {
                 names.insert(self.cluster.name(member));

@@ -110,7 +110,7 @@ fn time_zones_are_converted() {
 
 #[test]
 fn a_directory_of_gzip_files_is_read_even_if_one_is_truncated() {
-    let paths = Reader::new(Window::default()).unwrap().list(&fixture(ETCD)).unwrap();
+    let paths = Reader::new(Window::default()).list(&fixture(ETCD)).unwrap();
     let mut files: Vec<_> =
         paths.iter().map(|path| (path.display().to_string(), std::fs::read(path).unwrap())).collect();
     files[0].1.pop();

@@ -123,7 +123,7 @@ fn no_repair_is_advised_for_a_member_that_has_rejoined() {
 }
 
 fn narrowed(logs: &[String], since: &str, until: &str) -> io::Result<Report> {
-    let mut reader = Reader::new(Window::new(Some(since.parse().unwrap()), Some(until.parse().unwrap())))?;
+    let mut reader = Reader::new(Window::new(Some(since.parse().unwrap()), Some(until.parse().unwrap())));
     for (name, log) in ["a", "b", "c"].into_iter().zip(logs) {
         reader.read(name, &mut log.as_bytes());
     }

@@ -4,6 +4,7 @@ mod acceptance;
 mod archives;
 mod complaints;
 mod corpus;
+mod endings;
 mod excerpts;
 mod forms;
 mod histories;
@@ -40,7 +41,7 @@ fn logs(set: &str) -> [String; 3] {
 }
 
 fn analyze_files<T: AsRef<[u8]>>(files: impl IntoIterator<Item = (String, T)>) -> io::Result<Report> {
-    let mut reader = Reader::new(Window::default())?;
+    let mut reader = Reader::new(Window::default());
     for (name, content) in files {
         reader.read(&name, &mut content.as_ref());
     }

@@ -1,0 +1,196 @@
+//! How logs end, for messages that no pattern knows.
+
+use super::*;
+use crate::logs::faults::{CAUSES, Fault};
+use crate::logs::findings::State;
+
+/// What programs print when they cannot start. None of it is in a table.
+const REFUSALS: [&str; 7] = [
+    "Error opening the keyring: wrong owner",
+    "server: 3.conf:9:1: unheard-of field \"colour\"",
+    "the moon is not in the right phase",
+    "unexpected argument --colour\nUsage:\n  server [flags]\n    Fails on any error\n\nOptions:\n  --help",
+    "panic: the moon is full\n\ngoroutine 1 [running]:\nmain.main(0x1, 0x2)\n\t/src/main.go:12 +0x1\ncreated by a in goroutine 1",
+    "Error reading the seal: the request failed.\n\nURL: PUT http://seal.example/v1\nCode: 403. Errors:\n\n* not allowed",
+    "==> Error starting agent: 1 error occurred:\n\t* no such colour",
+];
+
+fn incident(name: &str) -> [String; 3] {
+    logs(&format!("../log-incidents/{name}"))
+}
+
+fn line(seconds: i64, level: &str, text: &str) -> String {
+    format!("{} [{level}] {text}\n", timestamp::format(NOW + seconds * SECOND))
+}
+
+/// The log of a Vault that leads from second 5 on.
+fn leading() -> String {
+    "==> Vault server started!\n".to_owned()
+        + &line(0, "INFO", "storage.raft: initial configuration: index=1")
+        + &line(5, "INFO", "storage.raft: entering leader state: leader=\"Node at 10.9.0.1:8201 [Leader]\"")
+}
+
+/// Returns the faults whose messages are not also those of one product's Raft.
+fn general_faults() -> impl Iterator<Item = &'static Fault> {
+    CAUSES
+        .iter()
+        .filter(|fault| !["forcing restart", "permanently removed from the cluster"].contains(&fault.patterns[0]))
+}
+
+fn top(report: &Report) -> String {
+    report.to_string().split("\nNext:").next().unwrap().to_owned()
+}
+
+#[test]
+fn the_latest_refusal_to_start_is_quoted_and_counted_whatever_came_before() {
+    let stopped = leading() + "==> Vault shutdown triggered\n" + &line(100, "INFO", "core: marked as sealed");
+    for refusal in REFUSALS {
+        for earlier in ["", "error loading configuration from 1.hcl\n", "panic: invalid page type\n"] {
+            let report = analyze(&[format!("{stopped}{earlier}{}", format!("{refusal}\n").repeat(3))]);
+            let first = &report.findings[0];
+            assert_eq!((first.kind, first.state), ("down", State::Ongoing), "{report}");
+            assert_eq!(first.last_words[0], refusal.lines().next().unwrap(), "{report}");
+            assert!(first.text.contains("3 times"), "{report}");
+            assert!(report.findings[1..].iter().all(|it| it.state != State::Ongoing), "{report}");
+        }
+    }
+}
+
+#[test]
+fn the_output_of_one_failed_start_is_a_log() {
+    for name in ["etcd-3.5.30-unknown-flag", "nats-2.15.1-bad-config"] {
+        let log = &incident(name)[2];
+        let error = log.lines().rfind(|line| line.starts_with("flag provided") || line.starts_with("nats-")).unwrap();
+        let report = analyze(&[log.split_at(log.rfind(error).unwrap()).1]);
+        assert!(top(&report).contains(error), "{report}");
+    }
+}
+
+#[test]
+fn last_words_are_quoted_at_any_level_and_an_exit_code_is_no_kill() {
+    let report = analyze(&["Mar 02 08:00:01 cp1 k3s[1]: 1a2b3c4d5e6f7081 became leader at term 2
+Mar 02 08:05:00 cp1 k3s[1]: time=\"2026-03-02T08:05:00Z\" level=info msg=\"Leaderelection lost\"
+Mar 02 08:05:00 cp1 systemd[1]: k3s.service: Main process exited, code=exited, status=1/FAILURE\n"]);
+    assert!(top(&report).contains("Leaderelection lost") && !report.to_string().contains("OOM"), "{report}");
+}
+
+#[test]
+fn what_began_last_comes_first_at_any_level() {
+    for level in ["ERROR", "WARN", "INFO"] {
+        let mut log = leading();
+        for second in 100..400 {
+            if level != "INFO" {
+                log += &line(second, "ERROR", "storage.raft: x509: certificate signed by unknown authority");
+            }
+            if second >= 300 {
+                log += &line(second, level, "core: the widget is wedged");
+            }
+        }
+        let text = top(&analyze(&[log]));
+        let quote = text.lines().find(|line| line.starts_with("    ")).unwrap();
+        assert!(quote.contains("wedged (100 times") && text.contains("(08:05:00 to"), "{text}");
+    }
+}
+
+#[test]
+fn a_flood_of_names_is_one_message_and_pushes_out_no_rare_line() {
+    let mut log = leading();
+    for number in 0..20_000_i64 {
+        let name: String = number.to_string().bytes().map(|digit| char::from(digit - b'0' + b'a')).collect();
+        log += &line(100 + number / 200, "WARN", &format!("consumer {name} is stuck"));
+        if number == 9_000 {
+            log += &line(145, "WARN", "the index looks odd");
+        }
+    }
+    log += &line(200, "WARN", "write raft.db: no space left on device");
+    let report = analyze(&[log]);
+    assert!(report.findings[0].kind == "disk-full" && report.warnings.is_empty(), "{report}");
+    assert!(report.to_string().contains("looks odd") && top(&report).contains("20,000 times"), "{report}");
+}
+
+#[test]
+fn a_known_fault_counts_at_any_level_unless_it_is_relayed() {
+    for fault in general_faults() {
+        let text = fault.patterns[0].replace('*', " ");
+        for level in ["ERROR", "INFO", "DEBUG"] {
+            let report = analyze(&[leading() + &line(100, level, &format!("storage.raft: saw {text} here"))]);
+            assert_eq!(report.findings[0].kind, fault.kind.name(), "{report}");
+        }
+        let json = serde_json::json!({
+            "@level": "error", "@message": "failed", "@module": "auth.jwt", "error": text,
+            "@timestamp": timestamp::format(NOW + 100 * SECOND),
+        });
+        for relayed in [
+            line(100, "ERROR", &format!("expiration: failed to revoke lease: error=\"{text}\"")),
+            line(100, "ERROR", &format!("client.alloc_runner.task_runner: failed: error=\"{text}\"")),
+            line(100, "ERROR", &format!("core: failed: error=\"Unexpected response code: 500 ({text})\"")),
+            json.to_string(),
+        ] {
+            let report = analyze(&[leading() + &relayed]);
+            assert!(report.findings.is_empty() && top(&report).contains(text.trim()), "{report}");
+        }
+    }
+}
+
+#[test]
+fn a_step_that_deletes_asks_for_why_first() {
+    let mut guarded = 0;
+    for fault in general_faults() {
+        let error = line(100, "ERROR", &format!("storage.raft: saw {} here", fault.patterns[0].replace('*', " ")));
+        let step = analyze(&[leading() + &error]).next_step.unwrap();
+        if ["delete", "replace", "reclaim", "free space on", "recover from"]
+            .iter()
+            .any(|verb| fault.step.contains(verb))
+        {
+            assert!(step.starts_with("Run `raft-tui why` before"), "{step}");
+            guarded += 1;
+        }
+    }
+    assert!(guarded >= 6);
+}
+
+/// etcd 3.7 logs neither that an alarm was raised nor that it was cleared.
+#[test]
+fn an_alarm_that_is_no_longer_mentioned_is_neither_said_to_last_nor_to_have_ended() {
+    let refusals: String = (100..110).map(|second| line(second, "WARN", "etcdserver: no space")).collect();
+    for (end, state, proven) in [(110, State::Ongoing, true), (150, State::Ongoing, false), (200, State::Latest, false)]
+    {
+        let report = analyze(&[leading() + &refusals + &line(end, "INFO", "mvcc: finished compaction")]);
+        assert_eq!((report.findings[0].state, report.findings[0].proven), (state, proven), "{report}");
+        assert_eq!(report.to_string().contains("reclaim"), state == State::Ongoing, "{report}");
+    }
+}
+
+#[test]
+fn healthy_logs_without_information_show_no_crash_and_nothing_still_wrong() {
+    for name in ["etcd-3.5.30-cleared-alarm", "nomad-1.11.3-reloaded", "consul-1.7.3-client-restarted"] {
+        let logs = incident(name).map(|log| {
+            let is_kept = |line: &&str| !["\"info\"", "[INFO]", "NOSPACE"].iter().any(|word| line.contains(word));
+            log.split_inclusive('\n').filter(is_kept).collect::<String>()
+        });
+        let report = analyze(&logs);
+        assert!(report.findings.iter().all(|it| it.state != State::Ongoing || !it.proven), "{report}");
+        assert!(!serde_json::to_string(&report.members).unwrap().contains("crash"), "{report}");
+    }
+}
+
+#[test]
+fn the_latest_run_of_sealed_servers_says_so() {
+    let logs = incident("vault-2.0.1-sealed")
+        .map(|log| log.split_at(log.rfind("==> Vault server conf").unwrap()).1.to_owned());
+    let report = analyze(&logs);
+    assert!(report.findings.iter().map(|it| it.kind).eq(["sealed"; 3]), "{report}");
+    assert!(report.next_step.as_ref().unwrap().starts_with("Unseal m1, m2 and m3"), "{report}");
+}
+
+#[test]
+fn logs_that_name_no_leader_get_a_verdict() {
+    let report = analyze(&[line(0, "WARN", "raft: the index looks odd")]);
+    assert!(report.summary[0].starts_with("No known fault") && report.summary[0].contains("no leader"), "{report}");
+}
+
+#[test]
+fn two_leaders_in_one_term_are_named_as_the_fault() {
+    let logs = ["a", "b"].map(|member| format!("2026-01-01 10:00:00.0 {member} became leader at term 2\n"));
+    assert!(try_analyze(&logs).unwrap_err().to_string().contains("meant to be one cluster, that is the fault"));
+}
