@@ -87,6 +87,42 @@ pub(super) const NOTABLE: &[(&str, Topic)] = &[
     ("raft recovery initiated", Topic::Forced),
 ];
 
+pub(super) struct Class {
+    pub level: Level,
+    pub topic: Topic,
+    /// Whether the line is a sentence that bypassed the logger.
+    pub is_printed: bool,
+}
+
+/// Classifies the lines of one file, in order.
+#[derive(Default)]
+pub(super) struct Classifier {
+    /// The level of the last line if it is a complaint, which the next lines may continue.
+    continued: Option<Level>,
+}
+
+impl Classifier {
+    /// Returns `None` for a line that says nothing by itself. `known` is its topic in `NOTABLE`.
+    pub(super) fn classify(&mut self, entry: &Entry<'_>, known: Option<Topic>, is_event: bool) -> Option<Class> {
+        let mut complaint = if known.is_some() { Some(Level::Info) } else { level(entry) };
+        let is_text = entry.level.is_none() && entry.structure.is_none() && !is_event && known.is_none();
+        let is_printed = is_text && is_sentence(entry);
+        if !is_text || is_printed {
+            self.continued = complaint;
+        } else if entry.message.starts_with("* ") {
+            // Go lists the parts of a combined error on lines of their own.
+            complaint = self.continued.or(complaint);
+        } else if complaint.is_none() || entry.prefix.ends_with("  ") {
+            // Behind a collector's prefix, the indented usage of a program would pass for complaints.
+            return None;
+        } else if entry.is_indented {
+            complaint = self.continued.or(complaint);
+        }
+        let topic = known.unwrap_or(if complaint.is_some() { Topic::Problem } else { Topic::Note });
+        Some(Class { level: complaint.or(entry.level).unwrap_or(Level::Info), topic, is_printed })
+    }
+}
+
 /// Returns the level of a line if it is a complaint.
 pub(super) fn level(entry: &Entry<'_>) -> Option<Level> {
     match entry.level {
@@ -108,7 +144,7 @@ pub(super) fn mentions_trouble(text: &str) -> bool {
 
 /// Whether a line without a level says something by itself. Programs also print their settings, their
 /// usage and stack traces, whose lines are indented, are headings, or are not made of words.
-pub(super) fn is_sentence(entry: &Entry<'_>) -> bool {
+fn is_sentence(entry: &Entry<'_>) -> bool {
     let text = entry.message.trim_start_matches("==> ");
     if entry.is_indented {
         return false;

@@ -40,7 +40,7 @@ pub(super) struct Place {
 /// The latest line of a group.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Latest {
-    /// Its time, or else that of the last line before it that has one.
+    /// Its time, or else that of a neighbor.
     pub time: Option<Timestamp>,
     pub file: Id,
     pub line: u64,
@@ -237,6 +237,7 @@ impl Grouping {
         let time = Timestamp { us: next.us - 1, ..next };
         while let Some((index, count)) = self.undated_banners.pop_first() {
             self.groups[index].add_burst(Burst { first: time, last: time, count, longest: 0 });
+            self.groups[index].latest.time = Some(time);
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use super::complaints::{self, Details, Topic};
+use super::complaints::{self, Class, Classifier, Details, Topic};
 use super::entry::{self, Entry, Level};
 use super::event::{DAY, Event, Fact, Id, Kind, Library};
 use super::groups::{Group, Grouping, Line, Place};
@@ -190,7 +190,7 @@ impl archive::Visitor for Reader {
             programs: Programs::default(),
             positions: BTreeMap::new(),
             last_term: None,
-            continued: None,
+            classifier: Classifier::default(),
             log_lines: 0,
         };
         let result = records::read(content, &mut scan);
@@ -215,8 +215,7 @@ struct Scan<'a> {
     /// Each program may have a clock of its own.
     positions: BTreeMap<Option<Id>, Position>,
     last_term: Option<u64>,
-    /// The level of the last complaint, while lines may still continue it.
-    continued: Option<Level>,
+    classifier: Classifier,
     log_lines: u64,
 }
 
@@ -257,23 +256,9 @@ impl Scan<'_> {
             self.grouping.date_banners(time);
         }
 
-        let mut level = if topic.is_some() { Some(Level::Info) } else { complaints::level(entry) };
-        let is_text = entry.level.is_none() && entry.structure.is_none() && event.is_none() && topic.is_none();
-        let is_printed = is_text && complaints::is_sentence(entry);
-        if entry.level.is_some() || is_printed {
-            self.continued = level;
-        } else if entry.message.starts_with("* ") {
-            // Go lists the parts of a combined error on lines of their own.
-            level = self.continued.or(level);
-        } else if is_text && entry.is_indented && entry.prefix.ends_with("  ") {
-            // Behind a collector's prefix, the usage of a program would pass for complaints.
-            level = None;
-        } else if is_text && entry.is_indented && level.is_some() {
-            level = self.continued.or(level);
-        }
-        if is_text && !is_printed && level.is_none() {
+        let Some(Class { level, topic, is_printed }) = self.classifier.classify(entry, topic, event.is_some()) else {
             return;
-        }
+        };
         let details = Details::of(entry);
         let label = self.prefixes.of(entry, &details.origins);
         let member = details.member.map(|member| self.reader.strings.intern(member));
@@ -281,8 +266,8 @@ impl Scan<'_> {
             entry,
             details: &details,
             place: Place { file: self.file, line: record.line, label, member, program },
-            level: level.or(entry.level).unwrap_or(Level::Info),
-            topic: topic.unwrap_or(if level.is_some() { Topic::Problem } else { Topic::Note }),
+            level,
+            topic,
             is_printed,
             delay: event.map(|(_, fact)| fact.duration).or(details.took).unwrap_or(0),
             time,

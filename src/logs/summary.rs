@@ -19,7 +19,9 @@ pub(super) fn conclude(report: &mut Report, timelines: &Timelines) {
     report.is_healthy = report.findings.is_empty() && remark.is_none() && names_leader;
     let first = report.findings.first();
     let step = match remark {
-        Some(remark) if first.is_none_or(|it| it.state != State::Ongoing) => Some(&remark.next_step),
+        Some(remark) if report.has_remark_first || first.is_none_or(|it| it.state != State::Ongoing) => {
+            Some(&remark.next_step)
+        }
         _ => first.map(|it| &it.next_step),
     };
     report.next_step = step.map(|step| {

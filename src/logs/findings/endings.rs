@@ -27,8 +27,19 @@ pub(in crate::logs) struct Ending<'a> {
     pub error: Option<&'a Group>,
     /// How often the member has tried to start since it last worked.
     pub attempts: u64,
-    /// Whether older attempts have been forgotten.
+    /// Whether there were other attempts, which failed in another way or have been forgotten.
     has_more_attempts: bool,
+}
+
+/// Why a line is among the last words. The gravest comes first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Gravity {
+    Error,
+    Cause,
+    Final,
+    Death,
+    Complaint(Level),
+    Shutdown,
 }
 
 fn is_final(group: &Group) -> bool {
@@ -75,12 +86,17 @@ impl<'a> Ending<'a> {
         let mut lines: Vec<&Group> = groups.iter().copied().filter(|it| it.place.member == Some(member)).collect();
         lines.sort_by_key(|group| group.latest.order());
         let worked = timelines.starts(member).last().copied().unwrap_or(i64::MIN);
-        let banners = lines.iter().filter(|it| it.topic == Topic::Start);
-        let launches = banners.map(|it| it.count_since(worked + FLUSH)).sum();
-        let has_more_attempts = lines.iter().any(|it| {
-            let is_cut = it.bursts.len() == BURSTS_MAX && it.spans().all(|span| span.from > worked);
-            is_cut && (it.topic == Topic::Start || is_final(it))
+        let mut launches = 0;
+        for banner in lines.iter().filter(|it| it.topic == Topic::Start) {
+            // A journal may date a banner after the start that it announces.
+            let is_exact = banner.latest.time.is_some_and(|time| time.has_fraction);
+            launches += banner.count_since(worked + if is_exact { 1 } else { FLUSH });
+        }
+        let is_cut = lines.iter().any(|it| {
+            let is_full = it.bursts.len() == BURSTS_MAX && it.spans().all(|span| span.from > worked);
+            is_full && (it.topic == Topic::Start || is_final(it))
         });
+        let errors = lines.iter().filter(|it| is_error(it) && it.is_printed && it.count_since(worked) > 0).count();
 
         let end = lines.iter().rfind(|it| !it.is_by_supervisor).map(|it| it.latest.clone()).unwrap_or_default();
         let is_down = timelines.open(member).is_some();
@@ -101,7 +117,10 @@ impl<'a> Ending<'a> {
         let start = error.map_or(0, |index| attempt_start(&lines[..=index]));
         let error = error.map(|index| lines[index]);
         lines.drain(..start);
-        Self { lines, error, attempts: if repeats > 1 { repeats.max(launches) } else { launches }, has_more_attempts }
+        let has_banner = lines.first().is_some_and(|it| it.topic == Topic::Start);
+        let attempts = if has_banner || repeats < 2 { launches } else { repeats };
+        let has_failed_otherwise = errors > lines.iter().filter(|it| is_error(it) && it.is_printed).count();
+        Self { lines, error, attempts, has_more_attempts: is_cut || has_failed_otherwise || launches > attempts }
     }
 
     pub(super) fn has(&self, group: &Group) -> bool {
@@ -124,20 +143,20 @@ impl<'a> Ending<'a> {
         for (index, group) in self.lines.iter().enumerate() {
             let is_usual = self.error.is_none() && (is_stopping || accompanies_restarts(&group.quote));
             let is_expected = is_usual || group.meaning == Meaning::Routine;
-            let rank = match group.topic {
-                _ if self.error.is_some_and(|error| std::ptr::eq(error, *group)) => 0,
-                _ if matches!(group.meaning, Meaning::Cause(_)) && group.topic != Topic::Forced => 1,
-                _ if is_final(group) => 2,
-                Topic::Death if !has_died => 3,
-                Topic::Problem if !is_expected && !has_died && group.latest.at() >= recent => 4 + group.level as u8,
-                Topic::Shutdown if self.error.is_none() => 9,
-                _ => u8::MAX,
+            let is_recent = group.latest.at() >= recent;
+            let gravity = match group.topic {
+                _ if self.error.is_some_and(|error| std::ptr::eq(error, *group)) => Some(Gravity::Error),
+                Topic::Problem | Topic::Death if matches!(group.meaning, Meaning::Cause(_)) => Some(Gravity::Cause),
+                _ if is_final(group) => Some(Gravity::Final),
+                Topic::Death if !has_died => Some(Gravity::Death),
+                Topic::Problem if is_recent && !is_expected && !has_died => Some(Gravity::Complaint(group.level)),
+                Topic::Shutdown if self.error.is_none() && !is_stopping => Some(Gravity::Shutdown),
+                _ => None,
             };
             is_stopping |= group.topic == Topic::Shutdown;
             has_died |= group.topic == Topic::Death;
-            ranked.push((rank, Reverse(index)));
+            ranked.extend(gravity.map(|gravity| (gravity, Reverse(index))));
         }
-        ranked.retain(|(rank, _)| *rank < u8::MAX);
         ranked.sort_unstable();
         let mut words: Vec<&Group> = ranked.iter().map(|(_, index)| self.lines[index.0]).collect();
         // Go repeats the message of a panic.

@@ -2,11 +2,12 @@
 //! when the logs end, then the latest outage, then what is over.
 //!
 //! `endings` finds the last words of each log, and `lasting` the messages that still repeat. `stated`
-//! names the faults that known messages state, and `outages` the members and leaders that were lost.
-//! `noise` says which complaints only accompany those, or a start.
+//! names the faults that known messages state, `outages` the members that were down, and `leaders`
+//! the leaders that were lost. `noise` says which complaints only accompany those, or a start.
 
 mod endings;
 mod lasting;
+mod leaders;
 mod noise;
 mod outages;
 mod stated;
@@ -18,7 +19,7 @@ use serde::Serialize;
 
 pub(super) use self::endings::Ending;
 pub(super) use self::noise::Noise;
-use super::bursts::{RETRY, Span};
+use super::bursts::{RETRY, Span, joined};
 use super::downtime::Timelines;
 use super::event::{Id, SECOND};
 use super::groups::Group;
@@ -201,7 +202,7 @@ impl Sources<'_> {
 /// Puts the members that are down first, and then what began last. A cause begins just before its
 /// effects, so what began together stays in the order of weight.
 fn put_newest_first(findings: &mut [Finding]) {
-    let onsets = super::bursts::joined(findings.iter().map(|it| Span::at(it.began())).collect(), WAVE);
+    let onsets = joined(findings.iter().map(|it| Span::at(it.began())).collect(), WAVE);
     findings.sort_by_key(|it| match it.weight {
         Weight::Deadly | Weight::Down | Weight::Stopped => (0, Reverse(0)),
         Weight::Minor | Weight::Aside => (2, Reverse(0)),

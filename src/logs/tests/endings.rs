@@ -50,7 +50,7 @@ fn the_latest_refusal_to_start_is_quoted_and_counted_whatever_came_before() {
             let first = &report.findings[0];
             assert_eq!((first.kind, first.state), ("down", State::Ongoing), "{report}");
             assert_eq!(first.last_words[0], refusal.lines().next().unwrap(), "{report}");
-            assert!(first.text.contains("3 times"), "{report}");
+            assert!(first.text.ends_with(" 3 times"), "{report}");
             assert!(report.findings[1..].iter().all(|it| it.state != State::Ongoing), "{report}");
         }
     }
