@@ -99,6 +99,11 @@ pub(super) struct Class {
 pub(super) struct Classifier {
     /// The level of the last line if it is a complaint, which the next lines may continue.
     continued: Option<Level>,
+    /// The most times that a line with a level has had.
+    logged_times: u8,
+    /// Whether a Raft message had no level, as in the journal of an old etcd. Such a logger cannot be
+    /// told from text that bypasses it.
+    pub has_no_levels: bool,
 }
 
 impl Classifier {
@@ -106,8 +111,13 @@ impl Classifier {
     pub(super) fn classify(&mut self, entry: &Entry<'_>, known: Option<Topic>, is_event: bool) -> Option<Class> {
         let mut complaint = if known.is_some() { Some(Level::Info) } else { level(entry) };
         let is_text = entry.level.is_none() && entry.structure.is_none() && !is_event && known.is_none();
-        let is_printed = is_text && is_sentence(entry);
-        if !is_text || is_printed {
+        let is_statement = is_text && is_sentence(entry);
+        self.has_no_levels |= is_event && known.is_none() && entry.level.is_none() && entry.structure.is_none();
+        if entry.level.is_some() {
+            self.logged_times = self.logged_times.max(entry.times());
+        }
+        let is_printed = is_statement && !self.has_own_time(entry);
+        if !is_text || is_statement {
             self.continued = complaint;
         } else if entry.message.starts_with("* ") {
             // Go lists the parts of a combined error on lines of their own.
@@ -120,6 +130,13 @@ impl Classifier {
         }
         let topic = known.unwrap_or(if complaint.is_some() { Topic::Problem } else { Topic::Note });
         Some(Class { level: complaint.or(entry.level).unwrap_or(Level::Info), topic, is_printed })
+    }
+
+    /// A line with a time of its own comes from a logger. A single time is a collector's if it has the
+    /// form of syslog, or if the lines with a level have another.
+    fn has_own_time(&self, entry: &Entry<'_>) -> bool {
+        let is_collected = entry.prefix.ends_with(": ") || entry.wrapper.is_some() || self.logged_times != 1;
+        entry.times() > u8::from(is_collected)
     }
 }
 

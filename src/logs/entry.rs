@@ -67,6 +67,7 @@ pub(super) struct Entry<'a> {
     /// The first time in the prefix, and the most complete one.
     first_time: Option<Timestamp>,
     prefix_time: Option<Timestamp>,
+    prefix_times: u8,
 }
 
 #[derive(Clone, Debug)]
@@ -184,6 +185,7 @@ impl<'a> Entry<'a> {
             wrapper: None,
             first_time: None,
             prefix_time: None,
+            prefix_times: 0,
         };
         entry.skip_prefix();
         entry.prefix = text.split_at(text.len() - entry.body.len()).0;
@@ -253,6 +255,7 @@ impl<'a> Entry<'a> {
     fn skip_time(&mut self, text: &'a str) -> Option<&'a str> {
         let (time, rest) = leading_time(text)?;
         self.first_time.get_or_insert(time);
+        self.prefix_times = (self.prefix_times + 1).min(2);
         self.prefix_time = more_complete(self.prefix_time, Some(time));
         // klog: `E1228 01:02:03.456789 PID FILE:LINE] `
         if let [letter @ b'A'..=b'Z', b'0'..=b'9', ..] = text.as_bytes() {
@@ -336,6 +339,12 @@ impl<'a> Entry<'a> {
     pub(super) fn has_blank_message(&self) -> bool {
         // journald writes a message with control characters as an array of numbers.
         !self.body.contains('[') && fields::json(self.body).any(|field| Role::of(field.key).is_message())
+    }
+
+    /// Counts the times that the line has, from its collectors and from the program.
+    pub(super) fn times(&self) -> u8 {
+        let field = self.structure.as_ref().is_some_and(|it| it.time.is_some());
+        self.prefix_times + u8::from(field) + self.wrapper.map_or(0, Entry::times)
     }
 
     /// Returns the outermost time, which is a collector's if the line has several.

@@ -329,7 +329,7 @@ impl Scan<'_> {
         }
 
         let sentences = groups.iter().filter(|group| group.is_printed && !group.is_by_supervisor).count();
-        let is_all_text = sentences > SENTENCES_MAX && 2 * sentences > groups.len();
+        let is_all_text = self.classifier.has_no_levels || (sentences > SENTENCES_MAX && 2 * sentences > groups.len());
         let is_alone = self.log_lines == 0 && sentences == 1;
         for group in &mut groups {
             group.is_printed &= !is_all_text && !group.is_by_supervisor;

@@ -113,12 +113,13 @@ impl<'a> Ending<'a> {
         let error = last_error(&lines);
         let repeats = error.map_or(0, |index| lines[index].count_since(worked));
         // Without a word of trouble, a sentence that was printed once may be a greeting or a farewell.
-        let error = error.filter(|index| lines[*index].topic == Topic::Problem || repeats > 1);
+        let error = error.filter(|index| lines[*index].topic == Topic::Problem || (repeats > 1 && is_down));
         let start = error.map_or(0, |index| attempt_start(&lines[..=index]));
         let error = error.map(|index| lines[index]);
         lines.drain(..start);
         let has_banner = lines.first().is_some_and(|it| it.topic == Topic::Start);
-        let attempts = if has_banner || repeats < 2 { launches } else { repeats };
+        // A running server may repeat an error too, so repeats are attempts only if a line shows a stop.
+        let attempts = if has_banner || repeats < 2 || !is_down { launches } else { repeats };
         let has_failed_otherwise = errors > lines.iter().filter(|it| is_error(it) && it.is_printed).count();
         Self { lines, error, attempts, has_more_attempts: is_cut || has_failed_otherwise || launches > attempts }
     }

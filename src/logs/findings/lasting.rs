@@ -85,6 +85,7 @@ impl Sources<'_> {
             Level::Fatal | Level::Error => ("errors", Weight::Remark),
             Level::Warning => ("warnings", Weight::Remark),
             _ if group.topic == Topic::Problem => ("failures", Weight::Remark),
+            _ if group.is_printed => ("text without a level", Weight::Remark),
             _ => ("new messages", Weight::Aside),
         };
         let text = format!("{} {verb} {what}", list(writers));
@@ -107,7 +108,8 @@ impl Sources<'_> {
         }
         let Some(series) = self.repetition(group) else {
             let is_recent = self.timelines.logged_after(end.to) <= QUIET;
-            return (group.level == Level::Error && is_recent && !is_usual && !is_wrong).then_some(last);
+            let is_odd = group.level == Level::Error || (group.is_printed && last.count > 1);
+            return (is_odd && is_recent && !is_usual && !is_wrong).then_some(last);
         };
         if group.topic == Topic::Problem {
             return Some(series);

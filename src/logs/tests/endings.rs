@@ -194,3 +194,27 @@ fn two_leaders_in_one_term_are_named_as_the_fault() {
     let logs = ["a", "b"].map(|member| format!("2026-01-01 10:00:00.0 {member} became leader at term 2\n"));
     assert!(try_analyze(&logs).unwrap_err().to_string().contains("meant to be one cluster, that is the fault"));
 }
+
+#[test]
+fn a_logger_without_levels_is_no_series_of_failed_starts() {
+    let elected = "1a2b3c4d5e6f7081 became leader at term 2";
+    for (start, layout) in [
+        (format!("Mar 02 08:00:01 cp1 etcd[1]: {elected}\n"), "Mar 02 08:0#:00 cp1 etcd[1]: TEXT\n"),
+        (format!("2026/03/02 08:00:01 [INFO] {elected}\n"), "[store] 2026/03/02 08:0#:00 TEXT\n"),
+    ] {
+        for text in ["finished a scheduled compaction", "rejected a connection from a client"] {
+            let lines = ["1", "2", "3"].map(|minute| layout.replace('#', minute).replace("TEXT", text));
+            let report = analyze(&[start.clone() + &lines.concat()]);
+            assert!(report.findings.is_empty(), "{report}");
+        }
+    }
+}
+
+#[test]
+fn refusals_after_a_kill_are_quoted_from_the_members_log_alone() {
+    for refusal in REFUSALS {
+        let report =
+            analyze(&[leading() + &line(100, "INFO", "core: all is well") + &format!("{refusal}\n").repeat(3)]);
+        assert!(top(&report).contains(refusal.lines().next().unwrap()) && !report.is_healthy, "{report}");
+    }
+}
