@@ -128,7 +128,11 @@ impl Classifier {
         } else if entry.is_indented {
             complaint = self.continued.or(complaint);
         }
-        let topic = known.unwrap_or(if complaint.is_some() { Topic::Problem } else { Topic::Note });
+        let topic = match (known, complaint) {
+            (Some(topic), _) => topic,
+            (None, Some(_)) => Topic::Problem,
+            (None, None) => Topic::Note,
+        };
         Some(Class { level: complaint.or(entry.level).unwrap_or(Level::Info), topic, is_printed })
     }
 

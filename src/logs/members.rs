@@ -110,25 +110,7 @@ impl Cluster {
         let mut logged: BTreeSet<Id> = events.iter().filter_map(|event| event.fact.member).collect();
         logged.extend(groups.iter().filter_map(|group| group.place.member));
         attribute_groups(&mut groups, &events, &mut owners, &mut strings);
-        let mut outsiders = BTreeSet::new();
-        let unknown = strings.find(UNKNOWN_WRITER);
-        // A fault can flood a log and push out the lines that show Raft. Its form is still that of a member's.
-        let of_members = groups.iter().filter(|group| group.is_about_raft && !group.form.is_empty());
-        let forms: BTreeSet<_> = of_members.map(|group| &group.form).collect();
-        for group in groups.iter().filter(|group| group.place.member != unknown) {
-            let is_alike = group.other_program.is_none() && forms.contains(&group.form);
-            if group.is_about_raft || is_alike { &mut logged } else { &mut outsiders }.extend(group.place.member);
-        }
-        for client in groups.iter().filter(|it| it.topic == Topic::Client).filter_map(|it| it.place.member) {
-            if !events.iter().any(|event| event.is_by(client) && event.fact.kind.is_of_raft()) {
-                logged.remove(&client);
-                outsiders.insert(client);
-            }
-        }
-        if logged.is_empty() {
-            logged.append(&mut outsiders);
-        }
-        outsiders.retain(|log| !logged.contains(log));
+        let outsiders = separate_outsiders(&mut logged, &groups, &events, strings.find(UNKNOWN_WRITER));
         let mut mentioned: BTreeSet<Id> = events.iter().filter_map(Event::mentioned).collect();
         let reached = groups.iter().filter(|it| it.topic == Topic::Reached).filter_map(|it| it.peer.as_deref());
         for id in reached.filter(|peer| raft == Some(Library::Etcd) && peer.len() == ETCD_ID_LENGTH) {
@@ -227,6 +209,34 @@ impl Cluster {
             None => Ok(()),
         }
     }
+}
+
+/// Adds the logs that show a Raft server to `logged`, and returns the others, such as those of client agents.
+fn separate_outsiders(
+    logged: &mut BTreeSet<Id>,
+    groups: &[Group],
+    events: &[Event],
+    unknown: Option<Id>,
+) -> BTreeSet<Id> {
+    let mut outsiders = BTreeSet::new();
+    // A fault can flood a log and push out the lines that show Raft. Its form is still that of a member's.
+    let of_members = groups.iter().filter(|group| group.is_about_raft && !group.form.is_empty());
+    let forms: BTreeSet<_> = of_members.map(|group| &group.form).collect();
+    for group in groups.iter().filter(|group| group.place.member != unknown) {
+        let is_alike = group.other_program.is_none() && forms.contains(&group.form);
+        if group.is_about_raft || is_alike { &mut *logged } else { &mut outsiders }.extend(group.place.member);
+    }
+    for client in groups.iter().filter(|it| it.topic == Topic::Client).filter_map(|it| it.place.member) {
+        if !events.iter().any(|event| event.is_by(client) && event.fact.kind.is_of_raft()) {
+            logged.remove(&client);
+            outsiders.insert(client);
+        }
+    }
+    if logged.is_empty() {
+        logged.append(&mut outsiders);
+    }
+    outsiders.retain(|log| !logged.contains(log));
+    outsiders
 }
 
 /// Gives each group a writer: the member that owns its log, or else the log itself.

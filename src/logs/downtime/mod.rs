@@ -183,7 +183,7 @@ impl Timelines {
         };
         // A request that was in flight may fail a little after the return.
         let since = at - RETRY / 2;
-        self.contact_after(peer, since).or(self.start_after(peer, since)).is_none()
+        self.contact_after(peer, since).is_none() && self.start_after(peer, since).is_none()
     }
 
     /// Returns how long a member's log had run at a time.

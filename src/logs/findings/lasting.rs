@@ -7,6 +7,7 @@ use super::{Finding, Sources, Standing, Weight, list};
 use crate::insight::Kind;
 use crate::logs::bursts::{Burst, QUIET, RETRY, Span, last_series};
 use crate::logs::complaints::Topic;
+use crate::logs::downtime::Downtime;
 use crate::logs::entry::Level;
 use crate::logs::event::SECOND;
 use crate::logs::faults::{Meaning, accompanies_restarts};
@@ -25,7 +26,7 @@ impl Sources<'_> {
     pub(super) fn repetition(&self, group: &Group) -> Option<Burst> {
         let series = last_series(group.bursts.iter().filter(|it| !self.noise.outside_past(it.span()).is_empty()))?;
         let member = group.place.member?;
-        let has_stopped = self.timelines.open(member).is_some_and(|downtime| downtime.has_stopped());
+        let has_stopped = self.timelines.open(member).is_some_and(Downtime::has_stopped);
         // What each failed start logs is among its last words.
         let is_retried = self.endings.get(&member).is_some_and(|ending| series.count <= ending.attempts);
         if has_stopped || is_retried || series.count < REPEATS_MIN || series.last.us < series.first.us + LENGTH_MIN {
