@@ -74,6 +74,7 @@ pub(super) const NOTABLE: &[(&str, Topic)] = &[
     ("became active", Topic::Reached),
     ("pipelining replication", Topic::Reached),
     ("Route connection created", Topic::Reached),
+    ("is reachable again", Topic::Reached),
     ("New leader elected", Topic::Led),
     ("new metadata leader", Topic::Led),
     ("Self is new JetStream", Topic::Led),

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use super::complaints::{self, Class, Classifier, Details, Topic};
 use super::entry::{self, Entry, Level};
 use super::event::{DAY, Event, Fact, Id, Kind, Library};
+use super::findings::{State, Weight};
 use super::groups::{Group, Grouping, Line, Place};
 use super::labels::{Prefixes, Usage};
 use super::members::Cluster;
@@ -156,8 +157,8 @@ impl Reader {
         let mut report = Report::new(&cluster, &leaderships, &offsets, window.since, warnings);
         if has_own_lines && library.is_none() {
             report.summary.clear();
-            // A node without data has no journal either.
-            if report.findings.iter().all(|finding| finding.kind != crate::insight::Kind::MissingData.name()) {
+            // The journal says nothing about a node that cannot start.
+            if report.findings.iter().all(|it| it.state != State::Ongoing || it.weight > Weight::Cause) {
                 report.next_step = Some(format!("{OWN_LOGS_STEP}."));
             }
         }

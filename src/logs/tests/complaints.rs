@@ -201,3 +201,12 @@ fn own_logs_lead_to_the_journal_and_not_back_to_why() {
         assert!(step.contains("`raft-tui journal") && !step.contains("why"), "{step}");
     }
 }
+
+#[test]
+fn own_logs_show_the_return_of_a_peer() {
+    let report = analyze(&[
+        "2027-01-04T10:00:05.0Z  WARN raft_tui::transport: lost contact with n3: 10.0.0.3:7001: Connection refused
+        2027-01-04T10:00:09.0Z  INFO raft_tui::transport: n3 is reachable again at 10.0.0.3:7001\n",
+    ]);
+    assert_eq!((report.findings[0].state, report.findings[0].proven), (State::Latest, true), "{report}");
+}

@@ -409,7 +409,7 @@ impl Peer {
         let errors = &mut *lock(&self.errors);
         errors.bypassed.take_if(|bypass| bypass.configured.address == address);
         if std::mem::take(&mut errors.is_lost) {
-            tracing::info!("{} is reachable again", self.id);
+            tracing::info!("{} is reachable again at {address}", self.id);
         }
         errors.last_dial = None;
         errors.one_way_failures = 0;
