@@ -59,6 +59,7 @@ pub(super) const NOTABLE: &[(&str, Topic)] = &[
     ("Starting Nomad agent", Topic::Start),
     ("Starting Consul agent...", Topic::Start),
     ("Starting nats-server", Topic::Start),
+    (", consoles on ", Topic::Start),
     ("signal; shutting down", Topic::Shutdown),
     ("signal, shutting down", Topic::Shutdown),
     ("\", shutting down", Topic::Shutdown),
@@ -67,6 +68,7 @@ pub(super) const NOTABLE: &[(&str, Topic)] = &[
     ("Caught signal: terminated", Topic::Shutdown),
     ("Caught signal: interrupt", Topic::Shutdown),
     ("Initiating Shutdown", Topic::Shutdown),
+    ("shutdown requested node=", Topic::Shutdown),
     ("vault is unsealed", Topic::Unsealed),
     ("Server: false", Topic::Client),
     ("agent.client", Topic::Client),
@@ -118,8 +120,11 @@ impl Classifier {
             self.logged_times = self.logged_times.max(entry.times());
         }
         let is_printed = is_statement && !self.has_own_time(entry);
-        if !is_text || is_statement {
-            self.continued = complaint;
+        if !is_text {
+            // What follows a fatal line is a trace, or the next start.
+            self.continued = complaint.filter(|level| *level != Level::Fatal);
+        } else if is_statement {
+            self.continued = complaint.or(self.continued);
         } else if entry.message.starts_with("* ") {
             // Go lists the parts of a combined error on lines of their own.
             complaint = self.continued.or(complaint);
@@ -219,6 +224,8 @@ impl<'a> Details<'a> {
     pub(super) fn of(entry: &Entry<'a>) -> Self {
         let (message, fields) = match &entry.structure {
             Some(structure) => (entry.message, structure.fields.clone()),
+            // How a process exited is part of systemd's message.
+            None if entry.prefix.ends_with("systemd[1]: ") => (entry.message, fields::pairs("")),
             None => split_fields(entry.message),
         };
         let mut details = Self { message, ..Self::default() };

@@ -257,7 +257,7 @@ pub(super) const CAUSES: &[Fault] = &[
             "failed to verify flags",
             "flag provided but not",
         ],
-        text: "{node} could not load its settings",
+        text: "{node} could not load the settings",
         step: "correct the setting that this error names, and start {node}",
     },
     Fault {

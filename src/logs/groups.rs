@@ -150,6 +150,11 @@ impl Group {
         self.meaning.fault().map(|fault| fault.kind)
     }
 
+    /// Whether it is one of the parts that Go lists below a combined error.
+    pub(super) fn is_part(&self) -> bool {
+        self.quote.starts_with("* ") && !self.quote.ends_with(':')
+    }
+
     pub(super) fn is_banner_of(&self, product: &str) -> bool {
         self.topic == Topic::Start && self.quote.contains(product)
     }

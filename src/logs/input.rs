@@ -145,16 +145,15 @@ impl Reader {
             ));
         }
         let of_groups = groups.iter_mut().flat_map(Group::times_mut);
-        complete_times(
-            events.iter_mut().map(|event| &mut event.time).chain(of_groups).collect(),
-            now_us,
-            &mut warnings,
-        );
+        let times: Vec<_> = events.iter_mut().map(|event| &mut event.time).chain(of_groups).collect();
+        let has_local_times = times.iter().any(|time| !time.has_zone);
+        complete_times(times, now_us, &mut warnings);
         let mut cluster = Cluster::new(library, events, groups, strings, &mut warnings)?;
         let offsets = clocks::align(&mut cluster, &mut warnings);
         addresses::link(&mut cluster);
         let leaderships = timeline::leaderships(&cluster)?;
         let mut report = Report::new(&cluster, &leaderships, &offsets, window.since, warnings);
+        report.has_local_times = has_local_times;
         if has_own_lines && library.is_none() {
             report.summary.clear();
             // The journal says nothing about a node that cannot start.
@@ -335,7 +334,8 @@ impl Scan<'_> {
         for group in &mut groups {
             group.is_printed &= !is_all_text && !group.is_by_supervisor;
             // `PROGRAM: MESSAGE` and nothing else is how a program refuses to start.
-            let is_refusal = is_alone && group.quote.contains(": ") && group.quote.split(' ').count() > 3;
+            let is_refusal =
+                is_alone && entry::first_word(&group.quote).0.ends_with(':') && group.quote.split(' ').count() > 3;
             let is_failure = is_refusal || complaints::mentions_trouble(&group.quote);
             if group.is_printed && group.topic == Topic::Note && is_failure {
                 group.topic = Topic::Problem;

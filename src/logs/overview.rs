@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use super::bursts::RETRY;
 use super::complaints::Topic;
 use super::entry::Level;
 use super::faults::Meaning;
@@ -51,14 +52,22 @@ impl Overview {
             sections.swap(0, 1);
         }
         let mut quoted = BTreeSet::new();
-        let mut lines = Vec::new();
-        for (heading, findings) in sections.into_iter().filter(|(_, findings)| !findings.is_empty()) {
-            lines.push(heading.to_owned());
+        let mut free = FINDING_ROWS;
+        for (heading, findings) in sections {
+            let (mut shown, mut rest) = (Vec::new(), Vec::new());
             for finding in findings {
-                lines.extend(describe_finding(finding, &clock, &mut quoted));
+                let lines = describe_finding(finding, &clock, &mut quoted);
+                let needed = usize::from(shown.is_empty()) + lines.iter().map(|line| rows(line)).sum::<usize>();
+                if needed <= free { &mut shown } else { &mut rest }.extend(lines);
+                free = free.saturating_sub(needed);
+            }
+            for (lines, target) in [(shown, &mut overview.lines), (rest, &mut overview.rest)] {
+                if !lines.is_empty() {
+                    target.push(heading.to_owned());
+                    target.extend(lines);
+                }
             }
         }
-        overview.add(lines.into_iter(), FINDING_ROWS);
         overview.add(report.summary.iter().cloned(), ELECTION_ROWS);
         overview.lines.extend(report.next_step.iter().map(|step| format!("Next: {step}")));
         overview.add(report.warnings.iter().map(|warning| format!("Warning: {warning}.")), WARNING_ROWS);
@@ -118,19 +127,21 @@ impl Overview {
     }
 }
 
-/// Orders the ranked complaints so that each member's first one, and each new message, precede the repeats.
-/// What healthy servers log too is left out.
+/// Orders the ranked complaints so that each member's first one, and each new message, precede the repeats,
+/// and those from the time of a lasting fault precede older ones. What healthy servers log too is left out.
 fn by_novelty(report: &Report) -> Vec<usize> {
     let mut members = BTreeSet::new();
     let mut seen: BTreeMap<(Meaning, u64), usize> = BTreeMap::new();
     let mut order = Vec::new();
+    let lasting = report.findings.first().filter(|first| first.state == State::Ongoing);
+    let began = lasting.and_then(|first| first.episodes.last()).map(|span| Time(span.from - RETRY));
     for (index, complaint) in report.complaints.iter().enumerate() {
         let is_expected = complaint.is_harmless() || complaint.is_by_other_program;
         if complaint.meaning == Meaning::Routine || (report.is_healthy && is_expected) {
             continue;
         }
         // Old noise would distract from a fault that lasts.
-        if complaint.is_noise && is_expected && report.findings.first().is_some_and(|it| it.state == State::Ongoing) {
+        if complaint.is_noise && is_expected && lasting.is_some() {
             continue;
         }
         let is_alike = complaint.meaning.fault().is_some() && complaint.level != Level::Fatal;
@@ -138,7 +149,8 @@ fn by_novelty(report: &Report) -> Vec<usize> {
         let is_first = members.insert(&complaint.member) && members.len() <= 5 && !complaint.is_by_other_program;
         let is_grave = complaint.level == Level::Fatal || matches!(complaint.meaning, Meaning::Cause(_));
         let is_minor = is_expected && !is_grave;
-        order.push((is_minor, complaint.is_noise, !is_first, *repeats, index));
+        let is_old = if began.is_some() { complaint.last_at < began } else { complaint.is_noise };
+        order.push((is_minor, is_old, !is_first, *repeats, index));
         *repeats += 1;
     }
     order.sort_unstable();
@@ -180,9 +192,10 @@ fn title(report: &Report, clock: &Clock) -> String {
     if let Some(library) = report.library {
         let _ = write!(title, " ({library})");
     }
+    let zone = if report.has_local_times { "as logged" } else { "in UTC" };
     match &clock.day {
-        Some(day) => format!("{title}; times are in UTC, on {day}."),
-        None => format!("{title}; times are in UTC."),
+        Some(day) => format!("{title}; times are {zone}, on {day}."),
+        None => format!("{title}; times are {zone}."),
     }
 }
 

@@ -50,6 +50,9 @@ pub(crate) struct Report {
     /// Whether the logs show a working cluster, and no fault.
     #[serde(skip)]
     pub(super) is_healthy: bool,
+    /// Whether some times have no zone, and so may not be in UTC.
+    #[serde(skip)]
+    pub(super) has_local_times: bool,
     /// The incident as a node trace. It quotes no log line.
     #[serde(skip)]
     pub(crate) trace: Vec<TraceLine>,
@@ -269,6 +272,7 @@ impl Report {
             summary: Vec::new(),
             next_step: None,
             is_healthy: false,
+            has_local_times: false,
             warnings,
         };
         summary::conclude(&mut report, &timelines);

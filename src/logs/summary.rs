@@ -33,6 +33,12 @@ pub(super) fn conclude(report: &mut Report, timelines: &Timelines) {
         return;
     }
     report.summary = summarize(&report.leaderships);
+    // Only the winner of an election need log it.
+    if let Some(last) = report.leaderships.last().filter(|last| last.end.is_some())
+        && report.members.iter().filter(|member| member.has_log).count() > 1
+    {
+        report.summary.push(format!("These logs show no successor to {}.", last.leader));
+    }
     // The reader may be looking for something newer than what is over.
     if first.is_some_and(|it| it.state != State::Ongoing)
         && let Some(last) = report.findings.iter().filter_map(|it| it.last_at).max()
@@ -72,7 +78,7 @@ fn no_fault(report: &Report, names_leader: bool) -> String {
 
 /// Counts the elections by cause and member.
 fn summarize(periods: &[Period]) -> Vec<String> {
-    let Some((last, replaced)) = periods.split_last() else { return Vec::new() };
+    let Some((_, replaced)) = periods.split_last() else { return Vec::new() };
     let mut counts: BTreeMap<(Cause, &str), usize> = BTreeMap::new();
     for end in replaced.iter().filter_map(|period| period.end.as_ref()) {
         *counts.entry((end.cause, &end.member)).or_default() += 1;
@@ -85,12 +91,5 @@ fn summarize(periods: &[Period]) -> Vec<String> {
         .iter()
         .map(|((cause, member), count)| format!("{count} after {} {member}", wording(*cause).summary))
         .collect();
-    let mut lines = Vec::new();
-    if total > 0 {
-        lines.push(format!("{total} {noun}: {}.", causes.join(", ")));
-    }
-    if last.end.is_some() {
-        lines.push(format!("These logs show no successor to {}.", last.leader));
-    }
-    lines
+    if total == 0 { Vec::new() } else { vec![format!("{total} {noun}: {}.", causes.join(", "))] }
 }

@@ -104,14 +104,18 @@ impl fmt::Display for Report {
         }
         for period in &self.leaderships {
             let term = period.term.map_or_else(|| "an unknown term".to_owned(), |term| format!("term {term}"));
-            let length = match (period.elected_at, &period.end) {
-                (None, _) => " (its election is not in these logs)".to_owned(),
-                (Some(from), Some(end)) if end.at.0 > from.0 => format!(" for {}", duration(end.at.0 - from.0)),
-                _ => String::new(),
-            };
-            let seen =
-                period.end.as_ref().map_or(period.first_seen_at, |end| Time(end.at.0.min(period.first_seen_at.0)));
-            writeln!(f, "\n{}  {} leads {term}{length}", period.elected_at.unwrap_or(seen), period.leader)?;
+            let leader = &period.leader;
+            match (period.elected_at, &period.end) {
+                (Some(from), Some(end)) if end.at.0 > from.0 => {
+                    writeln!(f, "\n{from}  {leader} leads {term} for {}", duration(end.at.0 - from.0))?;
+                }
+                (Some(from), _) => writeln!(f, "\n{from}  {leader} leads {term}")?,
+                // A follower may name its leader only when it has lost it.
+                (None, end) => {
+                    let seen = end.as_ref().map_or(period.first_seen_at, |end| end.at.min(period.first_seen_at));
+                    writeln!(f, "\nBefore {seen}, {leader} won {term}; that election is not in these logs")?;
+                }
+            }
             period.end.iter().try_for_each(|end| end.fmt(f))?;
         }
         Ok(())

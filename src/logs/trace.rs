@@ -168,6 +168,7 @@ fn changes_of(cluster: &Cluster, timelines: &Timelines, member: Id, since: i64) 
     for downtime in timelines.of_member(member) {
         let ev = match downtime.reason {
             Reason::Shutdown | Reason::Removed => "stop",
+            _ if downtime.began_as_planned && downtime.was_launched => "stop",
             Reason::Fatal | Reason::Crash => "crash",
             Reason::Restart | Reason::Silent | Reason::Unreachable => "unreachable",
         };

@@ -63,6 +63,8 @@ pub(super) struct Downtime {
     /// Whether its process has started meanwhile, and whether it has logged no stop after that.
     pub was_launched: bool,
     pub is_running: bool,
+    /// Whether it began with a shutdown, whatever its later starts have made of `reason`.
+    pub began_as_planned: bool,
     /// Whether the member was removed instead of returning.
     pub was_removed: bool,
     /// The members that could not reach it.
@@ -80,6 +82,7 @@ impl Downtime {
             is_end_known: true,
             was_launched: false,
             is_running: false,
+            began_as_planned: reason.is_planned(),
             was_removed: false,
             witnesses: BTreeSet::new(),
         }

@@ -16,7 +16,7 @@ use crate::logs::members::Cluster;
 const STARTING: i64 = 5 * SECOND;
 /// How long a server may keep running after it has announced its shutdown.
 const STOPPING: i64 = 60 * SECOND;
-/// A run that stops this soon, without having found a leader, has not ended the downtime before it.
+/// A run that dies this soon has not ended the downtime before it. Nor has one that shuts down at once.
 const FAILED_START: i64 = 10 * SECOND;
 
 /// What a line shows. Lines with equal times are taken in this order.
@@ -141,7 +141,9 @@ pub(super) fn lives(cluster: &Cluster, groups: &[&Group]) -> BTreeMap<Id, Life> 
 
         let logs_information =
             groups.iter().any(|it| (it.topic == Topic::Note && !it.is_printed) || it.is_banner_of("nats-server"));
-        let has_no_raft = groups.iter().any(|it| it.topic == Topic::Client || it.is_banner_of("nats-server"));
+        let has_no_raft = groups
+            .iter()
+            .any(|it| it.topic == Topic::Client || it.is_banner_of("nats-server") || it.is_banner_of("raft-tui"));
         let mut reader = Reader {
             member,
             cluster,
@@ -264,9 +266,13 @@ impl Reader<'_> {
         let run = std::mem::take(&mut self.run);
         let reason = if run.failed_at.is_some() { Reason::Fatal } else { reason };
         self.life.seeking = None;
-        let is_short =
-            self.life.starts.last().is_some_and(|start| *start > at - FAILED_START && run.since == Some(*start));
-        if is_short && (reason == Reason::Fatal || !run.has_joined) {
+        let limit = match reason {
+            Reason::Fatal => FAILED_START,
+            Reason::Shutdown if !run.has_joined => SECOND,
+            _ => 0,
+        };
+        let is_short = self.life.starts.last().is_some_and(|start| *start > at - limit && run.since == Some(*start));
+        if is_short {
             self.life.starts.pop();
             if let Some(last) = self.life.downtimes.last_mut() {
                 last.to = None;

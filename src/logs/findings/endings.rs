@@ -14,7 +14,7 @@ use crate::logs::event::{Id, SECOND};
 use crate::logs::faults::{Meaning, accompanies_restarts};
 use crate::logs::groups::{Group, Latest};
 
-const WORDS_MAX: usize = 2;
+const WORDS_MAX: usize = 3;
 /// A server may flush its buffered lines after it has printed an error.
 const FLUSH: i64 = 2 * SECOND;
 /// A printed error may go on for this many lines.
@@ -36,6 +36,7 @@ pub(in crate::logs) struct Ending<'a> {
 enum Gravity {
     Error,
     Cause,
+    Part,
     Final,
     Death,
     Complaint(Level),
@@ -87,7 +88,8 @@ impl<'a> Ending<'a> {
         lines.sort_by_key(|group| group.latest.order());
         let worked = timelines.starts(member).last().copied().unwrap_or(i64::MIN);
         let mut launches = 0;
-        for banner in lines.iter().filter(|it| it.topic == Topic::Start) {
+        // Without times, nothing tells a failed start from a restart.
+        for banner in lines.iter().filter(|it| it.topic == Topic::Start && !it.bursts.is_empty()) {
             // A journal may date a banner after the start that it announces.
             let is_exact = banner.latest.time.is_some_and(|time| time.has_fraction);
             launches += banner.count_since(worked + if is_exact { 1 } else { FLUSH });
@@ -148,6 +150,7 @@ impl<'a> Ending<'a> {
             let gravity = match group.topic {
                 _ if self.error.is_some_and(|error| std::ptr::eq(error, *group)) => Some(Gravity::Error),
                 Topic::Problem | Topic::Death if matches!(group.meaning, Meaning::Cause(_)) => Some(Gravity::Cause),
+                _ if self.error.is_some() && group.is_part() => Some(Gravity::Part),
                 _ if is_final(group) => Some(Gravity::Final),
                 Topic::Death if !has_died => Some(Gravity::Death),
                 Topic::Problem if is_recent && !is_expected && !has_died => Some(Gravity::Complaint(group.level)),
@@ -162,7 +165,7 @@ impl<'a> Ending<'a> {
         let mut words: Vec<&Group> = ranked.iter().map(|(_, index)| self.lines[index.0]).collect();
         // Go repeats the message of a panic.
         words.dedup_by_key(|group| group.quote.trim_start_matches("panic: ").to_owned());
-        words.truncate(WORDS_MAX);
+        words.truncate(if words.iter().any(|it| it.is_part()) { WORDS_MAX } else { WORDS_MAX - 1 });
         if self.error.is_none()
             && let Some(last) = last.filter(|last| words.iter().all(|it| !std::ptr::eq(*it, *last)))
         {

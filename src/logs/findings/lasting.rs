@@ -16,6 +16,8 @@ use crate::logs::groups::Group;
 /// A message repeats once it has been logged this often, over this much time.
 const REPEATS_MIN: u64 = 3;
 const LENGTH_MIN: i64 = 5 * SECOND;
+/// Healthy servers log no message this often while one of them starts.
+const FLOOD: u64 = 20;
 const QUOTES_MAX: usize = 3;
 
 const NO_ADVICE: &str = "start with what {node} logged; there is no advice for it here. `raft-tui why` shows whether the \
@@ -24,7 +26,7 @@ const NO_ADVICE: &str = "start with what {node} logged; there is no advice for i
 impl Sources<'_> {
     /// Returns the lines with which a message still repeats when its member's log ends.
     pub(super) fn repetition(&self, group: &Group) -> Option<Burst> {
-        let series = last_series(group.bursts.iter().filter(|it| !self.noise.outside_past(it.span()).is_empty()))?;
+        let series = last_series(group.bursts.iter().filter(|it| !self.is_noise(group, it)))?;
         let member = group.place.member?;
         let has_stopped = self.timelines.open(member).is_some_and(Downtime::has_stopped);
         // What each failed start logs is among its last words.
@@ -37,6 +39,13 @@ impl Sources<'_> {
         let is_current = own_end - series.last.us <= LENGTH_MIN + 2 * series.pause()
             && self.timelines.logged_after(series.last.us) <= QUIET.max(2 * series.pause());
         is_current.then_some(series)
+    }
+
+    /// Whether lines only accompany a disturbance that is over. A flood of an unknown message does not.
+    fn is_noise(&self, group: &Group, burst: &Burst) -> bool {
+        let is_flood = burst.count >= FLOOD && burst.last.us >= burst.first.us + LENGTH_MIN;
+        let is_known = group.kind().is_some() || accompanies_restarts(&group.quote);
+        (is_known || !is_flood) && self.noise.outside_past(Span::at(burst.last.us)).is_empty()
     }
 
     /// Only an error that repeats is a finding. The rest is quoted without a verdict.
@@ -103,8 +112,7 @@ impl Sources<'_> {
         }
         let is_usual = accompanies_restarts(&group.quote);
         let end = Span::at(last.last.us);
-        let outside = if is_usual { self.noise.outside(end) } else { self.noise.outside_past(end) };
-        if outside.is_empty() {
+        if self.is_noise(group, &last) || (is_usual && self.noise.outside(end).is_empty()) {
             return None;
         }
         let Some(series) = self.repetition(group) else {

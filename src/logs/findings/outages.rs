@@ -20,7 +20,7 @@ const LOOP_STARTS: usize = 3;
 const LOOP_WITHIN: i64 = 300 * SECOND;
 pub(super) const WAS_UNREACHABLE: &str = "read the system log of {node}, and look for network faults at that time";
 const FATAL: &str = "stopped with a panic or a fatal error";
-const FATAL_STEP: &str = "correct what the last words of {node} name; the lines before them may say more";
+const FATAL_STEP: &str = "correct what the last words of {node} name; the lines around them may say more";
 const UNSEAL: &str = "unseal {node}, unless the last lines show another obstacle";
 
 impl Sources<'_> {
@@ -286,7 +286,7 @@ impl Sources<'_> {
             let name = self.cluster.name(member);
             let text = format!("{name} stopped {} times in a row", row.len());
             let step = format!(
-                "read the last lines before each start of {name}, and look for OOM kills and failed liveness probes"
+                "unless that was planned, read the last lines before each start of {name}, and look for OOM kills and failed liveness probes"
             );
             let episodes: Vec<_> = row.iter().map(|it| self.episode(it)).collect();
             let standing = if self.goes_on(&episodes) { Standing::Unknown } else { Standing::Ceased };

@@ -139,7 +139,10 @@ impl<'a> Sources<'a> {
         if groups.iter().any(|group| self.is_deadly(group)) {
             return Standing::Lasts;
         }
-        let Some(&last) = episodes.last() else { return Standing::Unknown };
+        let is_of_latest_run = self.endings.get(&member).is_none_or(|ending| groups.iter().any(|it| ending.has(it)));
+        let Some(&last) = episodes.last() else {
+            return if is_of_latest_run { Standing::Unknown } else { Standing::Ceased };
+        };
         let is_alarm = matches!(kind, Some(Kind::NoSpace | Kind::Diverged));
         if is_alarm && let Some(standing) = self.standing_of_alarm(kind == Some(Kind::NoSpace), last) {
             return standing;
@@ -167,10 +170,10 @@ impl<'a> Sources<'a> {
         );
         let is_final = is_storage && last.to < last.from + 2 * SECOND;
         // The member has stopped since, and its latest attempt to start does not say this.
-        let failed = self.endings.get(&member).filter(|ending| ending.error.is_some());
-        let is_superseded = match (failed, groups[0].meaning) {
-            (Some(ending), _) => !groups.iter().any(|group| ending.has(group)),
-            (None, Meaning::Cause(_)) => self.timelines.open(member).is_some_and(|it| it.was_launched),
+        let has_failed = self.endings.get(&member).is_some_and(|ending| ending.error.is_some());
+        let is_superseded = match groups[0].meaning {
+            _ if has_failed => !is_of_latest_run,
+            Meaning::Cause(_) => self.timelines.open(member).is_some_and(|it| it.was_launched),
             _ => {
                 self.timelines.of_member(member).any(|it| it.reason != Reason::Unreachable && it.from + RETRY > last.to)
             }
@@ -227,7 +230,7 @@ impl<'a> Sources<'a> {
         // Raft messages may call a peer by its ID here and by its address there, so any peer counts.
         let since = complaints.from.max(complaints.to - RETRY / 2);
         self.groups.iter().any(|group| {
-            let is_same_peer = self.cluster.raft.is_some() || group.peer.as_deref() == peer;
+            let is_same_peer = self.cluster.raft.is_some() || group.peer.is_none() || group.peer.as_deref() == peer;
             group.topic == Topic::Reached && is_same_peer && group.goes_on_at(since)
         })
     }
@@ -278,7 +281,7 @@ impl<'a> Sources<'a> {
         }
         let subject = match lines.peers.len() {
             0 if fault.text.contains("{peer}") => "the server in that error".to_owned(),
-            0 if standing.is_over() => list(writers),
+            0 if standing.is_over() || self.is_deadly(latest) => list(writers),
             0 => self.cluster.name(member).to_owned(),
             1 => peers,
             _ => format!("each of {peers}"),
@@ -302,7 +305,18 @@ impl<'a> Sources<'a> {
             _ => "to keep it from returning, find out what happened to {node} at that time",
         };
         let since = episodes.last().map_or(i64::MIN, |last| last.from);
-        let evidence = vec![self.cite(latest, since)];
+        let mut evidence = vec![self.cite(latest, since)];
+        // The end that refuses a connection says more than the one that is refused.
+        if fault.kind == Kind::Certificate && latest.quote.contains("remote error") {
+            let reasons = lines.groups.iter().filter(|group| !group.quote.contains("remote error"));
+            evidence.extend(reasons.max_by_key(|group| group.count).map(|group| self.cite(group, since)));
+        }
+        for group in self.groups.iter().filter(|group| group.is_part()) {
+            let next_lines = latest.latest.line + 1..=latest.latest.line + 2;
+            if group.latest.file == latest.latest.file && next_lines.contains(&group.latest.line) {
+                evidence.push(self.cite(group, i64::MAX));
+            }
+        }
         let finding = Finding::new(fault.kind, weight, text, steps::for_node(step, subject), writers);
         Some(Finding { evidence, ..finding }.during(episodes, standing))
     }

@@ -50,6 +50,9 @@ fn the_latest_refusal_to_start_is_quoted_and_counted_whatever_came_before() {
             let first = &report.findings[0];
             assert_eq!((first.kind, first.state), ("down", State::Ongoing), "{report}");
             assert_eq!(first.last_words[0], refusal.lines().next().unwrap(), "{report}");
+            for part in refusal.lines().map(str::trim).filter(|line| line.starts_with("* ")) {
+                assert!(first.last_words.iter().any(|words| words == part), "{report}");
+            }
             assert!(first.text.ends_with(" 3 times"), "{report}");
             assert!(report.findings[1..].iter().all(|it| it.state != State::Ongoing), "{report}");
         }
@@ -217,4 +220,28 @@ fn refusals_after_a_kill_are_quoted_from_the_members_log_alone() {
             analyze(&[leading() + &line(100, "INFO", "core: all is well") + &format!("{refusal}\n").repeat(3)]);
         assert!(top(&report).contains(refusal.lines().next().unwrap()) && !report.is_healthy, "{report}");
     }
+}
+
+#[test]
+fn an_own_node_that_starts_after_its_refusals_has_no_lasting_fault() {
+    let banner = "raft-tui node n3 of cluster demo: peers on 10.0.0.3:7001, consoles on 10.0.0.3:7101\n";
+    let refusal = "raft-tui: n3 contains no node data: if its data is lost, it must not rejoin under its old id\n";
+    assert_eq!(analyze(&[[banner, refusal, refusal].concat()]).findings[0].kind, "missing-data");
+    for log in [[banner, banner].concat(), [banner, refusal, refusal, banner].concat()] {
+        let report = analyze(&[log]);
+        assert!(report.findings.iter().all(|it| it.state != State::Ongoing), "{report}");
+    }
+}
+
+#[test]
+fn the_parts_of_a_known_error_are_quoted_with_it() {
+    let report = analyze(&["==> Error parsing 1.hcl: 1 error occurred:\n\t* invalid config key colour\n"]);
+    assert!(top(&report).contains("invalid config key colour"), "{report}");
+}
+
+#[test]
+fn a_flood_of_errors_counts_from_the_start_on() {
+    let flood: String = (0..30).map(|index| line(5 + index / 4, "ERROR", "core: the widget is wedged")).collect();
+    let report = analyze(&[leading() + &flood]);
+    assert!(report.findings[0].state == State::Ongoing && top(&report).contains("wedged"), "{report}");
 }

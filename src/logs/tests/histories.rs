@@ -250,7 +250,7 @@ fn a_setting_that_prevents_the_start_comes_before_the_shutdown() {
     let mut stage = stage(NOMAD, "follower-stopped");
     stage.logs[stage.members[0] - 1] += "==> Error loading configuration from server.hcl: server unexpected keys x\n";
     let report = analyze(&stage.logs);
-    assert!(report.findings[0].text.ends_with("could not load its settings"), "{report}");
+    assert!(report.findings[0].text.ends_with("could not load the settings"), "{report}");
 }
 
 #[test]

@@ -53,3 +53,11 @@ Mar 02 08:05:02 cp1 etcd[2]: 2026-03-02 08:05:02.1 I | 1a2b3c4d5e6f7081 became l
     );
     assert!(report.findings.is_empty() && report.members[0].downtimes[0].planned, "{report}");
 }
+
+#[test]
+fn a_kill_is_not_counted_among_exits() {
+    let lines = ["killed, status=9/KILL", "exited, status=1/FAILURE"]
+        .map(|how| format!("Mar 02 08:05:00 cp1 systemd[1]: etcd.service: Main process exited, code={how}\n"));
+    let report = journal(&lines.concat());
+    assert!(report.complaints.iter().map(|it| it.count).eq([1, 1]), "{report}");
+}
