@@ -23,7 +23,7 @@ const FIXES: [(Cause, &str); 5] = [
     ),
     (
         Cause::PeerCertificate,
-        "issue a new peer certificate for {node}, from the CA that the others trust and valid for its peer URL; etcd reads the new files without a restart. Check its server certificate too, which often expires on the same day",
+        "issue a new peer certificate for {node}, from the CA that the others trust and valid for its peer URL; etcd reads the new files without a restart. Check its server certificate too, which often has the same fault",
     ),
     (Cause::HandshakeError, "etcd opens its certificate and key for each connection, so {logs}"),
     (DEFRAGMENTING.cause, DEFRAGMENTING.step),
