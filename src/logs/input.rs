@@ -212,7 +212,7 @@ struct Scan<'a> {
     prefixes: Prefixes,
     grouping: Grouping,
     programs: Programs,
-    /// Each program may have a clock of its own.
+    /// Each program may use a different clock.
     positions: BTreeMap<Option<Id>, Position>,
     last_term: Option<u64>,
     classifier: Classifier,

@@ -23,7 +23,7 @@ fn line(seconds: i64, level: &str, text: &str) -> String {
     format!("{} [{level}] {text}\n", timestamp::format(NOW + seconds * SECOND))
 }
 
-/// The log of a Vault that leads from second 5 on.
+/// The log of a Vault that is elected at second 5.
 fn leading() -> String {
     "==> Vault server started!\n".to_owned()
         + &line(0, "INFO", "storage.raft: initial configuration: index=1")
