@@ -137,6 +137,9 @@ fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
     for label in recorded.iter_mut().filter_map(|node| node.label.as_mut()) {
         label.verbatim = None;
     }
+    for connection in recorded.iter_mut().filter_map(|node| node.connection.as_mut()) {
+        connection.peer_address.clear();
+    }
     for polling in recorded.iter_mut().filter_map(|node| node.vitals.polling.as_mut()) {
         polling.is_about_setting = false;
         polling.started_unix_ms = None;
