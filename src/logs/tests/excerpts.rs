@@ -155,3 +155,22 @@ fn a_single_paste_is_named_by_its_id() {
     let report = analyze_files([("paste.txt".into(), "2026-01-01 10:00:00.0 ab12 became leader at term 2\n")]).unwrap();
     assert_eq!(report.leaderships[0].leader, "ab12");
 }
+
+#[test]
+fn a_peer_that_became_active_is_back_despite_a_stale_probe() {
+    let peer = "299be9d182e09956";
+    let line = |time: &str, level: &str, message: &str, error: &str| {
+        let time = format!("2026-01-01T10:00:{time}Z");
+        serde_json::json!({"level": level, "ts": time, "msg": message, "peer-id": peer, "error": error}).to_string()
+            + "\n"
+    };
+    let refused = "dial tcp 10.0.0.2:2380: connect: connection refused";
+    let log = [
+        line("00.0", "info", "raft.node: 1d8a8021706d3e9b elected leader ea1e9dd4babe947e at term 3", ""),
+        line("18.8", "info", "peer became active", ""),
+        line("18.9", "warn", "prober detected unhealthy status", refused),
+        line("40.0", "info", "finished scheduled compaction", ""),
+    ];
+    let report = analyze(&[log.concat()]);
+    assert!(report.findings.is_empty() && report.members.iter().all(|it| it.downtimes.is_empty()), "{report}");
+}
