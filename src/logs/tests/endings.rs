@@ -245,3 +245,37 @@ fn a_flood_of_errors_counts_from_the_start_on() {
     let report = analyze(&[leading() + &flood]);
     assert!(report.findings[0].state == State::Ongoing && top(&report).contains("wedged"), "{report}");
 }
+
+fn nats_run(start: i64, last_words: &str) -> String {
+    line(start, "INF", "Starting nats-server") + &line(start + 30, "INF", last_words)
+}
+
+#[test]
+fn one_member_that_is_shut_down_again_and_again_is_a_loop() {
+    let log: String = (0..4).map(|round| nats_run(40 * round, "Initiating Shutdown...")).collect();
+    let report = analyze(&[log]);
+    assert!(report.findings.iter().any(|it| it.kind == "restarts" && it.text.contains("4 times")), "{report}");
+}
+
+#[test]
+fn a_cluster_that_was_shut_down_is_quoted_without_a_fault() {
+    let log = nats_run(0, "Initiating Shutdown...");
+    assert_eq!(analyze(&[&log]).findings[0].kind, "down");
+    let report = analyze(&[&log, &log]);
+    assert!(report.findings.is_empty() && top(&report).contains("Initiating Shutdown"), "{report}");
+}
+
+#[test]
+fn a_downtime_that_has_ended_keeps_its_last_words() {
+    let report =
+        analyze(&[nats_run(0, "Server is ready") + "panic: the moon is full\n" + &nats_run(40, "Server is ready")]);
+    let first = &report.findings[0];
+    assert!(first.state == State::Latest && first.last_words == ["panic: the moon is full"], "{report}");
+}
+
+#[test]
+fn a_member_that_campaigns_until_its_log_ends_has_no_leader() {
+    let campaigns: String = (100..120).map(|second| line(second, "INFO", "b became pre-candidate at term 2")).collect();
+    let report = analyze(&[line(0, "INFO", "b elected leader a at term 2") + &campaigns]);
+    assert!(report.findings[0].kind == "no-leader" && report.findings[0].proven, "{report}");
+}
