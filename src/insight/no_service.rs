@@ -20,7 +20,7 @@ pub struct NoService {
     engine: Arc<EngineInfo>,
     /// Each address, and how it has failed.
     endpoints: Vec<(String, ConnectFailure)>,
-    /// The same in words.
+    /// The same as a message for people.
     replies: String,
 }
 

@@ -157,7 +157,7 @@ pub(super) fn level(entry: &Entry<'_>) -> Option<Level> {
         Some(level @ (Level::Info | Level::Debug)) => starts_with_failure(entry.message).then_some(level),
         Some(level) => Some(level),
         None => {
-            let is_trouble = mentions_trouble(entry.message) && is_from_a_program(entry);
+            let is_trouble = mentions_failure(entry.message) && is_from_a_program(entry);
             // systemd only repeats that the server has failed.
             let level = if entry.prefix.contains("systemd") { Level::Info } else { Level::Warning };
             (is_trouble || Meaning::of(entry.message).fault().is_some()).then_some(level)
@@ -165,7 +165,7 @@ pub(super) fn level(entry: &Entry<'_>) -> Option<Level> {
     }
 }
 
-pub(super) fn mentions_trouble(text: &str) -> bool {
+pub(super) fn mentions_failure(text: &str) -> bool {
     TROUBLE.is_match(text)
 }
 

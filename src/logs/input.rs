@@ -336,7 +336,7 @@ impl Scan<'_> {
             // `PROGRAM: MESSAGE` and nothing else is how a program refuses to start.
             let is_refusal =
                 is_alone && entry::first_word(&group.quote).0.ends_with(':') && group.quote.split(' ').count() > 3;
-            let is_failure = is_refusal || complaints::mentions_trouble(&group.quote);
+            let is_failure = is_refusal || complaints::mentions_failure(&group.quote);
             if group.is_printed && group.topic == Topic::Note && is_failure {
                 group.topic = Topic::Problem;
                 group.level = Level::Warning;

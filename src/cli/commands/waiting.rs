@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// An answer that comes within this time needs no explanation.
-const PATIENCE: Duration = Duration::from_secs(3);
+const NOTICE_DELAY: Duration = Duration::from_secs(3);
 /// A wait that is shorter than this may go unmentioned.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -28,7 +28,7 @@ impl Waiting {
 
 impl Drop for Waiting {
     fn drop(&mut self) {
-        // This fails only if nobody is told.
+        // This fails only if there is no receiver.
         let _ = AWAITED.try_with(|awaited| awaited.set(self.0));
     }
 }
@@ -47,7 +47,7 @@ pub(super) async fn explained<T>(command: impl Future<Output = T>, tell: impl Fn
 
 async fn keep_telling(mut tell: impl FnMut(&str)) -> Infallible {
     let mut told = Vec::new();
-    sleep(PATIENCE).await;
+    sleep(NOTICE_DELAY).await;
     loop {
         if let Some(what) = AWAITED.with(Cell::get)
             && !told.contains(&what)
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn only_what_is_awaited_after_three_seconds_is_told_and_only_once() {
+    async fn only_what_is_awaited_after_three_seconds_is_reported_and_only_once() {
         let command = async {
             for (what, seconds) in [(Some("a"), 2), (Some("b"), 5), (None, 5), (Some("c"), 1), (Some("b"), 1)] {
                 let _waiting = what.map(Waiting::on);

@@ -213,7 +213,7 @@ impl Agent {
         Some(peers)
     }
 
-    /// A server that has formed a cluster of its own rejects the token of ours. Returns a reading that
+    /// A server that has formed a separate cluster rejects our token. Returns a reading that
     /// shows this, if the server has a leader and lists none of the servers that accept the token.
     async fn read_other_cluster(&mut self, leader: String) -> Option<SourceReading> {
         let peers = self.read_peers().await.filter(|peers| peers.contains(&leader))?;

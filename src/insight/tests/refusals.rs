@@ -119,7 +119,7 @@ fn refusal_of_a_stray_process_excludes_no_member_whose_probes_arrive() {
 }
 
 #[test]
-fn member_that_rejects_this_console_is_not_said_to_be_down() {
+fn member_that_rejects_this_console_is_not_reported_as_down() {
     for (failure, step) in [(ConnectFailure::Tls, "certificate"), (ConnectFailure::Denied, "credentials")] {
         let mut view = healthy(3);
         change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = 900);
