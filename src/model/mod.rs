@@ -35,6 +35,7 @@ pub mod narrate;
 pub mod native_report;
 pub mod node_view;
 pub mod operation;
+mod pace;
 mod pod;
 pub mod policy;
 pub mod projection;
@@ -87,6 +88,7 @@ pub use operation::{
     Access, Capabilities, ClockRate, Condition, ElectionRules, LinkRule, Links, MemberOperation, Operation,
     OperationId, Pace, ReadLevel, Request, StoredFile, Supported, Target,
 };
+pub(crate) use pace::TICK;
 pub use pod::PodTrouble;
 pub use recent::{LedTerm, RecentActivity, RefusedVote, ReplacedRun};
 pub(crate) use refusal::NO_LEADER;

@@ -11,6 +11,7 @@ use super::topic::Topic;
 use crate::raft::{Index, NodeId};
 
 pub use super::faults::{ClockRate, LinkRule, Links};
+pub use super::pace::Pace;
 
 /// The disk delay value that blocks writes indefinitely.
 pub(crate) const STALLED_US: u64 = u64::MAX;
@@ -73,36 +74,6 @@ impl std::str::FromStr for ReadLevel {
             "lease" => Ok(Self::Lease),
             _ => Err("expected linearizable, lease or local".to_owned()),
         }
-    }
-}
-
-/// The ratio of cluster time to real time. For example, `1/5` runs five times slower than real
-/// time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Pace {
-    /// The cluster time that passes in `real` units of real time.
-    pub cluster: u32,
-    /// The real time in which `cluster` units of cluster time pass.
-    pub real: u32,
-}
-
-impl Pace {
-    /// Whether cluster time runs slower than real time.
-    pub(crate) const fn is_slow(self) -> bool {
-        self.cluster < self.real
-    }
-
-    /// Cluster time runs like real time.
-    pub const REAL: Self = Self { cluster: 1, real: 1 };
-    /// The pace of the demo, at which a message takes about half a second.
-    pub const DEMO: Self = Self { cluster: 1, real: 25 };
-    /// The default for scenes, scripts and separate processes.
-    pub const INTERACTIVE: Self = Self { cluster: 1, real: 5 };
-}
-
-impl fmt::Display for Pace {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.real == 1 { write!(f, "{}x", self.cluster) } else { write!(f, "{}/{}x", self.cluster, self.real) }
     }
 }
 

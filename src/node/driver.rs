@@ -34,6 +34,7 @@ use super::{FrozenState, Node, NodeInput, NodeOutput};
 use crate::check::trace::TraceRecord;
 use crate::machine::StateMachine;
 use crate::machine::sessions::SessionRequest;
+use crate::model::TICK;
 use crate::raft::{
     Conditions, Epoch, EventKind, Index, LogPosition, NodeId, Options, PeerResources, Raft, Remembered, TICK_US,
     Ticket, TransferError,
@@ -42,9 +43,9 @@ use crate::storage::faulty::FaultHandle;
 use crate::transport::Link;
 use crate::transport::alarm::{AlarmKind, Problem};
 use crate::transport::clock::ClusterClock;
-use crate::transport::time::{ClusterDuration, ClusterTime};
 use crate::transport::timer::Timer;
 use crate::util::queue_map::QueueMap;
+use crate::util::time::ClusterTime;
 
 /// A tick that is late by this much real time is logged.
 const LATE_TICK_THRESHOLD: Duration = Duration::from_secs(1);
@@ -357,10 +358,10 @@ impl<A: Responder> Driver<A> {
     /// Returns the next wake-up time. When the cluster runs in slow motion, an idle node wakes at
     /// least every two ticks, so that the console shows all nodes' timers advancing together.
     fn wake_at(&mut self) -> ClusterTime {
-        let real_tick = self.clock.to_real(ClusterDuration::TICK);
+        let real_tick = self.clock.to_real(TICK);
         let due = self.ticker.wake_at(|| if real_tick > VISIBLE_TICK { 0 } else { self.node.idle_ticks() });
         let is_slowed_and_idle = self.ticker.is_idle() && real_tick > Duration::from_micros(TICK_US);
-        if is_slowed_and_idle { due.min(self.clock.now().next_boundary(ClusterDuration::TICK * 2)) } else { due }
+        if is_slowed_and_idle { due.min(self.clock.now().next_boundary(TICK * 2)) } else { due }
     }
 
     /// Arms the status report timer if there is an unreported change, and returns whether it was
@@ -370,9 +371,7 @@ impl<A: Responder> Driver<A> {
     /// the cluster clock is slowed down a lot, users would notice that delay. An idle node then
     /// uses the timer too.
     fn set_report_timer(&self, timer: Pin<&mut Sleep>) -> bool {
-        if !self.has_unreported_changes
-            || (self.ticker.is_idle() && self.clock.to_real(ClusterDuration::TICK) <= VISIBLE_TICK)
-        {
+        if !self.has_unreported_changes || (self.ticker.is_idle() && self.clock.to_real(TICK) <= VISIBLE_TICK) {
             return false;
         }
         if let Some(due) = self.reported_at.map(|at| at + REPORT_INTERVAL).filter(|due| *due != timer.deadline()) {

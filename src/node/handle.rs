@@ -17,7 +17,7 @@ use crate::model::DataSample;
 use crate::model::request::Nudge;
 use crate::raft::{Entry, Event, Index, MemberChange, NodeId, Status, Ticket, TransferError};
 use crate::transport::alarm::Problem;
-use crate::transport::time::ClusterTime;
+use crate::util::time::ClusterTime;
 
 /// A notification that a node sends to its observer.
 #[derive(Debug)]

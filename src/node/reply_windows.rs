@@ -22,8 +22,8 @@ use bytes::Bytes;
 
 use super::ClientOutcome;
 use crate::machine::sessions::{SessionLimits, Stamp, reply_cost_bytes};
-use crate::transport::time::{ClusterDuration, ClusterTime};
 use crate::util::queue_map::QueueMap;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// This many replies of the largest size fill half of the table.
 const FIRST_WINDOW: u64 = 8;

@@ -4,8 +4,9 @@
 //! skipped ticks when it wakes, because a wake-up costs far more than a tick. The core receives the
 //! same ticks, with the same times and before the same inputs, as if the node had not slept.
 
+use crate::model::TICK;
 use crate::raft::Ticks;
-use crate::transport::time::{ClusterDuration, ClusterTime};
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// A node counts as idle once it has handled only heartbeats for this long.
 const IDLE_AFTER: ClusterDuration = ClusterDuration::from_millis(1_000);
@@ -29,7 +30,7 @@ pub(super) struct Ticker {
 
 impl Ticker {
     pub(super) fn new(now: ClusterTime) -> Self {
-        Self { next_tick: now + ClusterDuration::TICK, ticks_to_skip: 0, busy_at: now, idle_second: 0 }
+        Self { next_tick: now + TICK, ticks_to_skip: 0, busy_at: now, idle_second: 0 }
     }
 
     /// Records that the node has done work other than heartbeats.
@@ -51,7 +52,7 @@ impl Ticker {
     /// which the Raft core has nothing to do.
     pub(super) fn wake_at(&mut self, idle_ticks: impl FnOnce() -> Ticks) -> ClusterTime {
         self.ticks_to_skip = if self.is_idle() { idle_ticks().min(SLEEP_TICKS_MAX) } else { 0 };
-        self.next_tick + ClusterDuration::TICK * self.ticks_to_skip
+        self.next_tick + TICK * self.ticks_to_skip
     }
 
     /// Consumes the next tick that the node has slept through, and returns its time.
@@ -61,7 +62,7 @@ impl Ticker {
         }
         self.ticks_to_skip -= 1;
         let skipped = self.next_tick;
-        self.next_tick += ClusterDuration::TICK;
+        self.next_tick += TICK;
         Some(skipped)
     }
 
@@ -69,8 +70,8 @@ impl Ticker {
     /// missed, they are delivered as one. The Raft core works out from the clock how far to advance
     /// its timers.
     pub(super) fn take_due(&mut self, now: ClusterTime) -> Option<ClusterDuration> {
-        let late = now.checked_duration_since(self.next_tick)?;
-        self.next_tick += ClusterDuration::TICK * (late / ClusterDuration::TICK + 1);
+        let late = now.checked_since(self.next_tick)?;
+        self.next_tick += TICK * (late / TICK + 1);
         Some(late)
     }
 }
@@ -97,8 +98,8 @@ mod tests {
     #[test]
     fn ticker_replays_ticks_after_idle_sleep_but_not_after_process_pause() {
         let mut ticker = Ticker::new(ClusterTime::ZERO);
-        assert_eq!(ticker.wake_at(|| 4), ClusterTime::ZERO + ClusterDuration::TICK);
-        let at = |ticks| ClusterTime::ZERO + IDLE_AFTER + ClusterDuration::TICK * ticks;
+        assert_eq!(ticker.wake_at(|| 4), ClusterTime::ZERO + TICK);
+        let at = |ticks| ClusterTime::ZERO + IDLE_AFTER + TICK * ticks;
         let slept = |ticker: &mut Ticker, until| std::iter::from_fn(|| ticker.take_skipped(until)).collect::<Vec<_>>();
         ticker.take_due(at(0));
         assert_eq!(ticker.wake_at(|| 4), at(5));
@@ -106,7 +107,7 @@ mod tests {
         assert_eq!(ticker.take_due(at(2)), None);
         assert_eq!(ticker.wake_at(|| 2), at(5));
         assert_eq!(slept(&mut ticker, at(100)), [at(3), at(4)], "the process was paused");
-        assert_eq!(ticker.take_due(at(100)), Some(ClusterDuration::TICK * 95));
+        assert_eq!(ticker.take_due(at(100)), Some(TICK * 95));
         ticker.mark_busy(at(100));
         assert_eq!(ticker.wake_at(|| 4), at(101));
     }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::transport::clock::ClusterClock;
 use crate::transport::net::BoxFuture;
-use crate::transport::time::{ClusterDuration, ClusterTime};
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// The clocks of a session.
 pub(crate) trait SessionClock: Send + Sync + 'static {

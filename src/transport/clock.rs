@@ -13,9 +13,9 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use super::time::{ClusterDuration, ClusterTime};
 use super::timer::Timer;
 pub use crate::model::ClockRate;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// How long a periodic task waits for [`ClusterClock::idle_second`] before it runs anyway. The
 /// signal is due once per second, but a sleeping node may send it late. The timeout allows 250 ms

@@ -17,10 +17,10 @@ use tokio::sync::Notify;
 use super::clock::{ClusterClock, IDLE_SECOND_TIMEOUT_US};
 use super::faults::{Fate, Faults, Rules};
 use super::probes::{ClockReading, FAULTY_PROBE_INTERVAL, PROBE_INTERVAL_US, Probe};
-use super::time::{ClusterDuration, ClusterTime};
 use crate::model::sent::SentMessage;
 use crate::raft::{Envelope, MessageKind, NodeId};
 use crate::util::sync::lock;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// The destination of the messages and probes that leave a delay line.
 pub(super) trait Receivers {

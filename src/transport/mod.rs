@@ -26,7 +26,6 @@ pub mod resolve;
 pub mod tcp;
 #[cfg(test)]
 mod tests;
-pub mod time;
 pub mod timer;
 pub mod tls;
 

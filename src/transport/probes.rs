@@ -17,9 +17,9 @@ use std::collections::VecDeque;
 use serde::{Deserialize, Serialize};
 
 use super::faults::Rules;
-use super::time::ClusterDuration;
 pub use crate::model::{ClockOffset, LinkMeasurements, ProbeCounts, ProbeLoss};
 use crate::raft::NodeId;
+use crate::util::time::ClusterDuration;
 
 /// Cluster time between two probes to a peer, in microseconds.
 pub(crate) const PROBE_INTERVAL_US: u64 = 1_000_000;

@@ -82,7 +82,7 @@ mod tests {
 
     use super::*;
     use crate::transport::clock::ClusterClock;
-    use crate::transport::time::ClusterDuration;
+    use crate::util::time::ClusterDuration;
 
     #[tokio::test]
     async fn timer_is_reusable_after_cancelled_sleep() {

@@ -19,4 +19,5 @@ pub mod sync;
 #[cfg(test)]
 mod tests;
 pub mod text;
+pub mod time;
 pub mod units;

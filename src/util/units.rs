@@ -1,6 +1,8 @@
 //! Formats durations, sizes, rates and counts for display.
 //!
-//! All time arguments are in microseconds. The corresponding parsers are in the `model` module.
+//! The corresponding parsers are in the `model` module.
+
+use super::time::Span;
 
 const MS: u64 = 1_000;
 const SECOND: u64 = 1_000 * MS;
@@ -9,7 +11,8 @@ const HOUR: u64 = 60 * MINUTE;
 
 /// Formats a rounded duration: `250us`, `1.2ms`, `80ms`, `1.5s`, `12s`, `3m05s`, `2h04m`.
 #[must_use]
-pub fn duration(us: u64) -> String {
+pub fn duration(span: impl Span) -> String {
+    let us = span.micros();
     match us {
         0 => String::from("0ms"),
         1..MS => format!("{us}us"),
@@ -24,7 +27,8 @@ pub fn duration(us: u64) -> String {
 
 /// Formats a duration losslessly, in the syntax that commands accept: `80ms`, `15m`, `1500us`.
 #[must_use]
-pub fn exact_duration(us: u64) -> String {
+pub fn exact_duration(span: impl Span) -> String {
+    let us = span.micros();
     match us {
         0 => "0ms".into(),
         us if us.is_multiple_of(MINUTE) && us > MINUTE => format!("{}m", us / MINUTE),
@@ -35,18 +39,21 @@ pub fn exact_duration(us: u64) -> String {
 }
 
 /// Formats a duration rounded down to whole seconds: `0s`, `12s`, `3m05s`.
-pub(crate) fn seconds(us: u64) -> String {
+pub(crate) fn seconds(span: impl Span) -> String {
+    let us = span.micros();
     if us < SECOND { String::from("0s") } else { duration(us / SECOND * SECOND) }
 }
 
 /// Formats an age in tenths of a second below ten seconds, and in whole seconds above that.
-pub(crate) fn age(us: u64) -> String {
+pub(crate) fn age(span: impl Span) -> String {
+    let us = span.micros();
     if us < 10 * SECOND { format!("{:.1}s", us as f64 / 1e6) } else { seconds(us) }
 }
 
 /// Formats a measured latency with about three digits: `0.12ms`, `34.5ms`, `2.10s`.
 #[must_use]
-pub fn latency(us: u64) -> String {
+pub fn latency(span: impl Span) -> String {
+    let us = span.micros();
     match us {
         0..10_000 => format!("{:.2}ms", us as f64 / 1e3),
         10_000..SECOND => format!("{:.1}ms", us as f64 / 1e3),

@@ -23,7 +23,7 @@ use crate::session::hub::{FaultDuration, HubConfig, RuleChoice};
 use crate::storage::faulty::FaultHandle;
 use crate::transport::clock::ClusterClock;
 use crate::transport::faults::{LinkRule, Links, Rules};
-use crate::transport::time::ClusterTime;
+use crate::util::time::ClusterTime;
 
 /// The configuration of a node that runs in this process.
 pub(super) struct LocalNodeConfig<'a> {

@@ -12,7 +12,7 @@ use crate::node::ClientOutcome;
 use crate::node::reply_windows::{Place, ReplyWindows, Submission, Verdict};
 use crate::raft::LogPosition;
 use crate::raft::rng::Rng;
-use crate::transport::time::{ClusterDuration, ClusterTime};
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 const LARGE: usize = 65_000;
 /// The time that a commit takes, and also a trip between a client and the leader.

@@ -29,10 +29,10 @@ use crate::model::journal::{JournalEntry, JournalPart};
 use crate::model::narrate;
 use crate::model::native_report::RunState;
 use crate::raft::{Event, EventKind, NodeId};
-use crate::transport::time::ClusterTime;
 use crate::util::codec::{self, base64};
 use crate::util::sync::lock;
 use crate::util::text::utc;
+use crate::util::time::ClusterTime;
 
 /// The names of the newer and the older journal file in the data directory.
 pub(crate) const FILES: [&str; 2] = ["milestones.jsonl", "milestones.old.jsonl"];

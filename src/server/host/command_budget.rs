@@ -4,7 +4,7 @@
 //! second. After a burst of [`BURST`] commands, at most one is reported every [`INTERVAL`].
 //! Below that rate, all commands are reported.
 
-use crate::transport::time::{ClusterDuration, ClusterTime};
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// The time that it takes to add one token to the bucket.
 const INTERVAL: ClusterDuration = ClusterDuration::from_millis(1);

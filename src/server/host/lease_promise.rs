@@ -11,10 +11,10 @@ use std::time::Duration;
 use std::{fs, io};
 
 use super::HostError;
+use crate::model::TICK;
 use crate::raft::{Options, Ticks};
 use crate::storage::StorageError;
 use crate::transport::clock::ClusterClock;
-use crate::transport::time::ClusterDuration;
 use crate::util::durable;
 
 const FILE: &str = "lease";
@@ -35,7 +35,7 @@ impl LeasePromise {
     pub(super) fn read(data_dir: &Path, options: &Options, clock: &ClusterClock) -> Result<Self, HostError> {
         let path = data_dir.join(FILE);
         let previous_ms = read_promised_ms(data_dir)?;
-        let tick = clock.to_real(ClusterDuration::TICK);
+        let tick = clock.to_real(TICK);
         let current_ms =
             if options.leases { (options.election_timeout_ticks * tick.as_micros() as u64).div_ceil(1_000) } else { 0 };
         Ok(Self { path, previous_ms, current_ms, tick })

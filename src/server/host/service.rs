@@ -43,9 +43,9 @@ use crate::transport::faults::Rules;
 use crate::transport::net::BoxFuture;
 use crate::transport::renewal::Renewal;
 use crate::transport::tcp::{PeerView, Peers};
-use crate::transport::time::ClusterDuration;
 use crate::util::mutants::mutant;
 use crate::util::sync::lock;
+use crate::util::time::ClusterDuration;
 use crate::util::units::duration;
 
 /// The maximum number of term runs in the state sent to consoles. A run is a range of log entries

@@ -6,7 +6,7 @@ use crate::server::control::protocol::{
     SubscriptionLevel, VERSIONS,
 };
 use crate::server::control::state_parts::{FIRST_EXTENSION_PART, SENT_PART};
-use crate::transport::time::ClusterTime;
+use crate::util::time::ClusterTime;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -20,7 +20,7 @@ use crate::support::scripted::{ScriptedNode, welcome};
 use crate::support::session::TestSession;
 use crate::support::wait::{TIMEOUT, with_timeout};
 use crate::transport::net::Tcp;
-use crate::transport::time::ClusterTime;
+use crate::util::time::ClusterTime;
 
 const N1: NodeId = NodeId(1);
 

@@ -26,8 +26,8 @@ use crate::support::scripted::spec;
 use crate::support::slow_link::{Direction, SlowLink};
 use crate::support::wait::TIMEOUT;
 use crate::transport::net::Net as _;
-use crate::transport::time::ClusterTime;
 use crate::transport::tls::Tls;
+use crate::util::time::ClusterTime;
 
 const ADDRESS: &str = "127.0.0.1:7103";
 const SLOWEST: u32 = 256_000;

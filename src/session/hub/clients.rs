@@ -35,8 +35,8 @@ use crate::raft::{Index, MemberChange, NodeId, SESSIONS_SINCE, Term, Ticks};
 use crate::session::clock::SessionClock;
 use crate::session::member::{NodeHandle, ReplyResult};
 use crate::transport::net::BoxFuture;
-use crate::transport::time::ClusterDuration;
 use crate::util::sync::lock;
+use crate::util::time::ClusterDuration;
 
 /// The delay before a client looks for a leader again, in microseconds of cluster time.
 const RETRY_DELAY_US: u64 = 20_000;

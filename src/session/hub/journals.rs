@@ -17,7 +17,7 @@ use crate::model::{ClusterEvent, ClusterEventKind, Pace, RefusalCode};
 use crate::raft::NodeId;
 use crate::session::clock::SessionClock;
 use crate::session::member::ReplyResult;
-use crate::transport::time::ClusterDuration;
+use crate::util::time::ClusterDuration;
 
 /// The length of the session's startup phase, in microseconds. Events that the session missed
 /// during this phase are recovered from the nodes' journals.

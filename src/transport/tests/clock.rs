@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, advance, timeout};
 
 use crate::transport::clock::{ClockRate, ClusterClock};
-use crate::transport::time::{ClusterDuration, ClusterTime};
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 fn at_ms(ms: u64) -> ClusterTime {
     ClusterTime::from_micros(ms * 1_000)

@@ -4,4 +4,5 @@ mod codec;
 mod durable;
 mod secrets;
 mod text;
+mod time;
 mod units;

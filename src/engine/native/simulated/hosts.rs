@@ -25,8 +25,8 @@ use crate::transport::Link;
 use crate::transport::clock::{ClockRate, ClusterClock};
 use crate::transport::faults::Rules;
 use crate::transport::mesh::Mesh;
-use crate::transport::time::ClusterTime;
 use crate::util::sync::lock;
+use crate::util::time::ClusterTime;
 
 /// The interval between reports of dropped messages.
 const DROP_REPORT_INTERVAL: Duration = Duration::from_secs(1);

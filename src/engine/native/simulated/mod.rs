@@ -47,8 +47,8 @@ use crate::transport::clock::{ClockRate, ClusterClock};
 use crate::transport::faults::Rules;
 use crate::transport::mesh::{Mesh, QUEUE_CAPACITY};
 use crate::transport::net::BoxFuture;
-use crate::transport::time::ClusterDuration;
 use crate::util::sync::lock;
+use crate::util::time::ClusterDuration;
 use hosts::{Host, Inner, Shared};
 
 /// The name of the cluster.

@@ -15,8 +15,8 @@ use crate::model::journal::{self, JournalPart};
 use crate::raft::NodeId;
 use crate::server::control::journal::Journal;
 use crate::server::control::protocol::{Rejection, SubscriptionLevel};
-use crate::transport::time::ClusterTime;
 use crate::util::sync::lock;
+use crate::util::time::ClusterTime;
 
 /// How long the alarm about a refused client lasts. The Prometheus rule for alarms needs a minute.
 const CLIENT_ALARM: Duration = Duration::from_mins(2);

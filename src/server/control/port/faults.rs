@@ -16,8 +16,8 @@ use crate::raft::NodeId;
 use crate::server::control::leases::{Lease, LeaseEnd, LeaseId, TTL_MS_MAX};
 use crate::server::control::protocol::Fault;
 use crate::transport::faults::Rules;
-use crate::transport::time::ClusterTime;
 use crate::util::text::sanitize_str;
+use crate::util::time::ClusterTime;
 
 /// The polling interval of the task that expires fault leases and frees old replies. The task wakes
 /// sooner if a lease is due, and may sleep longer while there are no leases.

@@ -26,8 +26,8 @@ use crate::node::driver::HaltReason;
 use crate::raft::{NodeId, Role};
 use crate::session::{Channels, ClusterError, Guard};
 use crate::sim::MessageLabel;
-use crate::transport::time::ClusterDuration;
 use crate::util::sync::lock;
+use crate::util::time::ClusterDuration;
 
 /// Events are drained at least this often during a replay, so that their queue cannot overflow.
 const STEP_MS: u64 = 10;

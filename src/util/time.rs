@@ -1,0 +1,272 @@
+//! Points and spans of time, with a type for each clock.
+//!
+//! Cluster time can be stopped, slowed down and sped up, so it must not be mixed with real time.
+//! Only a `Pace` or a `ClusterClock` converts between the two.
+//!
+//! | clock | point | span |
+//! | --- | --- | --- |
+//! | the cluster's | [`ClusterTime`] | [`ClusterDuration`] |
+//! | real time since a session began | [`RealTime`] | `Duration` |
+//! | the calendar | [`UnixTime`] | `Duration` |
+//!
+//! All of them are serialized as plain microseconds. A `Duration` needs [`micros`] for that.
+
+use std::iter::Sum;
+use std::ops::{Add, AddAssign, Div, Mul};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// A span of time on any clock, for code that only displays or stores it.
+pub trait Span: Copy {
+    /// Returns the length in whole microseconds, or `u64::MAX` if it is longer than that.
+    fn micros(self) -> u64;
+}
+
+impl Span for Duration {
+    fn micros(self) -> u64 {
+        u64::try_from(self.as_micros()).unwrap_or(u64::MAX)
+    }
+}
+
+impl Span for ClusterDuration {
+    fn micros(self) -> u64 {
+        self.0
+    }
+}
+
+/// Plain microseconds, as the core and the protocols count them.
+impl Span for u64 {
+    fn micros(self) -> u64 {
+        self
+    }
+}
+
+/// A span of cluster time. How long it really takes depends on the pace.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct ClusterDuration(u64);
+
+impl ClusterDuration {
+    pub const ZERO: Self = Self(0);
+    pub const MAX: Self = Self(u64::MAX);
+
+    pub const fn from_micros(micros: u64) -> Self {
+        Self(micros)
+    }
+
+    pub const fn from_millis(millis: u64) -> Self {
+        Self(millis.saturating_mul(1_000))
+    }
+
+    pub const fn from_secs(secs: u64) -> Self {
+        Self(secs.saturating_mul(1_000_000))
+    }
+
+    pub const fn as_micros(self) -> u64 {
+        self.0
+    }
+
+    pub const fn as_millis(self) -> u64 {
+        self.0 / 1_000
+    }
+
+    pub const fn as_secs(self) -> u64 {
+        self.0 / 1_000_000
+    }
+
+    pub const fn as_secs_f64(self) -> f64 {
+        self.0 as f64 / 1e6
+    }
+
+    pub const fn is_zero(self) -> bool {
+        self.0 == 0
+    }
+
+    #[must_use]
+    pub const fn saturating_sub(self, other: Self) -> Self {
+        Self(self.0.saturating_sub(other.0))
+    }
+}
+
+/// Saturates, because a span may come from a file or from another process.
+impl Add for ClusterDuration {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self(self.0.saturating_add(other.0))
+    }
+}
+
+impl AddAssign for ClusterDuration {
+    fn add_assign(&mut self, other: Self) {
+        *self = *self + other;
+    }
+}
+
+impl Sum for ClusterDuration {
+    fn sum<I: Iterator<Item = Self>>(spans: I) -> Self {
+        spans.fold(Self::ZERO, Add::add)
+    }
+}
+
+/// Saturates, like addition.
+impl Mul<u64> for ClusterDuration {
+    type Output = Self;
+
+    fn mul(self, factor: u64) -> Self {
+        Self(self.0.saturating_mul(factor))
+    }
+}
+
+impl Div<u64> for ClusterDuration {
+    type Output = Self;
+
+    fn div(self, divisor: u64) -> Self {
+        Self(self.0 / divisor)
+    }
+}
+
+impl Div for ClusterDuration {
+    type Output = u64;
+
+    fn div(self, divisor: Self) -> u64 {
+        self.0 / divisor.0
+    }
+}
+
+/// Defines the readings of a clock that counts microseconds from zero, with `$span` between them.
+macro_rules! point_in_time {
+    ($(#[$doc:meta])* $name:ident, $span:ty) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[serde(transparent)]
+        pub struct $name(u64);
+
+        impl $name {
+            pub const ZERO: Self = Self(0);
+            pub const MAX: Self = Self(u64::MAX);
+
+            pub const fn from_micros(micros: u64) -> Self {
+                Self(micros)
+            }
+
+            pub const fn from_millis(millis: u64) -> Self {
+                Self(millis.saturating_mul(1_000))
+            }
+
+            pub const fn from_secs(secs: u64) -> Self {
+                Self(secs.saturating_mul(1_000_000))
+            }
+
+            pub const fn as_micros(self) -> u64 {
+                self.0
+            }
+
+            pub const fn as_millis(self) -> u64 {
+                self.0 / 1_000
+            }
+
+            pub const fn as_secs(self) -> u64 {
+                self.0 / 1_000_000
+            }
+
+            /// Returns the time since `earlier`, or zero if that is in the future.
+            pub const fn since(self, earlier: Self) -> $span {
+                <$span>::from_micros(self.0.saturating_sub(earlier.0))
+            }
+
+            /// Returns the time since `earlier`, or `None` if that is in the future.
+            pub fn checked_since(self, earlier: Self) -> Option<$span> {
+                self.0.checked_sub(earlier.0).map(<$span>::from_micros)
+            }
+
+            /// Returns the time since the clock read zero.
+            pub const fn since_start(self) -> $span {
+                self.since(Self::ZERO)
+            }
+
+            /// Returns the time that is `span` earlier, or zero if the clock had not started then.
+            #[must_use]
+            pub fn saturating_sub(self, span: $span) -> Self {
+                Self(self.0.saturating_sub(span.micros()))
+            }
+
+            /// Returns the time that is `span` earlier, or `None` if the clock had not started then.
+            pub fn checked_sub(self, span: $span) -> Option<Self> {
+                self.0.checked_sub(span.micros()).map(Self)
+            }
+        }
+
+        /// Saturates, because a time may come from a file or from another process.
+        impl Add<$span> for $name {
+            type Output = Self;
+
+            fn add(self, span: $span) -> Self {
+                Self(self.0.saturating_add(span.micros()))
+            }
+        }
+
+        impl AddAssign<$span> for $name {
+            fn add_assign(&mut self, span: $span) {
+                *self = *self + span;
+            }
+        }
+    };
+}
+
+point_in_time! {
+    /// A reading of a cluster clock, which starts at zero.
+    ClusterTime, ClusterDuration
+}
+
+point_in_time! {
+    /// A point in real time, counted from the start of a session.
+    RealTime, Duration
+}
+
+point_in_time! {
+    /// A point in real time, counted from the start of 1970.
+    UnixTime, Duration
+}
+
+impl ClusterTime {
+    /// Returns the first multiple of `period` that is later than this time.
+    pub(crate) const fn next_boundary(self, period: ClusterDuration) -> Self {
+        Self((self.0 + 1).next_multiple_of(period.0))
+    }
+}
+
+/// Stores a `Duration` as whole microseconds: `#[serde(with = "micros")]`.
+pub mod micros {
+    use std::time::Duration;
+
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::Span;
+
+    pub fn serialize<S: Serializer>(span: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+        span.micros().serialize(serializer)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
+        u64::deserialize(deserializer).map(Duration::from_micros)
+    }
+}
+
+/// Like [`micros`], for an `Option`. The field also needs `default`, or it cannot be left out.
+pub mod optional_micros {
+    use std::time::Duration;
+
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::Span;
+
+    pub fn serialize<S: Serializer>(span: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
+        span.map(Span::micros).serialize(serializer)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
+        Ok(Option::deserialize(deserializer)?.map(Duration::from_micros))
+    }
+}
