@@ -42,6 +42,11 @@ impl Span for u64 {
     }
 }
 
+/// Rounds a span down to whole microseconds, the resolution in which times are stored.
+pub(crate) fn whole_micros(span: Duration) -> Duration {
+    Duration::from_micros(span.micros())
+}
+
 /// A span of cluster time. How long it really takes depends on the pace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
