@@ -5,27 +5,27 @@
 use serde::{Serialize, Serializer};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Measured {
-    Exactly(u64),
+pub(crate) enum Measured<T = u64> {
+    Exactly(T),
     /// The measurement ended early, or covers only a part.
-    AtLeast(u64),
+    AtLeast(T),
     Unknown,
 }
 
-impl Measured {
+impl<T: Copy + Default + PartialEq> Measured<T> {
     /// Returns the figure for an incomplete measurement. One that found nothing proves nothing.
-    pub(crate) const fn partial(value: u64) -> Self {
-        if value == 0 { Self::Unknown } else { Self::AtLeast(value) }
+    pub(crate) fn partial(value: T) -> Self {
+        if value == T::default() { Self::Unknown } else { Self::AtLeast(value) }
     }
 
-    pub(crate) const fn lower_bound(self) -> Option<u64> {
+    pub(crate) const fn lower_bound(self) -> Option<T> {
         match self {
             Self::Exactly(value) | Self::AtLeast(value) => Some(value),
             Self::Unknown => None,
         }
     }
 
-    pub(crate) fn describe(self, format: fn(u64) -> String) -> String {
+    pub(crate) fn describe(self, format: fn(T) -> String) -> String {
         match self {
             Self::Exactly(value) => format(value),
             Self::AtLeast(value) => format!("at least {}", format(value)),
@@ -34,17 +34,17 @@ impl Measured {
     }
 
     /// Folds figures into their sum or maximum, which is exact only if all of them are.
-    pub(crate) fn combine(figures: impl IntoIterator<Item = Self>, fold: fn(u64, u64) -> u64) -> Self {
+    pub(crate) fn combine(figures: impl IntoIterator<Item = Self>, fold: fn(T, T) -> T) -> Self {
         let combined = figures.into_iter().reduce(|one, other| match (one, other) {
             (Self::Exactly(one), Self::Exactly(other)) => Self::Exactly(fold(one, other)),
-            _ => Self::partial(fold(one.lower_bound().unwrap_or(0), other.lower_bound().unwrap_or(0))),
+            _ => Self::partial(fold(one.lower_bound().unwrap_or_default(), other.lower_bound().unwrap_or_default())),
         });
         combined.unwrap_or(Self::Unknown)
     }
 }
 
-impl From<Option<u64>> for Measured {
-    fn from(value: Option<u64>) -> Self {
+impl<T> From<Option<T>> for Measured<T> {
+    fn from(value: Option<T>) -> Self {
         value.map_or(Self::Unknown, Self::Exactly)
     }
 }
