@@ -23,3 +23,10 @@ pub use runner::{Interrupt, command, progress};
 pub(crate) use spec::file::DrillFileError;
 pub use spec::{Drill, catalog, fault, file, names};
 pub use verify::watch;
+
+use crate::model::Pace;
+
+/// The pace at which every drill runs. The runner sets it, and refuses a cluster where it cannot.
+///
+/// A drill's own times are real. It holds them as a `Duration` since it started.
+const PACE: Pace = Pace::REAL;

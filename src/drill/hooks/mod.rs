@@ -7,6 +7,7 @@ pub mod lease;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use std::{env, fmt};
 
 use serde::{Deserialize, Serialize};
@@ -16,7 +17,7 @@ use crate::raft::NodeId;
 use crate::util::text::{sanitize_str, shell_words};
 
 /// A hook's timeout is the step's duration plus this margin.
-const GRACE_SECONDS: u64 = 10;
+const GRACE: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -95,8 +96,9 @@ pub(crate) struct HookTarget {
 }
 
 /// Returns the time after which a hook ends a fault by itself.
-pub(crate) const fn timer_seconds(ttl_us: u64) -> u64 {
-    ttl_us.div_ceil(1_000_000) + GRACE_SECONDS
+pub(crate) fn timer(ttl: Duration) -> Duration {
+    let whole_seconds = ttl.as_secs() + u64::from(ttl.subsec_nanos() > 0);
+    Duration::from_secs(whole_seconds) + GRACE
 }
 
 pub(crate) fn program_exists(program: &str) -> bool {
@@ -148,13 +150,13 @@ impl Hooks {
         classify(operation).is_some_and(|(kind, ..)| self.commands.contains_key(&kind))
     }
 
-    /// Returns the commands for a fault that lasts `ttl_us`, or `None` if no hook covers it.
-    pub(crate) fn call(&self, operation: &Operation, ttl_us: u64) -> Result<Option<HookCall>, String> {
+    /// Returns the commands for a fault that lasts `ttl`, or `None` if no hook covers it.
+    pub(crate) fn call(&self, operation: &Operation, ttl: Duration) -> Result<Option<HookCall>, String> {
         let Some((kind, node, peer)) = classify(operation) else { return Ok(None) };
         let peer = peer.map(|peer| peer.to_string());
         self.call_on(
             grammar::print(operation),
-            &HookTarget { kind, member: node.to_string(), peer, seconds: timer_seconds(ttl_us) },
+            &HookTarget { kind, member: node.to_string(), peer, seconds: timer(ttl).as_secs() },
         )
     }
 

@@ -2,22 +2,25 @@
 //!
 //! Every rule quotes the measured value that triggered it.
 
+use std::time::Duration;
+
 use super::{Advice, AlertReport, DrillReport, ForecastResult, Outage, StepReport};
+use crate::drill::PACE;
 use crate::drill::spec::condition::{DrillCondition, TimeQualifier};
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
 use crate::insight::{self, Kind};
-use crate::model::{ClusterView, impact};
-use crate::raft::TICK_US;
+use crate::model::{ClusterView, TICK, impact};
+use crate::util::time::{ClusterDuration, Span as _, whole_micros};
 use crate::util::units::{counted, duration, or_dash, size};
 
 /// An election timeout above this value can trigger the `slow-detection` advice.
-const LONG_ELECTION_TIMEOUT_US: u64 = 1_000_000;
+const LONG_ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The first write after an election counts as slow if it takes longer than this.
-const SLOW_FIRST_WRITE_US: u64 = 500_000;
+const SLOW_FIRST_WRITE: Duration = Duration::from_millis(500);
 
 /// Recovery from a fault counts as slow if it takes longer than this.
-const SLOW_RECOVERY_US: u64 = 10_000_000;
+const SLOW_RECOVERY: Duration = Duration::from_secs(10);
 
 /// The lowest number of writes per second at which a short outage is visible.
 const MIN_WRITE_RATE: u64 = 10;
@@ -28,7 +31,7 @@ fn advice(rule: &'static str, evidence: String, advice: impl Into<String>) -> Ad
 
 /// Returns the advice for a drill. `before` is the view of the cluster before the first fault.
 pub(crate) fn advise(before: &ClusterView, report: &DrillReport) -> Vec<Advice> {
-    let timeout_us = impact::shortest_election_timeout(&before.nodes) * TICK_US;
+    let timeout = PACE.to_real(TICK * impact::shortest_election_timeout(&before.nodes));
     let mut all = Vec::new();
     // The remaining rules apply only to the settings and features of native nodes.
     if before.is_polled() {
@@ -37,13 +40,13 @@ pub(crate) fn advise(before: &ClusterView, report: &DrillReport) -> Vec<Advice> 
     // Skip advice on links and disks if the cluster's clock is slowed down, because such a cluster
     // is only a demo.
     if !before.pace.is_slow() {
-        all.extend(disk_advice(before, timeout_us));
-        all.extend(link_advice(before, timeout_us));
+        all.extend(disk_advice(before, timeout));
+        all.extend(link_advice(before, timeout));
         all.extend(maintenance_advice(before));
     }
     all.extend(voter_advice(before));
     for step in &report.steps {
-        all.extend(step_advice(step, timeout_us));
+        all.extend(step_advice(step, timeout));
         all.extend(condition_advice(step));
         all.extend(needless_election(report, step));
     }
@@ -52,13 +55,13 @@ pub(crate) fn advise(before: &ClusterView, report: &DrillReport) -> Vec<Advice> 
     all
 }
 
-fn disk_advice(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
+fn disk_advice(before: &ClusterView, timeout: Duration) -> Vec<Advice> {
     let mut all = Vec::new();
     for node in &before.nodes {
-        let median_us = node.vitals.sync.p50_us;
-        if let Some(median_us) = median_us.filter(|us| *us > timeout_us / 10) {
-            let percent = median_us * 100 / timeout_us.max(1);
-            let took = duration(median_us);
+        let median = node.vitals.sync.p50_us.map(Duration::from_micros);
+        if let Some(median) = median.filter(|median| *median > timeout / 10) {
+            let percent = median.micros() * 100 / timeout.micros().max(1);
+            let took = duration(median);
             let evidence =
                 format!("the median disk write on {} takes {took}: {percent}% of the election timeout", node.id);
             all.push(advice(
@@ -82,13 +85,16 @@ fn disk_advice(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
 }
 
 /// Returns advice on network latency, packet loss and the heartbeat interval.
-fn link_advice(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
+fn link_advice(before: &ClusterView, timeout: Duration) -> Vec<Advice> {
     let mut all = Vec::new();
     let links = before.nodes.iter().flat_map(|node| node.environment.links.iter().map(move |link| (node.id, link)));
-    let slowest = links.clone().filter_map(|(node, link)| Some((link.round_trip_us?, node, link.peer))).max();
-    if let Some((us, node, peer)) = slowest.filter(|(us, ..)| *us > timeout_us / 5) {
-        let took = duration(us);
-        let timeout = duration(timeout_us);
+    let round_trips = links.clone().filter_map(|(node, link)| {
+        let round_trip = ClusterDuration::from_micros(link.round_trip_us?);
+        Some((PACE.to_real(round_trip), node, link.peer))
+    });
+    if let Some((slowest, node, peer)) = round_trips.max().filter(|(slowest, ..)| *slowest > timeout / 5) {
+        let took = duration(slowest);
+        let timeout = duration(timeout);
         let evidence =
             format!("a round trip from {node} to {peer} takes {took}, and the election timeout is {timeout}");
         all.push(advice("far-apart", evidence, "raise --election-timeout to at least ten round trips"));
@@ -108,7 +114,7 @@ fn link_advice(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
         .find(|(_, native)| native.heartbeat_ticks * 3 > native.election_timeout_ticks);
     if let Some((node, native)) = infrequent {
         let [heartbeat, timeout] =
-            [native.heartbeat_ticks, native.election_timeout_ticks].map(|ticks| duration(ticks * TICK_US));
+            [native.heartbeat_ticks, native.election_timeout_ticks].map(|ticks| duration(TICK * ticks));
         let evidence = format!("{node} sends a heartbeat every {heartbeat}, and the election timeout is {timeout}");
         all.push(advice(
             "few-heartbeats",
@@ -158,8 +164,8 @@ fn voter_advice(before: &ClusterView) -> Vec<Advice> {
     all
 }
 
-fn step_advice(step: &StepReport, timeout_us: u64) -> Vec<Advice> {
-    let mut all: Vec<_> = step.outage.iter().filter_map(|outage| outage_advice(step, outage, timeout_us)).collect();
+fn step_advice(step: &StepReport, timeout: Duration) -> Vec<Advice> {
+    let mut all: Vec<_> = step.outage.iter().filter_map(|outage| outage_advice(step, outage, timeout)).collect();
     if let Some(proof) = step.proof.as_ref().filter(|proof| !proof.verified) {
         let action = format!("make sure `{}` works on this cluster, and repeat the drill", step.faults.join("; "));
         all.push(advice("unproved-fault", proof.evidence.clone(), action));
@@ -172,19 +178,19 @@ fn step_advice(step: &StepReport, timeout_us: u64) -> Vec<Advice> {
     all
 }
 
-fn outage_advice(step: &StepReport, outage: &Outage, timeout_us: u64) -> Option<Advice> {
-    let total_us = outage.detect_us + outage.elect_us + outage.first_commit_us;
-    let total = duration(step.outage_us().lower_bound().unwrap_or(total_us));
+fn outage_advice(step: &StepReport, outage: &Outage, timeout: Duration) -> Option<Advice> {
+    let total = outage.detect + outage.elect + outage.first_commit;
+    let stalled = duration(step.time_without_write().lower_bound().unwrap_or(total));
     if outage.terms > 1 {
         let evidence = format!("`{}`: electing a leader took {} terms", step.note, outage.terms);
         let action = "raise --election-timeout: its random range must be much larger than the network latency";
         return Some(advice("split-votes", evidence, action));
     }
-    if outage.first_commit_us > (total_us / 2).max(SLOW_FIRST_WRITE_US) {
+    if outage.first_commit > (total / 2).max(SLOW_FIRST_WRITE) {
         let evidence = format!(
-            "`{}`: writes were stalled for {total}, including {} after the election",
+            "`{}`: writes were stalled for {stalled}, including {} after the election",
             step.note,
-            duration(outage.first_commit_us)
+            duration(outage.first_commit)
         );
         return Some(advice(
             "slow-first-write",
@@ -192,11 +198,14 @@ fn outage_advice(step: &StepReport, outage: &Outage, timeout_us: u64) -> Option<
             "check the new leader's disk and how clients discover the leader",
         ));
     }
-    (outage.detect_us > total_us / 2 && timeout_us > LONG_ELECTION_TIMEOUT_US).then(|| {
-        let detect = duration(step.write_outage.and_then(|outage| outage.detect_us).unwrap_or(outage.detect_us));
-        let evidence =
-            format!("`{}`: nothing was written for {total}, including {detect} before an election started", step.note);
-        let action = format!("lower --election-timeout (currently {}) if network latency is low", duration(timeout_us));
+    (outage.detect > total / 2 && timeout > LONG_ELECTION_TIMEOUT).then(|| {
+        let reported = step.write_outage.and_then(|outage| outage.detect_us.map(ClusterDuration::from_micros));
+        let detect = duration(reported.map_or(outage.detect, |detect| PACE.to_real(detect)));
+        let evidence = format!(
+            "`{}`: nothing was written for {stalled}, including {detect} before an election started",
+            step.note
+        );
+        let action = format!("lower --election-timeout (currently {}) if network latency is low", duration(timeout));
         advice("slow-detection", evidence, action)
     })
 }
@@ -204,25 +213,29 @@ fn outage_advice(step: &StepReport, outage: &Outage, timeout_us: u64) -> Option<
 /// Returns advice if recovery was slow, or if a condition was met only shortly before its deadline.
 fn condition_advice(step: &StepReport) -> Vec<Advice> {
     let held = |result: &&ConditionResult| result.status == ConditionStatus::Held;
-    let slow =
-        step.after.iter().filter(held).filter_map(|result| Some((result.after_us?, result))).max_by_key(|(us, _)| *us);
-    let slow = slow.filter(|(us, _)| *us > SLOW_RECOVERY_US).map(|(us, result)| {
-        let evidence = format!("`{}`: it took {} until `{}`", step.note, duration(us), result.condition);
+    let slow = step
+        .after
+        .iter()
+        .filter(held)
+        .filter_map(|result| Some((result.after?, result)))
+        .max_by_key(|(after, _)| *after);
+    let slow = slow.filter(|(after, _)| *after > SLOW_RECOVERY).map(|(after, result)| {
+        let evidence = format!("`{}`: it took {} until `{}`", step.note, duration(after), result.condition);
         advice("slow-recovery", evidence, "run `raft-tui why NODE` during recovery to find the delay")
     });
     let close = step.expect.iter().filter(held).find_map(|result| {
-        let TimeQualifier::Within(within_us) = result.condition.parse::<DrillCondition>().ok()?.timing else {
+        let TimeQualifier::Within(within) = result.condition.parse::<DrillCondition>().ok()?.timing else {
             return None;
         };
-        let after_us = result.after_us.filter(|us| *us > within_us / 5 * 4)?;
-        let evidence = format!("`{}`: `{}` held after {}", step.note, result.condition, duration(after_us));
+        let after = result.after.filter(|after| *after > whole_micros(within / 5) * 4)?;
+        let evidence = format!("`{}`: `{}` held after {}", step.note, result.condition, duration(after));
         Some(advice("close-call", evidence, "repeat the drill: this run was close to the time limit"))
     });
     slow.into_iter().chain(close).collect()
 }
 
 fn needless_election(report: &DrillReport, step: &StepReport) -> Option<Advice> {
-    let leader = report.leaders.iter().rev().find(|change| change.at_us < step.at_us)?.leader.as_ref()?;
+    let leader = report.leaders.iter().rev().find(|change| change.at < step.at)?.leader.as_ref()?;
     let count = step.elections.lower_bound()?;
     let is_needless = count > 0 && !step.targets.contains(leader);
     is_needless.then(|| {
@@ -233,17 +246,17 @@ fn needless_election(report: &DrillReport, step: &StepReport) -> Option<Advice> 
 }
 
 fn alert_advice(report: &DrillReport) -> Option<Advice> {
-    let AlertReport { run, within_us, after_us, .. } = report.alert.as_ref()?;
+    let AlertReport { run, within, after, .. } = report.alert.as_ref()?;
     let first = report.steps.first()?;
-    let Some(after_us) = after_us else {
-        let evidence = format!("`{run}` reported no error within {}", duration(*within_us));
+    let Some(after) = after else {
+        let evidence = format!("`{run}` reported no error within {}", duration(*within));
         return Some(advice("no-alert", evidence, "add an alert for this fault (docs/guide/incident.md)"));
     };
-    (*after_us > first.duration_us).then(|| {
+    (*after > first.duration).then(|| {
         let evidence = format!(
             "`{run}` reported an error after {}, but the fault lasted only {}",
-            duration(*after_us),
-            duration(first.duration_us)
+            duration(*after),
+            duration(first.duration)
         );
         advice("late-alert", evidence, "shorten the monitoring interval or the alert delay")
     })

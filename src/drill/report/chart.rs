@@ -4,11 +4,14 @@
 //! width. All text from a cluster or a file is escaped. The colors are defined in `page.css`.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use super::DrillReport;
+use super::measured::per_second;
 use super::probe::{MAX_FAILURES, Period, ProbeReport};
 use crate::drill::verify::ledger::{LoadCurve, LoadSlot};
 use crate::util::text::{escape_markup, safe};
+use crate::util::time::Span as _;
 use crate::util::units::duration;
 
 /// The vertical position of the faults row, in pixels from the top.
@@ -32,10 +35,15 @@ const MAX_TICKS: u64 = 7;
 const COLORS: usize = 6;
 
 /// The lower end of the latency axis.
-const MIN_LATENCY_US: u64 = 1_000;
+const MIN_LATENCY: Duration = Duration::from_millis(1);
+
+/// Divides two spans. An empty `divisor` counts as a microsecond.
+fn ratio(span: Duration, divisor: Duration) -> f64 {
+    span.micros() as f64 / divisor.micros().max(1) as f64
+}
 
 struct Chart {
-    duration_us: u64,
+    duration: Duration,
     /// The vertical position of the time axis.
     bottom: u32,
     svg: String,
@@ -45,8 +53,8 @@ struct Chart {
 
 impl Chart {
     /// Converts a time to a percentage of the chart's width.
-    fn x(&self, at_us: u64) -> f64 {
-        at_us.min(self.duration_us) as f64 * 100.0 / self.duration_us.max(1) as f64
+    fn x(&self, at: Duration) -> f64 {
+        at.min(self.duration).micros() as f64 * 100.0 / self.duration.micros().max(1) as f64
     }
 
     /// Draws a label clipped to the range `from..to`, with the full text as a tooltip.
@@ -70,8 +78,8 @@ impl Chart {
         let bottom = self.bottom;
         self.title(FAULTS_Y, "Faults", "");
         for (index, step) in report.steps.iter().enumerate() {
-            let from = self.x(step.at_us);
-            let to = self.x(step.at_us + step.duration_us);
+            let from = self.x(step.at);
+            let to = self.x(step.at + step.duration);
             let width = to - from;
             let _ = write!(
                 self.svg,
@@ -85,14 +93,14 @@ impl Chart {
                 );
             }
             // The label may extend to the start of the next step.
-            let label_end = report.steps.get(index + 1).map_or(100.0, |next| self.x(next.at_us));
+            let label_end = report.steps.get(index + 1).map_or(100.0, |next| self.x(next.at));
             self.clipped_label(from, label_end, FAULTS_Y, &step.faults.join("; "));
         }
     }
 
     fn rectangle(&mut self, class: &str, period: Period, top: u32, height: u32) {
-        let from = self.x(period.from_us);
-        let width = self.x(period.to_us) - from;
+        let from = self.x(period.from);
+        let width = self.x(period.to) - from;
         let _ = write!(
             self.svg,
             "<rect class=\"{class}\" x=\"{from:.2}%\" y=\"{top}\" width=\"{width:.2}%\" height=\"{height}\"/>"
@@ -104,7 +112,7 @@ impl Chart {
         let Some(mut ran) = probe.ran else { return };
         // The list of failures may be cut short, and what follows it must not look healthy.
         if let Some(last) = probe.failures.get(MAX_FAILURES - 1) {
-            ran.to_us = last.to_us;
+            ran.to = last.to;
         }
         self.rectangle("works", ran, top, SPAN_HEIGHT);
         for failure in &probe.failures {
@@ -116,9 +124,9 @@ impl Chart {
         self.title(top, "Leader and term", "");
         let mut known: Vec<&str> = Vec::new();
         for (index, change) in report.leaders.iter().enumerate() {
-            let until_us = report.leaders.get(index + 1).map_or(self.duration_us, |next| next.at_us);
-            let from = self.x(change.at_us);
-            let to = self.x(until_us);
+            let until = report.leaders.get(index + 1).map_or(self.duration, |next| next.at);
+            let from = self.x(change.at);
+            let to = self.x(until);
             let (class, text) = match &change.leader {
                 Some(leader) => {
                     let number = known.iter().position(|name| name == leader).unwrap_or(known.len());
@@ -130,7 +138,7 @@ impl Chart {
                 }
                 None => ("nobody".to_owned(), "none".to_owned()),
             };
-            self.rectangle(&class, Period { from_us: change.at_us, to_us: until_us }, top, SPAN_HEIGHT);
+            self.rectangle(&class, Period { from: change.at, to: until }, top, SPAN_HEIGHT);
             if to - from >= MIN_LABEL_WIDTH {
                 self.clipped_label(from, to, top, &text);
             }
@@ -140,7 +148,7 @@ impl Chart {
     /// Opens a nested SVG that is 100 units high, with one unit of width per time slot. The last
     /// slot may be partial.
     fn plot(&mut self, y: u32, load: &LoadCurve) {
-        let width = self.duration_us as f64 / load.slot_us.max(1) as f64;
+        let width = ratio(self.duration, load.slot_length);
         let _ = write!(
             self.svg,
             "<svg x=\"0\" y=\"{y}\" width=\"100%\" height=\"{PLOT_HEIGHT}\" viewBox=\"0 0 {width:.2} 100\" \
@@ -149,9 +157,8 @@ impl Chart {
     }
 
     fn writes(&mut self, top: u32, load: &LoadCurve) {
-        let per_second = |count: u64| count * 1_000_000 / load.slot_us.max(1);
         let max = load.slots.iter().filter_map(|slot| slot.writes.max(slot.failed)).max().unwrap_or(0).max(1);
-        self.title(top, "Writes per second (failed: red)", &format!("up to {}", per_second(max)));
+        self.title(top, "Writes per second (failed: red)", &format!("up to {}", per_second(max, load.slot_length)));
         self.plot(top, load);
         for (class, count) in [
             ("writes", (|slot| slot.writes) as fn(&LoadSlot) -> Option<u64>),
@@ -169,45 +176,45 @@ impl Chart {
     /// Draws the latencies on a logarithmic scale.
     fn latencies(&mut self, top: u32, load: &LoadCurve) {
         self.title(top - 8, "Latency, 99th percentile", "");
-        let max_us = load.slots.iter().filter_map(|slot| slot.p99_us).max().unwrap_or(0);
-        let mut lines = vec![MIN_LATENCY_US * 10];
-        while lines[lines.len() - 1] < max_us {
+        let max = load.slots.iter().filter_map(|slot| slot.p99).max().unwrap_or_default();
+        let mut lines = vec![MIN_LATENCY * 10];
+        while lines[lines.len() - 1] < max {
             lines.push(lines[lines.len() - 1] * 10);
         }
         let decades = lines.len() as f64;
-        let share = |us: u64| (us.max(MIN_LATENCY_US) as f64 / MIN_LATENCY_US as f64).log10() / decades;
-        for us in &lines {
-            let y = f64::from(self.bottom) - share(*us) * f64::from(PLOT_HEIGHT);
+        let share = |latency: Duration| ratio(latency.max(MIN_LATENCY), MIN_LATENCY).log10() / decades;
+        for line in &lines {
+            let y = f64::from(self.bottom) - share(*line) * f64::from(PLOT_HEIGHT);
             let _ = write!(self.svg, "<line class=\"rule\" x1=\"0\" x2=\"100%\" y1=\"{y:.1}\" y2=\"{y:.1}\"/>");
         }
         self.plot(top, load);
         let mut path = String::new();
         let mut is_open = false;
         for (slot, index) in load.slots.iter().zip(0..) {
-            let Some(us) = slot.p99_us else {
+            let Some(latency) = slot.p99 else {
                 is_open = false;
                 continue;
             };
-            let y = 100.0 - share(us) * 100.0;
+            let y = 100.0 - share(latency) * 100.0;
             let begin = if is_open { format!("V{y:.1}") } else { format!("M{index} {y:.1}") };
             let _ = write!(path, "{begin}H{}", index + 1);
             is_open = true;
         }
         let _ = write!(self.svg, "<path class=\"latency\" d=\"{path}\"/></svg>");
-        for us in &lines {
-            let y = f64::from(self.bottom) - share(*us) * f64::from(PLOT_HEIGHT) + 4.0;
-            let text = duration(*us);
+        for line in &lines {
+            let y = f64::from(self.bottom) - share(*line) * f64::from(PLOT_HEIGHT) + 4.0;
+            let text = duration(*line);
             let _ = write!(self.svg, "<text class=\"scale\" x=\"0\" y=\"{y:.1}\">{text}</text>");
         }
     }
 
     fn axis(&mut self) {
-        let seconds = self.duration_us / 1_000_000;
+        let seconds = self.duration.as_secs();
         let interval_s = TICK_INTERVALS_S.into_iter().find(|interval| seconds / interval <= MAX_TICKS).unwrap_or(600);
         let bottom = self.bottom;
         let y = bottom + 16;
         for at_s in (0..=seconds).step_by(interval_s as usize) {
-            let x = self.x(at_s * 1_000_000);
+            let x = self.x(Duration::from_secs(at_s));
             // A centered label would be clipped at either edge.
             let anchor = if at_s == 0 {
                 "start"
@@ -237,7 +244,7 @@ pub(super) fn svg(report: &DrillReport) -> String {
     let height = bottom + SPAN_HEIGHT;
     let svg =
         format!("<svg class=\"chart\" role=\"img\" height=\"{height}\" aria-label=\"The course of the drill {name}\">");
-    let mut chart = Chart { duration_us: report.duration_us, bottom, svg };
+    let mut chart = Chart { duration: report.duration, bottom, svg };
     chart.faults(report);
     for (number, probe) in (1..).zip(&report.probes) {
         chart.probe(FAULTS_Y + number * LANE_STEP, probe);
@@ -249,8 +256,8 @@ pub(super) fn svg(report: &DrillReport) -> String {
     }
     let top = FAULTS_Y + LANE_STEP;
     for spot in &report.blind_spots {
-        chart.rectangle("blind", Period { from_us: spot.from_us, to_us: spot.to_us }, top, bottom - top);
-        chart.clipped_label(chart.x(spot.from_us), chart.x(spot.to_us), top, "not observed");
+        chart.rectangle("blind", Period { from: spot.from, to: spot.to }, top, bottom - top);
+        chart.clipped_label(chart.x(spot.from), chart.x(spot.to), top, "not observed");
     }
     chart.axis();
     chart.svg + "</svg>"

@@ -7,6 +7,7 @@ use super::measured::Measured;
 use super::{DrillReport, ForecastResult, StepReport, SuiteReport, chart, text};
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
 use crate::model::OutagePhases;
+use crate::util::time::ClusterDuration;
 use crate::util::units::{duration, grouped, or_dash};
 
 /// The style sheet shared by drill reports and exported recordings.
@@ -32,11 +33,11 @@ fn stats(report: &DrillReport) -> String {
     let page = &mut html;
     for probe in &report.probes {
         let name = format!("Longest failure of {}", escape_html(&probe.name));
-        let slowest = probe.slowest_us.map(|us| format!("; slowest success {}", duration(us))).unwrap_or_default();
+        let slowest = probe.slowest.map(|took| format!("; slowest success {}", duration(took))).unwrap_or_default();
         stat(page, &name, &text::longest_failure(probe), &(text::success_rate(probe) + &slowest));
     }
     if report.has_clients() {
-        stat(page, "Longest time without a write", &report.longest_outage_us().describe(text::wait), "");
+        stat(page, "Longest time without a write", &report.longest_outage().describe(text::wait), "");
     }
     let elections = Measured::combine(report.steps.iter().map(|step| step.elections), u64::saturating_add);
     let forecasts = text::forecasts(report.forecasts).map_or_else(String::new, |score| format!("forecasts: {score}"));
@@ -53,25 +54,29 @@ fn stats(report: &DrillReport) -> String {
     };
     stat(page, "Acknowledged writes lost", &clients.lost_writes.describe(grouped), linearizability);
     if let Some(baseline) = &report.baseline {
-        let p99 = format!("p99 {}", or_dash(baseline.p99_us.map(duration)));
+        let p99 = format!("p99 {}", or_dash(baseline.p99.map(duration)));
         stat(page, "Baseline writes per second", &baseline.writes_per_second.to_string(), &p99);
     }
     if let Some(alert) = &report.alert {
-        let after = alert.after_us.map_or_else(|| "not in time".to_owned(), |us| format!("after {}", duration(us)));
-        stat(page, "Alert fired", &after, &format!("allowed: {}", duration(alert.within_us)));
+        let after = alert.after.map_or_else(|| "not in time".to_owned(), |after| format!("after {}", duration(after)));
+        stat(page, "Alert fired", &after, &format!("allowed: {}", duration(alert.within)));
     }
     html + "</dl>\n"
 }
 
 fn outage_bar(outage: OutagePhases) -> Option<String> {
-    let parts = [("detect", outage.detect_us?), ("elect", outage.elect_us?), ("first commit", outage.commit_us?)];
+    let parts = [
+        ("detect", ClusterDuration::from_micros(outage.detect_us?)),
+        ("elect", ClusterDuration::from_micros(outage.elect_us?)),
+        ("first commit", ClusterDuration::from_micros(outage.commit_us?)),
+    ];
     let mut page = String::from("<div class=\"parts\" aria-hidden=\"true\">");
-    for (_, us) in parts {
-        let _ = write!(page, "<span style=\"flex-grow:{us}\"></span>");
+    for (_, took) in parts {
+        let _ = write!(page, "<span style=\"flex-grow:{}\"></span>", took.as_micros());
     }
     page.push_str("</div>\n<p class=\"key\">");
-    for (name, us) in parts {
-        let _ = write!(page, "<span><i></i>{name} {}</span>", duration(us));
+    for (name, took) in parts {
+        let _ = write!(page, "<span><i></i>{name} {}</span>", duration(took));
     }
     Some(page + "</p>\n")
 }

@@ -2,17 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use super::verdict::DrillVerdict;
 use super::{SuiteReport, text};
 use crate::util::text::escape_markup;
+use crate::util::time::Span as _;
 
 /// Renders the XML document for a suite.
 pub(crate) fn document(suite: &SuiteReport) -> String {
     let count =
         |verdicts: &[DrillVerdict]| suite.drills.iter().filter(|drill| verdicts.contains(&drill.verdict)).count();
-    let seconds = |us: u64| us as f64 / 1e6;
-    let took = seconds(suite.drills.iter().map(|drill| drill.duration_us).sum());
+    let seconds = |span: Duration| span.micros() as f64 / 1e6;
+    let took = seconds(suite.drills.iter().map(|drill| drill.duration).sum());
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
     // Writing to a string cannot fail.
     let _ = writeln!(
@@ -32,7 +34,7 @@ pub(crate) fn document(suite: &SuiteReport) -> String {
     };
     for drill in &suite.drills {
         let name = case(&drill.name);
-        let time = seconds(drill.duration_us);
+        let time = seconds(drill.duration);
         let _ = write!(xml, "  <testcase classname=\"drill\" name=\"{name}\" time=\"{time:.3}\"");
         let element = match drill.verdict {
             DrillVerdict::Held => {

@@ -49,10 +49,7 @@ fn summary(page: &mut Document, report: &DrillReport) {
     if clients.requests() > 0 && !report.steps.is_empty() {
         page.paragraph(spans![
             Span::Strong(spans![if report.probes.is_empty() { "In short:" } else { "The drill's own clients:" }]),
-            literal(format!(
-                " the longest time without a write was {}.",
-                report.longest_outage_us().describe(text::wait)
-            )),
+            literal(format!(" the longest time without a write was {}.", report.longest_outage().describe(text::wait))),
             literal(format!(
                 " {} of the {} requests of the checked clients succeeded. Acknowledged writes lost: ",
                 clients.ok,
@@ -69,8 +66,8 @@ fn setup(page: &mut Document, report: &DrillReport) {
     items.extend(report.purpose.iter().map(|purpose| spans!["Why: ", plain(purpose)]));
     items.extend(report.owner.iter().map(|owner| spans!["Owner: ", plain(owner)]));
     items.extend(text::circumstances(report).into_iter().map(|(label, value)| spans![label, ": ", plain(&value)]));
-    if let Some(Baseline { writes_per_second, p50_us, p99_us }) = report.baseline {
-        let [p50, p99] = [p50_us, p99_us].map(|us| us.map_or_else(|| "–".to_owned(), duration));
+    if let Some(Baseline { writes_per_second, p50, p99 }) = report.baseline {
+        let [p50, p99] = [p50, p99].map(|latency| latency.map_or_else(|| "–".to_owned(), duration));
         items.push(spans![literal(format!("Baseline: {writes_per_second} writes per second, p50 {p50}, p99 {p99}"))]);
     }
     items.extend(report.guess.iter().map(|guess| spans!["Guess: ", plain(&text::guess(guess))]));

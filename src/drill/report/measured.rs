@@ -2,7 +2,11 @@
 //!
 //! The type has no default and no `Display`, so that a missing figure cannot appear as zero.
 
+use std::time::Duration;
+
 use serde::{Serialize, Serializer};
+
+use crate::util::time::{Span as _, micros, optional_micros, whole_micros};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Measured<T = u64> {
@@ -55,33 +59,46 @@ impl Serialize for Measured {
     }
 }
 
+impl Serialize for Measured<Duration> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        optional_micros::serialize(&self.lower_bound(), serializer)
+    }
+}
+
+/// Returns `count` per second of `span`, rounded down. An empty span counts as a microsecond.
+pub(crate) fn per_second(count: u64, span: Duration) -> u64 {
+    count.saturating_mul(1_000_000) / span.micros().max(1)
+}
+
 /// A period in which the console could not observe the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct BlindSpot {
-    pub from_us: u64,
-    pub to_us: u64,
+    #[serde(rename = "from_us", with = "micros")]
+    pub from: Duration,
+    #[serde(rename = "to_us", with = "micros")]
+    pub to: Duration,
     pub reason: String,
 }
 
 impl BlindSpot {
     /// A blind spot of this length can hide or feign anything. A shorter one only distorts times.
-    pub(crate) const LONG_US: u64 = 1_000_000;
+    pub(crate) const LONG: Duration = Duration::from_secs(1);
 
-    pub(crate) const fn duration_us(&self) -> u64 {
-        self.to_us.saturating_sub(self.from_us)
+    pub(crate) const fn duration(&self) -> Duration {
+        self.to.saturating_sub(self.from)
     }
 
-    pub(crate) const fn is_long(&self) -> bool {
-        self.duration_us() >= Self::LONG_US
+    pub(crate) fn is_long(&self) -> bool {
+        self.duration() >= Self::LONG
     }
 
-    pub(crate) const fn overlaps(&self, from_us: u64, to_us: u64) -> bool {
-        self.from_us < to_us && from_us < self.to_us
+    pub(crate) fn overlaps(&self, from: Duration, to: Duration) -> bool {
+        self.from < to && from < self.to
     }
 
     /// Returns whether the blind spot could account for much of a measured wait.
-    pub(crate) const fn distorts(&self, wait_us: u64) -> bool {
-        self.is_long() || self.duration_us() >= wait_us / 2
+    pub(crate) fn distorts(&self, wait: Duration) -> bool {
+        self.is_long() || self.duration() >= whole_micros(wait / 2)
     }
 }
 

@@ -1,7 +1,7 @@
 //! The results of drills, and their output formats.
 //!
-//! The types in this file serialize to the JSON document in `docs/reference/formats.md`. Timestamps
-//! are microseconds since the drill started.
+//! The types in this file serialize to the JSON document in `docs/reference/formats.md`. It gives
+//! all times in microseconds, and counts timestamps from the start of the drill.
 
 pub mod advice;
 mod chart;
@@ -14,6 +14,8 @@ pub(crate) mod probe;
 pub mod text;
 pub mod verdict;
 
+use std::time::Duration;
+
 use serde::Serialize;
 
 use super::spec::Drill;
@@ -21,8 +23,10 @@ use super::verify::evaluate::Value;
 use super::verify::ledger::{ClientTotals, LoadCurve};
 use super::verify::proof::FaultProof;
 use super::verify::watch::{ConditionResult, ConditionStatus};
+use crate::drill::PACE;
 use crate::insight::report::VERSION;
 use crate::model::{NodeView, OutagePhases};
+use crate::util::time::{ClusterDuration, micros, optional_micros};
 use measured::{BlindSpot, Measured};
 use probe::ProbeReport;
 use verdict::DrillVerdict;
@@ -86,8 +90,8 @@ pub(crate) struct DrillReport {
     pub seed: u64,
     /// The start time in UTC, according to the console's clock.
     pub at: Option<String>,
-    #[serde(rename = "took_us")]
-    pub duration_us: u64,
+    #[serde(rename = "took_us", with = "micros")]
+    pub duration: Duration,
     pub probes: Vec<ProbeReport>,
     pub blind_spots: Vec<BlindSpot>,
     pub baseline: Option<Baseline>,
@@ -149,8 +153,10 @@ pub(crate) struct RequestRate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Baseline {
     pub writes_per_second: u64,
-    pub p50_us: Option<u64>,
-    pub p99_us: Option<u64>,
+    #[serde(rename = "p50_us", with = "optional_micros")]
+    pub p50: Option<Duration>,
+    #[serde(rename = "p99_us", with = "optional_micros")]
+    pub p99: Option<Duration>,
 }
 
 /// The results of one step.
@@ -166,10 +172,11 @@ pub(crate) struct StepReport {
     /// The faults, with roles resolved to nodes.
     pub faults: Vec<String>,
     /// The time at which the faults were injected.
-    pub at_us: u64,
+    #[serde(rename = "at_us", with = "micros")]
+    pub at: Duration,
     /// The duration of the faults.
-    #[serde(rename = "lasted_us")]
-    pub duration_us: u64,
+    #[serde(rename = "lasted_us", with = "micros")]
+    pub duration: Duration,
     /// The result of verifying the faults, or `None` if the step was aborted.
     pub proof: Option<FaultProof>,
     /// Whether there is evidence that the faults have ended.
@@ -181,7 +188,8 @@ pub(crate) struct StepReport {
     /// What each probe saw from the fault until the end of the step.
     pub probes: Vec<ProbeReport>,
     /// The longest time without an acknowledged write.
-    pub longest_outage_us: Measured,
+    #[serde(rename = "longest_outage_us")]
+    pub longest_outage: Measured<Duration>,
     /// Whether writes worked at the end of the step, if that is known.
     pub writes_resumed: Option<bool>,
     pub rate: Option<RequestRate>,
@@ -203,15 +211,18 @@ pub(crate) struct StepReport {
 }
 
 /// How much longer than an outage clients normally wait, because of their write and retry intervals.
-const CLIENT_RETRY_US: u64 = 200_000;
+const CLIENT_RETRY: Duration = Duration::from_millis(200);
+
+/// Returns the real time that an outage took during a drill.
+pub(super) fn real_duration(outage: OutagePhases) -> Duration {
+    PACE.to_real(ClusterDuration::from_micros(outage.duration_us))
+}
 
 impl StepReport {
     /// Returns the longest time without a write: the outage, unless the clients waited much longer.
-    fn outage_us(&self) -> Measured {
-        match (self.write_outage, self.longest_outage_us) {
-            (Some(outage), Measured::Exactly(us)) if us <= outage.duration_us + CLIENT_RETRY_US => {
-                Measured::Exactly(outage.duration_us)
-            }
+    fn time_without_write(&self) -> Measured<Duration> {
+        match (self.write_outage.map(real_duration), self.longest_outage) {
+            (Some(outage), Measured::Exactly(waited)) if waited <= outage + CLIENT_RETRY => Measured::Exactly(outage),
             (_, waited) => waited,
         }
     }
@@ -258,9 +269,11 @@ pub(crate) struct AlertReport {
     /// The shell command that was polled.
     pub run: String,
     /// The time within which the alert had to fire.
-    pub within_us: u64,
+    #[serde(rename = "within_us", with = "micros")]
+    pub within: Duration,
     /// The time until the alert fired, or `None` if it never did.
-    pub after_us: Option<u64>,
+    #[serde(rename = "after_us", with = "optional_micros")]
+    pub after: Option<Duration>,
     /// The first line of the command's output when the alert fired.
     #[serde(rename = "said")]
     pub output: Option<String>,
@@ -269,8 +282,9 @@ pub(crate) struct AlertReport {
 /// A change of leader or term.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct LeaderChange {
-    /// Microseconds since the drill began.
-    pub at_us: u64,
+    /// The time since the drill began.
+    #[serde(rename = "at_us", with = "micros")]
+    pub at: Duration,
     /// The leader that a majority follows, if any.
     pub leader: Option<String>,
     /// The highest term that any node reports.
@@ -341,15 +355,18 @@ pub(crate) struct SafetyCoverage {
     pub members: usize,
 }
 
-/// The phases between a fault and the first write under a new leader.
+/// The phases between a fault and the first write under a new leader, in real time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Outage {
     /// The time from the fault until a node started an election.
-    pub detect_us: u64,
+    #[serde(rename = "detect_us", with = "micros")]
+    pub detect: Duration,
     /// The time from the start of the election until a node won.
-    pub elect_us: u64,
+    #[serde(rename = "elect_us", with = "micros")]
+    pub elect: Duration,
     /// The time from the end of the election until the first acknowledged write.
-    pub first_commit_us: u64,
+    #[serde(rename = "first_commit_us", with = "micros")]
+    pub first_commit: Duration,
     /// The number of terms needed to elect a leader.
     pub terms: u64,
 }
@@ -357,8 +374,9 @@ pub struct Outage {
 /// An event in the timeline of a drill.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct TimelineEvent {
-    /// Microseconds since the drill began.
-    pub at_us: u64,
+    /// The time since the drill began.
+    #[serde(rename = "at_us", with = "micros")]
+    pub elapsed: Duration,
     /// The time in UTC, unless the drill runs in virtual time.
     pub at: Option<String>,
     pub text: String,
@@ -388,7 +406,7 @@ impl DrillReport {
             nodes: 0,
             seed,
             at: None,
-            duration_us: 0,
+            duration: Duration::ZERO,
             baseline: None,
             steady_before: Vec::new(),
             steps: Vec::new(),
@@ -410,8 +428,8 @@ impl DrillReport {
         }
     }
 
-    fn longest_outage_us(&self) -> Measured {
-        Measured::combine(self.steps.iter().map(StepReport::outage_us), u64::max)
+    fn longest_outage(&self) -> Measured<Duration> {
+        Measured::combine(self.steps.iter().map(StepReport::time_without_write), Duration::max)
     }
 
     const fn has_clients(&self) -> bool {

@@ -1,23 +1,34 @@
 //! Summarizes the runs of a probe.
 
+use std::time::Duration;
+
 use serde::Serialize;
 
 use super::measured::{BlindSpot, Measured};
+use crate::util::time::{micros, optional_micros};
 
 /// A report lists at most this many failures of one probe.
 pub(super) const MAX_FAILURES: usize = 500;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ProbeRun {
-    pub began_us: u64,
-    pub ended_us: u64,
+    pub began: Duration,
+    pub ended: Duration,
     pub is_ok: bool,
+}
+
+impl ProbeRun {
+    pub(crate) const fn took(&self) -> Duration {
+        self.ended.saturating_sub(self.began)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Period {
-    pub from_us: u64,
-    pub to_us: u64,
+    #[serde(rename = "from_us", with = "micros")]
+    pub from: Duration,
+    #[serde(rename = "to_us", with = "micros")]
+    pub to: Duration,
 }
 
 /// What a probe saw during a drill or a step.
@@ -28,9 +39,11 @@ pub(crate) struct ProbeReport {
     pub failed: u64,
     /// The failed runs that the console's own trouble may have caused.
     pub unknown: u64,
-    pub longest_failure_us: Measured,
+    #[serde(rename = "longest_failure_us")]
+    pub longest_failure: Measured<Duration>,
     /// The duration of the slowest successful run.
-    pub slowest_us: Option<u64>,
+    #[serde(rename = "slowest_us", with = "optional_micros")]
+    pub slowest: Option<Duration>,
     /// Whether the last run failed, so that the last failure has no measured end.
     pub still_failing: bool,
     /// The time from the start of the first run to the end of the last.
@@ -48,39 +61,39 @@ impl ProbeReport {
             ok: 0,
             failed: 0,
             unknown: 0,
-            longest_failure_us: Measured::Unknown,
-            slowest_us: None,
+            longest_failure: Measured::Unknown,
+            slowest: None,
             still_failing: runs.last().is_some_and(|run| !run.is_ok),
-            ran: ran.map(|(first, last)| Period { from_us: first.began_us, to_us: last.ended_us }),
+            ran: ran.map(|(first, last)| Period { from: first.began, to: last.ended }),
             failures: Vec::new(),
         };
         let mut is_complete =
             !runs.is_empty() && !is_cut_short && !report.still_failing && !blind_spots.iter().any(BlindSpot::is_long);
         let mut is_failing = false;
         for run in runs {
-            let took_us = run.ended_us.saturating_sub(run.began_us);
+            let took = run.took();
             report.ok += u64::from(run.is_ok);
-            if blind_spots.iter().any(|spot| spot.overlaps(run.began_us, run.ended_us) && spot.distorts(took_us)) {
+            if blind_spots.iter().any(|spot| spot.overlaps(run.began, run.ended) && spot.distorts(took)) {
                 report.unknown += u64::from(!run.is_ok);
                 is_complete &= run.is_ok && !is_failing;
                 is_failing = false;
                 continue;
             }
             if is_failing && let Some(failure) = report.failures.last_mut() {
-                failure.to_us = run.ended_us;
+                failure.to = run.ended;
             } else if !run.is_ok {
-                report.failures.push(Period { from_us: run.began_us, to_us: run.ended_us });
+                report.failures.push(Period { from: run.began, to: run.ended });
             }
             if run.is_ok {
-                report.slowest_us = report.slowest_us.max(Some(took_us));
+                report.slowest = report.slowest.max(Some(took));
             } else {
                 report.failed += 1;
             }
             is_failing = !run.is_ok;
         }
-        let longest_us = report.failures.iter().map(|failure| failure.to_us - failure.from_us).max().unwrap_or(0);
-        report.longest_failure_us =
-            if is_complete { Measured::Exactly(longest_us) } else { Measured::partial(longest_us) };
+        let longest =
+            report.failures.iter().map(|failure| failure.to.saturating_sub(failure.from)).max().unwrap_or_default();
+        report.longest_failure = if is_complete { Measured::Exactly(longest) } else { Measured::partial(longest) };
         report.failures.truncate(MAX_FAILURES);
         report
     }
@@ -90,13 +103,13 @@ impl ProbeReport {
 mod tests {
     use super::*;
 
-    const SECOND: u64 = 1_000_000;
+    const SECOND: Duration = Duration::from_secs(1);
 
     /// Each character is a run of one second, and `x` is a failed one.
     fn summary(results: &str, blind_spots: &[BlindSpot]) -> ProbeReport {
         let mut runs = Vec::new();
         for (at, result) in (0..).zip(results.chars()) {
-            runs.push(ProbeRun { began_us: at * SECOND, ended_us: (at + 1) * SECOND, is_ok: result != 'x' });
+            runs.push(ProbeRun { began: at * SECOND, ended: (at + 1) * SECOND, is_ok: result != 'x' });
         }
         ProbeReport::new("shop".into(), &runs, blind_spots, false)
     }
@@ -105,15 +118,15 @@ mod tests {
     fn failure_lasts_until_the_next_success() {
         let report = summary(".x.xxx..", &[]);
         assert_eq!((report.ok, report.failed, report.failures.len()), (4, 4, 2));
-        assert_eq!(report.longest_failure_us, Measured::Exactly(4 * SECOND));
-        assert_eq!(summary("...", &[]).longest_failure_us, Measured::Exactly(0));
-        assert_eq!(summary(".xx", &[]).longest_failure_us, Measured::AtLeast(2 * SECOND));
-        assert_eq!(summary("", &[]).longest_failure_us, Measured::Unknown);
+        assert_eq!(report.longest_failure, Measured::Exactly(4 * SECOND));
+        assert_eq!(summary("...", &[]).longest_failure, Measured::Exactly(Duration::ZERO));
+        assert_eq!(summary(".xx", &[]).longest_failure, Measured::AtLeast(2 * SECOND));
+        assert_eq!(summary("", &[]).longest_failure, Measured::Unknown);
     }
 
     #[test]
     fn failure_in_a_blind_spot_is_not_counted() {
-        let report = summary(".xx.", &[BlindSpot { from_us: SECOND, to_us: 3 * SECOND, reason: String::new() }]);
-        assert_eq!((report.failed, report.unknown, report.longest_failure_us), (0, 2, Measured::Unknown));
+        let report = summary(".xx.", &[BlindSpot { from: SECOND, to: 3 * SECOND, reason: String::new() }]);
+        assert_eq!((report.failed, report.unknown, report.longest_failure), (0, 2, Measured::Unknown));
     }
 }

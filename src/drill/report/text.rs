@@ -1,6 +1,7 @@
 //! Lays out drill results for a terminal, and provides the wording that all formats share.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::document::{Document, ListItem, Span, code, literal, plain, prose, spans};
 use super::measured::{BlindSpot, Measured};
@@ -8,10 +9,11 @@ use super::probe::ProbeReport;
 use super::verdict::DrillVerdict;
 use super::{
     AlertReport, DrillReport, ForecastScore, GuessReport, MemberInfo, RequestRate, SafetyCoverage, StepReport,
-    SuiteReport,
+    SuiteReport, real_duration,
 };
 use crate::drill::verify::ledger::ClientTotals;
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
+use crate::util::time::Span as _;
 use crate::util::units::{duration, grouped};
 
 pub(super) const NOT_VERIFIED: &str = "Fault not verified";
@@ -27,7 +29,7 @@ pub(super) fn outcomes(totals: &ClientTotals) -> String {
 
 /// Describes a step's faults and their duration.
 pub(super) fn faults(step: &StepReport) -> Vec<Span> {
-    spans![code(&step.faults.join("; ")), ", for ", literal(duration(step.duration_us))]
+    spans![code(&step.faults.join("; ")), ", for ", literal(duration(step.duration))]
 }
 
 /// Returns list items that describe the cluster during the step's longest write stall, the effect
@@ -46,8 +48,8 @@ pub(super) fn observations(step: &StepReport, report: &DrillReport) -> impl Iter
 pub(super) fn timeline(report: &DrillReport) -> impl Iterator<Item = Vec<Span>> {
     report.timeline.iter().map(|event| {
         let time = match event.at.as_ref().and_then(|at| at.split_once('T')) {
-            Some((_, clock)) => format!("{clock} ({})", duration(event.at_us)),
-            None => duration(event.at_us),
+            Some((_, clock)) => format!("{clock} ({})", duration(event.elapsed)),
+            None => duration(event.elapsed),
         };
         spans![plain(&time), plain(&event.text)]
     })
@@ -71,7 +73,7 @@ pub(super) fn circumstances(report: &DrillReport) -> Vec<(&'static str, String)>
     facts.extend(report.operator.clone().map(|operator| ("Operator", operator)));
     facts.extend(report.occasion.clone().map(|occasion| ("Reason", occasion)));
     let began = report.at.as_ref().map(|at| format!("began {at}, ")).unwrap_or_default();
-    facts.push(("Run", format!("{began}took {}, seed {}", duration(report.duration_us), report.seed)));
+    facts.push(("Run", format!("{began}took {}, seed {}", duration(report.duration), report.seed)));
     facts
 }
 
@@ -79,19 +81,11 @@ pub(super) fn circumstances(report: &DrillReport) -> Vec<(&'static str, String)>
 pub(super) fn caveats(report: &DrillReport) -> Vec<String> {
     let mut lines: Vec<_> = report.warning.iter().map(|warning| format!("WARNING: {warning}")).collect();
     for spot in report.blind_spots.iter().filter(|spot| spot.is_long()) {
-        lines.push(format!(
-            "Not observed from {} to {}: {}",
-            duration(spot.from_us),
-            duration(spot.to_us),
-            spot.reason
-        ));
+        lines.push(format!("Not observed from {} to {}: {}", duration(spot.from), duration(spot.to), spot.reason));
     }
     let pauses = report.blind_spots.iter().filter(|spot| !spot.is_long());
-    if let Some(longest_us) = pauses.map(BlindSpot::duration_us).max() {
-        lines.push(format!(
-            "The console itself paused for up to {}, so short waits may be unknown",
-            duration(longest_us)
-        ));
+    if let Some(longest) = pauses.map(BlindSpot::duration).max() {
+        lines.push(format!("The console itself paused for up to {}, so short waits may be unknown", duration(longest)));
     }
     lines
 }
@@ -106,13 +100,13 @@ pub(super) fn success_rate(probe: &ProbeReport) -> String {
 }
 
 /// Formats an outage. It keeps the tenths of a second, which `duration` drops above ten seconds.
-pub(super) fn wait(us: u64) -> String {
-    if (10_000_000..60_000_000).contains(&us) { format!("{:.1}s", us as f64 / 1e6) } else { duration(us) }
+pub(super) fn wait(span: Duration) -> String {
+    if (10..60).contains(&span.as_secs()) { format!("{:.1}s", span.micros() as f64 / 1e6) } else { duration(span) }
 }
 
 pub(super) fn longest_failure(probe: &ProbeReport) -> String {
-    match probe.longest_failure_us {
-        Measured::Exactly(0) => "none".to_owned(),
+    match probe.longest_failure {
+        Measured::Exactly(Duration::ZERO) => "none".to_owned(),
         other => other.describe(wait),
     }
 }
@@ -130,7 +124,7 @@ pub(super) fn overview(report: &DrillReport) -> String {
 
 /// Describes a probe's success rate and longest failure in one line.
 pub(super) fn probe(probe: &ProbeReport) -> String {
-    let slowest = probe.slowest_us.map(|us| format!("; slowest success: {}", duration(us))).unwrap_or_default();
+    let slowest = probe.slowest.map(|took| format!("; slowest success: {}", duration(took))).unwrap_or_default();
     format!("{}: {}; longest failure: {}{slowest}", probe.name, success_rate(probe), longest_failure(probe))
 }
 
@@ -151,16 +145,16 @@ fn impact(step: &StepReport, report: &DrillReport) -> Vec<(&'static str, String)
     if report.steps.len() > 1 {
         facts.extend(step.probes.iter().map(|it| ("probe", probe(it))));
     }
-    match (step.write_outage, step.outage_us()) {
-        (_, Measured::AtLeast(us)) => {
-            facts.push(("outage", format!("at least {}: writes had not resumed", wait(us))));
+    match (step.write_outage, step.time_without_write()) {
+        (_, Measured::AtLeast(waited)) => {
+            facts.push(("outage", format!("at least {}: writes had not resumed", wait(waited))));
         }
-        (Some(outage), Measured::Exactly(us)) if us > outage.duration_us => {
+        (Some(outage), Measured::Exactly(waited)) if waited > real_duration(outage) => {
             facts.push((
                 "outage",
                 format!(
                     "writes stopped {outage}, as the members reported it; the drill's clients needed {} to write again",
-                    wait(us)
+                    wait(waited)
                 ),
             ));
         }
@@ -189,10 +183,12 @@ pub(super) fn condition(result: &ConditionResult) -> [Span; 2] {
 
 /// Describes whether monitoring detected the fault.
 pub(crate) fn alert(alert: &AlertReport) -> String {
-    let AlertReport { run, within_us, after_us, output } = alert;
-    match after_us {
-        Some(us) => format!("detected after {} by `{run}`: {}", duration(*us), output.as_deref().unwrap_or_default()),
-        None => format!("not detected within {} by `{run}`", duration(*within_us)),
+    let AlertReport { run, within, after, output } = alert;
+    match after {
+        Some(after) => {
+            format!("detected after {} by `{run}`: {}", duration(*after), output.as_deref().unwrap_or_default())
+        }
+        None => format!("not detected within {} by `{run}`", duration(*within)),
     }
 }
 
@@ -243,7 +239,7 @@ fn step(page: &mut Document, step: &StepReport, report: &DrillReport) {
         items.push(ListItem::labeled("metric", &format!("{}: {}", range.metric, range.text)));
     }
     items.extend(impact(step, report).iter().map(|(label, text)| ListItem::labeled(label, text)));
-    let title = format!("{} ({}, {})", step.note, step.faults.join("; "), duration(step.duration_us));
+    let title = format!("{} ({}, {})", step.note, step.faults.join("; "), duration(step.duration));
     page.section(spans![plain(&title)], Document::from_list(items));
 }
 
@@ -252,7 +248,7 @@ pub(crate) fn brief(report: &DrillReport) -> Vec<String> {
     let mut lines = vec![format!("{} {}: {}", report.verdict, report.name, report.reason)];
     lines.extend(caveats(report));
     if !report.steps.is_empty() {
-        lines.push(format!("The longest time without a write was {}.", report.longest_outage_us().describe(wait)));
+        lines.push(format!("The longest time without a write was {}.", report.longest_outage().describe(wait)));
     }
     let clients = &report.clients;
     if clients.requests() > 0 {

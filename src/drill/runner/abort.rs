@@ -1,5 +1,7 @@
 //! Decides when the user's own limits abort a drill: `abort_if`, the time limit, or an interrupt.
 
+use std::time::Duration;
+
 use super::Interrupt;
 use crate::drill::spec::Drill;
 use crate::drill::verify::evaluate::Sample;
@@ -11,9 +13,9 @@ pub(super) struct AbortMonitor {
     interrupt: Interrupt,
     is_interrupted: bool,
     guards: Vec<ConditionWatch>,
-    time_box_us: u64,
+    time_box: Duration,
     /// The time spent waiting for the user, which does not count toward the time limit.
-    prompt_us: u64,
+    prompt_time: Duration,
     is_enabled: bool,
 }
 
@@ -23,8 +25,8 @@ impl AbortMonitor {
             interrupt,
             is_interrupted: false,
             guards: drill.abort_if.iter().copied().map(ConditionWatch::guard).collect(),
-            time_box_us: drill.time_box_us,
-            prompt_us: 0,
+            time_box: drill.time_box,
+            prompt_time: Duration::ZERO,
             is_enabled: true,
         }
     }
@@ -38,8 +40,8 @@ impl AbortMonitor {
     }
 
     /// Excludes time spent waiting for the user from the drill's time limit.
-    pub(super) const fn add_prompt_time(&mut self, us: u64) {
-        self.prompt_us += us;
+    pub(super) fn add_prompt_time(&mut self, time: Duration) {
+        self.prompt_time += time;
     }
 
     /// Turns off aborting, so that a drill that has already ended early can clean up.
@@ -63,13 +65,13 @@ impl AbortMonitor {
 
     /// Returns why the drill must abort, if it must: an `abort_if` condition held, the time limit
     /// expired, or the drill was interrupted.
-    pub(super) fn reason(&self, now_us: u64) -> Option<String> {
+    pub(super) fn reason(&self, now: Duration) -> Option<String> {
         if let Some(guard) = self.guards.iter().find(|guard| guard.has_held()) {
             let result = guard.result();
             return Some(format!("abort_if `{}`: {}", result.condition, result.observed));
         }
-        if now_us.saturating_sub(self.prompt_us) > self.time_box_us {
-            return Some(format!("the time limit of {} (`time_box`) expired", duration(self.time_box_us)));
+        if now.saturating_sub(self.prompt_time) > self.time_box {
+            return Some(format!("the time limit of {} (`time_box`) expired", duration(self.time_box)));
         }
         self.is_interrupted.then(|| "the drill was interrupted".to_owned())
     }

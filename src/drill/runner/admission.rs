@@ -3,10 +3,13 @@
 //! All checks run before the drill changes anything. Each fault is checked again just before it is
 //! injected, because the cluster may have changed.
 
+use std::time::Duration;
+
 use super::failures::cluster_fault;
 use super::lock::{DrillLock, already_running_message};
 use super::prompt::NO_TERMINAL;
 use super::{DrillSettings, Runner};
+use crate::drill::PACE;
 use crate::drill::hooks::{self, HookKind, Hooks};
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::drill::spec::fault::StepFault;
@@ -14,15 +17,15 @@ use crate::drill::spec::{Drill, names};
 use crate::insight;
 use crate::model::grammar::Grammar;
 use crate::model::{
-    Access, Capabilities, ClusterView, Hosting, LinkRule, MemberOperation, Operation, Pace, RunState, Supported,
-    impact, policy,
+    Access, Capabilities, ClusterView, Hosting, LinkRule, MemberOperation, Operation, RunState, Supported, impact,
+    policy,
 };
 use crate::raft::NodeId;
 use crate::session::NODES_MAX;
 use crate::session::handle::is_reached;
 
 /// How long a member may look faulty, as it does during an election, before the drill gives up.
-const FAULTY_GRACE_US: u64 = 10_000_000;
+const FAULTY_GRACE: Duration = Duration::from_secs(10);
 
 const RUNS_ELSEWHERE: &str = "The drill runs on a local cluster, with --processes or --simulated";
 
@@ -190,7 +193,7 @@ impl Runner<'_> {
         {
             return refused(reason);
         }
-        if view.pace != Pace::REAL
+        if view.pace != PACE
             && let Supported::No(reason) = self.session.capabilities.pace
         {
             return refused(format!(
@@ -270,7 +273,7 @@ impl Runner<'_> {
     /// Waits briefly for an attached cluster to be whole, and otherwise says what is wrong with it.
     pub(super) async fn lasting_cluster_fault(&mut self) -> Result<Option<String>, Finding> {
         if self.before.session.hosting != Hosting::Attached
-            || self.poll_until(FAULTY_GRACE_US, |view| cluster_fault(view).is_none()).await?
+            || self.poll_until(FAULTY_GRACE, |view| cluster_fault(view).is_none()).await?
         {
             return Ok(None);
         }
@@ -300,7 +303,7 @@ impl Runner<'_> {
             for text in step.prepare.iter().chain(&step.faults).chain(&step.concurrent) {
                 let fault = self.resolve_fault(text, &roles, names::new_member(view))?;
                 if let StepFault::Operation(operation) = &fault
-                    && let Some(call) = self.settings.hooks.call(operation, step.ttl_us).or_else(refused)?
+                    && let Some(call) = self.settings.hooks.call(operation, step.ttl).or_else(refused)?
                 {
                     if step.faults.len() > 1 {
                         return refused(format!("{}: with a hook, a step can have only one fault", step.note));

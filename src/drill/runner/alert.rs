@@ -8,9 +8,9 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::Runner;
 use super::command::{self, CommandEnvironment, CommandResult, in_shell};
 use super::poll::ends_drill;
+use super::{Runner, elapsed};
 use crate::drill::report::AlertReport;
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::drill::spec::ExpectedAlert;
@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const INITIAL_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The minimum time that an alert is given to clear after the faults are healed.
-const MIN_CLEAR_TIMEOUT_US: u64 = 10_000_000;
+const MIN_CLEAR_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The task that polls the alert command. Dropping this value aborts the task.
 pub(super) struct AlertWatch {
@@ -33,7 +33,7 @@ pub(super) struct AlertWatch {
 
 /// The final result of polling the alert command, and how long the polling took.
 struct AlertChange {
-    after_us: u64,
+    after: Duration,
     result: CommandResult,
 }
 
@@ -56,16 +56,16 @@ async fn poll_command(
         loop {
             let result = command::run(&in_shell(&alert.run), &environment).await;
             if (result == CommandResult::Succeeded) == until_success {
-                return AlertChange { after_us: began.elapsed().as_micros() as u64, result };
+                return AlertChange { after: elapsed(began), result };
             }
             has_result = true;
             sleep(POLL_INTERVAL).await;
         }
     };
-    let change = timeout(Duration::from_micros(alert.within_us), change).await.ok();
+    let change = timeout(alert.within, change).await.ok();
     if change.is_none() && !has_result && !until_success {
-        let reason = format!("its first run was not finished after {}; raise `within`", duration(alert.within_us));
-        return Some(AlertChange { after_us: alert.within_us, result: CommandResult::CannotRun(reason) });
+        let reason = format!("its first run was not finished after {}; raise `within`", duration(alert.within));
+        return Some(AlertChange { after: alert.within, result: CommandResult::CannotRun(reason) });
     }
     change
 }
@@ -93,11 +93,11 @@ impl Runner<'_> {
     /// unrelated cause, so the drill is inconclusive.
     async fn wait_for_alert_to_clear(&mut self) -> Result<(), Finding> {
         let Some(mut alert) = self.drill.alert.clone() else { return Ok(()) };
-        alert.within_us = alert.within_us.max(MIN_CLEAR_TIMEOUT_US);
+        alert.within = alert.within.max(MIN_CLEAR_TIMEOUT);
         let reason = format!(
             "`{}` still reports an error {} after the faults were healed",
             one_line(&alert.run),
-            duration(alert.within_us)
+            duration(alert.within)
         );
         let cleared = self.poll_during(poll_command(alert, self.settings.environment.clone(), true)).await?;
         cleared.map(drop).ok_or_else(|| Finding::new(DrillVerdict::Inconclusive, reason))
@@ -119,10 +119,10 @@ impl Runner<'_> {
         }
         self.report_alert().await.map_or(Ok(()), Err)?;
         match &self.report.alert {
-            Some(AlertReport { run, within_us, after_us: None, .. }) => {
+            Some(AlertReport { run, within, after: None, .. }) => {
                 let reason = format!(
                     "monitoring did not detect the fault within {}: `{run}` reported no error",
-                    duration(*within_us)
+                    duration(*within)
                 );
                 Err(Finding::new(DrillVerdict::Broke, reason))
             }
@@ -135,22 +135,22 @@ impl Runner<'_> {
     pub(super) async fn report_alert(&mut self) -> Option<Finding> {
         let (alert, mut watch) = self.drill.alert.as_ref().zip(self.alert.take())?;
         let run = one_line(&alert.run);
-        let first_fault_us = self.report.steps.first().map_or(0, |step| step.at_us);
-        if !watch.task.is_finished() || self.sight.blind_spots_since(first_fault_us).iter().any(ends_drill) {
+        let first_fault = self.report.steps.first().map_or(Duration::ZERO, |step| step.at);
+        if !watch.task.is_finished() || self.sight.blind_spots_since(first_fault).iter().any(ends_drill) {
             self.report
                 .notes
                 .push(format!("the drill ended early, so it is unknown whether `{run}` detects the fault"));
             return None;
         }
         let change = (&mut watch.task).await.ok().flatten();
-        let (after_us, output) = match change {
-            Some(AlertChange { after_us, result: CommandResult::Failed(output) }) => (Some(after_us), Some(output)),
+        let (after, output) = match change {
+            Some(AlertChange { after, result: CommandResult::Failed(output) }) => (Some(after), Some(output)),
             Some(AlertChange { result: CommandResult::CannotRun(reason), .. }) => {
                 return Some(Finding::new(DrillVerdict::Inconclusive, format!("`{run}` could not run: {reason}")));
             }
             _ => (None, None),
         };
-        self.report.alert = Some(AlertReport { run, within_us: alert.within_us, after_us, output });
+        self.report.alert = Some(AlertReport { run, within: alert.within, after, output });
         None
     }
 }

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::elapsed;
 use crate::check::Violation;
 use crate::check::history::{Call, CallResult, HistoryEvent};
 use crate::drill::verify::key_history::check_all;
@@ -127,7 +128,7 @@ impl Clients {
 
     /// Reads every key once more, to find lost writes.
     pub(super) async fn read_back(&self) {
-        let regular = self.ledger().final_reads(self.workload.now_us());
+        let regular = self.ledger().final_reads(self.workload.now());
         let mut reads: Vec<_> =
             regular.into_iter().map(|read| self.read_final_value(read.key, Some(read.op))).collect();
         reads.extend(self.ledger().markers.acknowledged().iter().map(|key| self.read_final_value(key.clone(), None)));
@@ -175,8 +176,8 @@ struct CheckedWorkload {
 }
 
 impl CheckedWorkload {
-    fn now_us(&self) -> u64 {
-        self.started.elapsed().as_micros() as u64
+    fn now(&self) -> Duration {
+        elapsed(self.started)
     }
 }
 
@@ -185,12 +186,12 @@ impl Workload for CheckedWorkload {
     type Pending = u64;
 
     fn begin(&self, client: usize, _due: Instant) -> Option<(Operation, u64)> {
-        let request = lock(&self.ledger).begin(client, self.now_us())?;
+        let request = lock(&self.ledger).begin(client, self.now())?;
         Some((operation(request.key, request.call, None), request.op))
     }
 
     fn end(&self, op: u64, outcome: &OperationOutcome) {
-        lock(&self.ledger).end(op, self.now_us(), outcome.to_history_event());
+        lock(&self.ledger).end(op, self.now(), outcome.to_history_event());
     }
 
     fn is_stopped(&self) -> bool {

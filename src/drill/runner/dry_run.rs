@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::Serialize;
 use tokio::time::Instant;
@@ -82,7 +83,7 @@ fn plan(drill: &Drill) -> Vec<String> {
     lines.extend(list("steady state", &drill.steady_state));
     lines.extend(list("abort if", &drill.abort_if));
     for step in &drill.steps {
-        lines.push(format!("{}: {} for {}", step.note, step.faults.join("; "), exact_duration(step.ttl_us)));
+        lines.push(format!("{}: {} for {}", step.note, step.faults.join("; "), exact_duration(step.ttl)));
         lines.extend(step.prepare.iter().map(|operation| format!("  first: {operation}")));
         lines.extend(step.concurrent.iter().map(|operation| format!("  meanwhile: {operation}")));
         lines.extend(list("  expect", &step.expect));
@@ -159,7 +160,9 @@ impl Runner<'_> {
         result: &mut DryRun,
     ) -> Result<(), Finding> {
         let hooks = &self.settings.hooks;
-        let Some(call) = hooks.call(&kind.operation(node, peer), 0).or_else(refused)? else { return Ok(()) };
+        let Some(call) = hooks.call(&kind.operation(node, peer), Duration::ZERO).or_else(refused)? else {
+            return Ok(());
+        };
         if !hooks::program_exists(&call.run[0]) {
             result.add(
                 ConditionStatus::Failed,

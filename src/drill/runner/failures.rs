@@ -3,10 +3,11 @@
 //! An injected fault must never prolong a real outage, so any such failure aborts the drill.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use super::sight::{all_silent_us, silent_us};
+use super::sight::{all_silent_for, silent_for};
 use super::timeline::Noticed;
-use crate::drill::spec::election_timeout_us;
+use crate::drill::spec::election_timeout;
 use crate::drill::verify::evaluate::majority_leader;
 use crate::drill::verify::proof::{FaultClaim, Process};
 use crate::insight::{self, Presence};
@@ -15,15 +16,15 @@ use crate::raft::NodeId;
 
 /// How long a node must be down to count as failed. This leaves the console time to reconnect after
 /// a dropped connection.
-const DOWN_GRACE_US: u64 = 300_000;
+const DOWN_GRACE: Duration = Duration::from_millis(300);
 /// How long a node must be silent to count as failed. A node that is merely busy responds sooner.
-const SILENCE_GRACE_US: u64 = 2_000_000;
+const SILENCE_GRACE: Duration = Duration::from_secs(2);
 /// A report may be this much older than the view says.
-const VIEW_AGE_US: u64 = 150_000;
+const VIEW_AGE: Duration = Duration::from_millis(150);
 
 /// The time allowed for an election, as a multiple of the election timeout. It leaves room for
 /// split votes.
-const ELECTION_TIMEOUTS: u64 = 8;
+const ELECTION_TIMEOUTS: u32 = 8;
 
 /// Describes why a node is not running, or returns `None` if it is.
 pub(super) fn describe_absence(node: &NodeView) -> Option<String> {
@@ -73,7 +74,7 @@ struct Symptom {
     node: Option<NodeId>,
     text: String,
     /// How long the symptom must last to count as a failure.
-    grace_us: u64,
+    grace: Duration,
 }
 
 /// The intended effects of a step's faults.
@@ -94,7 +95,7 @@ pub(super) struct FailureMonitor {
     /// The nodes that are watched, each with its process if the engine identifies that.
     watched: BTreeMap<NodeId, Option<Process>>,
     expected: Option<Expected>,
-    failing_since_us: BTreeMap<Option<NodeId>, u64>,
+    failing_since: BTreeMap<Option<NodeId>, Duration>,
     has_found_failure: bool,
 }
 
@@ -147,13 +148,13 @@ impl FailureMonitor {
     }
 
     /// Describes the drill's first failure, once its symptom has lasted long enough.
-    pub(super) fn find_new(&mut self, view: &ClusterView, now_us: u64) -> Option<Noticed> {
+    pub(super) fn find_new(&mut self, view: &ClusterView, now: Duration) -> Option<Noticed> {
         if self.has_found_failure {
             return None;
         }
         let failure = match self.restart(view) {
-            Some(text) => Some(Noticed { at_us: now_us, text }),
-            None => self.lasting_symptom(view, now_us),
+            Some(text) => Some(Noticed { at: now, text }),
+            None => self.lasting_symptom(view, now),
         };
         self.has_found_failure = failure.is_some();
         failure
@@ -169,20 +170,20 @@ impl FailureMonitor {
         None
     }
 
-    fn lasting_symptom(&mut self, view: &ClusterView, now_us: u64) -> Option<Noticed> {
+    fn lasting_symptom(&mut self, view: &ClusterView, now: Duration) -> Option<Noticed> {
         let mut symptoms: Vec<_> = view.nodes.iter().filter_map(|node| self.node_symptom(view, node)).collect();
         symptoms.extend(self.cluster_symptom(view));
-        self.failing_since_us.retain(|node, _| symptoms.iter().any(|symptom| symptom.node == *node));
+        self.failing_since.retain(|node, _| symptoms.iter().any(|symptom| symptom.node == *node));
         for symptom in symptoms {
-            let lasted_us = now_us - *self.failing_since_us.entry(symptom.node).or_insert(now_us);
+            let began = *self.failing_since.entry(symptom.node).or_insert(now);
+            let lasted = now.saturating_sub(began);
             // Unless some member has answered since, the console's own network may be at fault.
-            if view.session.hosting == Hosting::Attached && all_silent_us(view).saturating_add(VIEW_AGE_US) > lasted_us
-            {
-                if lasted_us > SILENCE_GRACE_US / 2 {
-                    self.failing_since_us.remove(&symptom.node);
+            if view.session.hosting == Hosting::Attached && all_silent_for(view).saturating_add(VIEW_AGE) > lasted {
+                if lasted > SILENCE_GRACE / 2 {
+                    self.failing_since.remove(&symptom.node);
                 }
-            } else if lasted_us >= symptom.grace_us {
-                return Some(Noticed { at_us: now_us - lasted_us, text: symptom.text });
+            } else if lasted >= symptom.grace {
+                return Some(Noticed { at: began, text: symptom.text });
             }
         }
         None
@@ -205,14 +206,14 @@ impl FailureMonitor {
                 other => other.name(),
             };
             let text = format!("{id} failed ({state}){}", self.describe_origin(view, id));
-            return Some(Symptom { node: Some(id), text, grace_us: DOWN_GRACE_US });
+            return Some(Symptom { node: Some(id), text, grace: DOWN_GRACE });
         }
         let is_silent = !node.is_running() || (node.is_stale() && view.session.hosting == Hosting::Attached);
         if !is_silent || is_frozen || may_be_filtered {
             return None;
         }
         let text = format!("{id} stopped responding to the console{}", self.describe_origin(view, id));
-        Some(Symptom { node: Some(id), text, grace_us: SILENCE_GRACE_US })
+        Some(Symptom { node: Some(id), text, grace: SILENCE_GRACE })
     }
 
     /// Returns the end of a sentence about a node's failure.
@@ -221,7 +222,7 @@ impl FailureMonitor {
             && let Some(target) = expected.restarting.iter().chain(&expected.frozen).next()
             && let Some((target, failed)) = view.node(*target).zip(view.node(failed))
             && target.is_running()
-            && silent_us(target) < silent_us(failed)
+            && silent_for(target) < silent_for(failed)
         {
             return format!(
                 ", while the hook's target {} still answers: check `members` and the hook in the context",
@@ -242,7 +243,7 @@ impl FailureMonitor {
             return Some(Symptom {
                 node: None,
                 text: format!("another console injected `{}`", fault.text),
-                grace_us: 0,
+                grace: Duration::ZERO,
             });
         }
         let Some(leader) = majority_leader(view) else {
@@ -250,15 +251,15 @@ impl FailureMonitor {
                 return None;
             }
             let text = format!("there is no leader, although the fault leaves a majority ({})", insight::summary(view));
-            let grace_us = (election_timeout_us(view)? * ELECTION_TIMEOUTS).max(2 * SILENCE_GRACE_US);
-            return Some(Symptom { node: None, text, grace_us });
+            let grace = (election_timeout(view)? * ELECTION_TIMEOUTS).max(2 * SILENCE_GRACE);
+            return Some(Symptom { node: None, text, grace });
         };
         for node in self.watched.keys().filter_map(|id| view.node(*id)) {
             let is_spared = !expected.targets.contains(&leader.id) && !expected.targets.contains(&node.id);
             let is_silent = matches!(insight::presence(view, node), Presence::Silent { .. });
             if is_spared && is_silent && view.are_connected(leader.id, node.id) {
                 let text = format!("{} stopped responding to the leader, which is not part of the drill", node.id);
-                return Some(Symptom { node: Some(node.id), text, grace_us: SILENCE_GRACE_US });
+                return Some(Symptom { node: Some(node.id), text, grace: SILENCE_GRACE });
             }
         }
         None

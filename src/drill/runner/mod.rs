@@ -36,7 +36,7 @@ use tokio::time::{Instant, timeout};
 
 use super::hooks::Hooks;
 use super::report::advice::{advise, without_earlier_losses};
-use super::report::measured::{BlindSpot, Measured};
+use super::report::measured::{BlindSpot, Measured, per_second};
 use super::report::verdict::{DrillVerdict, Finding};
 use super::report::{Baseline, DrillReport, ForecastScore, MemberInfo};
 use super::spec::Drill;
@@ -48,6 +48,7 @@ use crate::model::{Answer, ClusterEvent, ClusterView, Condition, Hosting, Operat
 use crate::recording::SessionRecorder;
 use crate::session::{NoReply, Reply, Session};
 use crate::util::text::sanitize_str;
+use crate::util::time::{Span as _, UnixTime, whole_micros};
 use crate::util::units::{counted, grouped};
 use crate::{insight, machine};
 use abort::AbortMonitor;
@@ -69,7 +70,7 @@ use undo::UndoLog;
 pub(crate) use admission::{is_covered, needed_access, uses_hooks};
 
 /// The time within which the cluster must reach steady state, before and after the steps.
-const STEADY_STATE_TIMEOUT_US: u64 = 30_000_000;
+const STEADY_STATE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The maximum number of attempts to measure a steady baseline.
 const MAX_BASELINE_ATTEMPTS: usize = 3;
@@ -136,15 +137,15 @@ struct Runner<'a> {
     clients: Clients,
     probes: Vec<RunningProbe>,
     /// A probe's success counts only if it began after the last fault started or ended.
-    probes_valid_from_us: u64,
+    probes_valid_from: Duration,
     /// When the cluster reached its steady state.
-    steady_us: u64,
+    steady_at: Duration,
     /// The `expect` or `after` conditions of the current step.
     watches: Vec<ConditionWatch>,
     /// Whether the members' reports may be from before the step's faults.
     is_view_outdated: bool,
     /// When the reasons to abort were last checked.
-    checked_us: u64,
+    checked_at: Duration,
     sight: Sight,
     failures: FailureMonitor,
     alert: Option<AlertWatch>,
@@ -215,8 +216,9 @@ impl<'a> Runner<'a> {
         let view = session.latest();
         let seed = drill.seed.unwrap_or(settings.seed);
         let ledger = Ledger::new(drill.clients as usize, &drill.name, settings.run_id, seed);
-        let started_unix_us = view.unix_us.checked_sub(started.elapsed().as_micros() as u64).filter(|us| *us > 0);
-        let timeline = Timeline::new(log, settings.recorder.as_deref(), started_unix_us);
+        let started_unix =
+            UnixTime::from_micros(view.unix_us).checked_sub(elapsed(started)).filter(|at| *at > UnixTime::ZERO);
+        let timeline = Timeline::new(log, settings.recorder.as_deref(), started_unix);
         let report = DrillReport {
             cluster: view.name.clone(),
             context: settings.context.clone(),
@@ -226,7 +228,7 @@ impl<'a> Runner<'a> {
             members: view.nodes.iter().map(MemberInfo::of).collect(),
             operator: Some(settings.operator.clone().unwrap_or_else(login_name)),
             occasion: settings.occasion.clone(),
-            at: timeline.clock_time(0),
+            at: timeline.clock_time(Duration::ZERO),
             ..DrillReport::empty(drill, seed)
         };
         Self {
@@ -238,11 +240,11 @@ impl<'a> Runner<'a> {
             lock: None,
             clients: Clients::new(session.clone(), started, ledger),
             probes: Vec::new(),
-            probes_valid_from_us: 0,
-            steady_us: 0,
+            probes_valid_from: Duration::ZERO,
+            steady_at: Duration::ZERO,
             watches: Vec::new(),
             is_view_outdated: false,
-            checked_us: 0,
+            checked_at: Duration::ZERO,
             sight: Sight::new(pauses, drill.clients > 0),
             failures: FailureMonitor::default(),
             alert: None,
@@ -273,7 +275,7 @@ impl<'a> Runner<'a> {
         }
         self.progress.set_activity("waiting for steady state");
         let early = |finding: Finding| Finding::new(finding.verdict, format!("{}, before any fault", finding.reason));
-        let (is_steady, results) = self.wait_for_steady_state(STEADY_STATE_TIMEOUT_US).await.map_err(early)?;
+        let (is_steady, results) = self.wait_for_steady_state(STEADY_STATE_TIMEOUT).await.map_err(early)?;
         self.report.steady_before = results;
         if !is_steady {
             let reason = format!(
@@ -282,7 +284,7 @@ impl<'a> Runner<'a> {
             );
             return Err(Finding::new(DrillVerdict::Inconclusive, reason));
         }
-        self.steady_us = self.now_us();
+        self.steady_at = self.now();
         self.failures.watch(&self.session.latest());
         self.progress.set_activity("measuring the baseline");
         self.measure_baseline().await?;
@@ -292,10 +294,10 @@ impl<'a> Runner<'a> {
             Arc::new(without_earlier_losses(&self.before, &*self.session.status(self.settings.request_timeout).await));
         self.check_no_alert().await?;
         self.prompt_for_guess().await?;
-        let steps_started_us = self.now_us();
+        let steps_started = self.now();
         for step in &self.drill.steps {
             self.progress.set_activity(&step.note);
-            let step = match self.run_step(step, steps_started_us).await {
+            let step = match self.run_step(step, steps_started).await {
                 Ok(step) => step,
                 Err(finding) => {
                     return Err(Finding::new(finding.verdict, format!("{}: {}", step.note, finding.reason)));
@@ -317,7 +319,7 @@ impl<'a> Runner<'a> {
     /// Acquires the drill lock, and deletes any keys that an interrupted drill left behind.
     async fn acquire_lock(&mut self) -> Result<(), Finding> {
         let taking = DrillLock::take(self.session.clone(), &self.drill.name, self.settings.run_id);
-        let taken = self.poll_during(timeout(Duration::from_micros(STEADY_STATE_TIMEOUT_US), taking)).await?;
+        let taken = self.poll_during(timeout(STEADY_STATE_TIMEOUT, taking)).await?;
         match taken {
             Ok(Ok(lock)) => self.lock = Some(lock),
             Ok(Err(reason)) => return refused(reason),
@@ -348,13 +350,13 @@ impl<'a> Runner<'a> {
         format!("{list}; {}", insight::summary(&self.session.latest()))
     }
 
-    /// Waits up to `within_us` for all steady-state conditions to hold at the same time.
-    async fn wait_for_steady_state(&mut self, within_us: u64) -> Result<(bool, Vec<ConditionResult>), Finding> {
-        let began_us = self.now_us();
+    /// Waits up to `within` for all steady-state conditions to hold at the same time.
+    async fn wait_for_steady_state(&mut self, within: Duration) -> Result<(bool, Vec<ConditionResult>), Finding> {
+        let began = self.now();
         let mut watches: Vec<_> =
-            self.drill.steady_state.iter().map(|condition| ConditionWatch::new(*condition, began_us)).collect();
+            self.drill.steady_state.iter().map(|condition| ConditionWatch::new(*condition, began)).collect();
         let mut is_steady = false;
-        while !is_steady && self.now_us() < began_us + within_us {
+        while !is_steady && self.now() < began + within {
             self.poll(&mut watches)?;
             is_steady = watches.iter().all(ConditionWatch::is_met);
             if !is_steady {
@@ -366,30 +368,29 @@ impl<'a> Runner<'a> {
 
     async fn measure_baseline(&mut self) -> Result<(), Finding> {
         if self.drill.clients == 0 {
-            return self.watch(self.now_us() + self.drill.baseline_us, &mut [], false).await;
+            return self.watch(self.now() + self.drill.baseline, &mut [], false).await;
         }
         let mut details = String::new();
         for _ in 0..MAX_BASELINE_ATTEMPTS {
-            let began_us = self.now_us();
-            let half_us = began_us + self.drill.baseline_us / 2;
-            let until_us = began_us + self.drill.baseline_us;
-            self.watch(until_us, &mut [], false).await?;
-            let now_us = self.now_us();
-            if let Some(spot) = self.sight.blind_spots_since(began_us).into_iter().find(BlindSpot::is_long) {
+            let began = self.now();
+            let middle = began + whole_micros(self.drill.baseline / 2);
+            let until = began + self.drill.baseline;
+            self.watch(until, &mut [], false).await?;
+            let now = self.now();
+            if let Some(spot) = self.sight.blind_spots_since(began).into_iter().find(BlindSpot::is_long) {
                 details = spot.reason;
                 continue;
             }
             let (first, second, metrics) = {
                 let ledger = self.clients.ledger();
-                let half = |from_us, to_us| ledger.writes_between(from_us, to_us).0;
-                let metrics = ledger.metrics_in_window(began_us, began_us, now_us);
-                (half(began_us, half_us), half(half_us + 1, until_us), metrics)
+                let half = |from, to| ledger.writes_between(from, to).0;
+                let metrics = ledger.metrics_in_window(began, began, now);
+                (half(began, middle), half(middle + Duration::from_micros(1), until), metrics)
             };
-            let took_us = now_us.saturating_sub(began_us).max(1);
             self.report.baseline = Some(Baseline {
-                writes_per_second: metrics.writes.unwrap_or(0) * 1_000_000 / took_us,
-                p50_us: metrics.p50_us,
-                p99_us: metrics.p99_us,
+                writes_per_second: per_second(metrics.writes.unwrap_or(0), now.saturating_sub(began)),
+                p50: metrics.p50,
+                p99: metrics.p99,
             });
             if metrics.failed_writes == 0 && first.min(second) > 0 && first.max(second) <= 4 * first.min(second) {
                 return Ok(());
@@ -448,13 +449,13 @@ impl<'a> Runner<'a> {
 
     /// Returns the report with everything that has been measured so far.
     fn current_report(&self) -> DrillReport {
-        let now_us = self.now_us();
+        let now = self.now();
         let mut report = self.report.clone();
-        report.duration_us = now_us;
-        report.blind_spots = self.sight.blind_spots_since(0);
-        report.load = self.clients.ledger().curve(now_us, &report.blind_spots);
-        let blind_spots = self.sight.blind_spots_since(self.steady_us);
-        report.probes.extend(self.probes.iter().map(|probe| probe.report(self.steady_us, now_us, &blind_spots)));
+        report.duration = now;
+        report.blind_spots = self.sight.blind_spots_since(Duration::ZERO);
+        report.load = self.clients.ledger().curve(now, &report.blind_spots);
+        let blind_spots = self.sight.blind_spots_since(self.steady_at);
+        report.probes.extend(self.probes.iter().map(|probe| probe.report(self.steady_at, now, &blind_spots)));
         self.timeline.copy_to(&mut report);
         report
     }
@@ -526,7 +527,7 @@ impl<'a> Runner<'a> {
         if self.session.latest().session.hosting == Hosting::Attached {
             return held;
         }
-        let wait = Operation::Wait { condition: Condition::Converged, timeout_us: STEADY_STATE_TIMEOUT_US };
+        let wait = Operation::Wait { condition: Condition::Converged, timeout_us: STEADY_STATE_TIMEOUT.micros() };
         match self.session.request(wait, None).await {
             Ok(Answer::Done(_)) => held,
             response => {
@@ -535,6 +536,11 @@ impl<'a> Runner<'a> {
             }
         }
     }
+}
+
+/// Returns the time since `started` in whole microseconds, so that the times in a report add up.
+fn elapsed(started: Instant) -> Duration {
+    whole_micros(started.elapsed())
 }
 
 fn login_name() -> String {

@@ -6,25 +6,26 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::Runner;
 use super::lock::DrillLock;
 use super::probes::RunningProbe;
-use super::sight::silent_us;
+use super::sight::silent_for;
+use super::{Runner, elapsed};
 use crate::check::live::SafetyVerdict;
 use crate::drill::report::measured::BlindSpot;
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::drill::report::{DrillReport, SafetyCoverage};
 use crate::drill::verify::evaluate::Sample;
-use crate::drill::verify::watch::{ConditionWatch, MAX_GAP_US};
+use crate::drill::verify::watch::{ConditionWatch, MAX_GAP};
 use crate::model::{ClusterEventKind, ClusterView, NodeView};
 use crate::raft::EventKind;
+use crate::util::time::RealTime;
 
 /// The interval between two samples of the cluster. Nodes report every 50 ms.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The cluster view gives the age of each member's report. An external engine's counters may be
 /// older than that by this much.
-const COUNTERS_LAG_US: u64 = 300_000;
+const COUNTERS_LAG: Duration = Duration::from_millis(300);
 
 /// Collects the Raft safety violations that the session detects during a drill.
 pub(super) struct SafetyMonitor {
@@ -74,18 +75,18 @@ impl SafetyMonitor {
 
 impl Runner<'_> {
     /// Returns the time since the drill started.
-    pub(super) fn now_us(&self) -> u64 {
-        self.started.elapsed().as_micros() as u64
+    pub(super) fn now(&self) -> Duration {
+        elapsed(self.started)
     }
 
     /// Logs an event that has just happened.
     pub(super) fn log(&mut self, text: &str) {
-        self.log_at(self.now_us(), text);
+        self.log_at(self.now(), text);
     }
 
     /// Adds an event to the timeline, publishes the partial report, and prints the event.
-    pub(super) fn log_at(&mut self, at_us: u64, text: &str) {
-        self.timeline.insert(at_us, text);
+    pub(super) fn log_at(&mut self, at: Duration, text: &str) {
+        self.timeline.insert(at, text);
         if let Some(partial) = &self.settings.partial {
             let report = DrillReport {
                 verdict: DrillVerdict::Aborted,
@@ -94,7 +95,7 @@ impl Runner<'_> {
             };
             partial.send_replace(report);
         }
-        self.timeline.print(at_us, text);
+        self.timeline.print(at, text);
     }
 
     /// Announces that the drill may leave a fault behind.
@@ -111,16 +112,16 @@ impl Runner<'_> {
         if !session.latest().is_polled() {
             return Ok(session.status(request_timeout).await);
         }
-        let since_us = session.latest().real_us + COUNTERS_LAG_US;
+        let since = RealTime::from_micros(session.latest().real_us) + COUNTERS_LAG;
         let before = Arc::clone(&self.before);
-        self.poll_until(request_timeout.as_micros() as u64, |view| is_fresh(view, &before, since_us)).await?;
+        self.poll_until(request_timeout, |view| is_fresh(view, &before, since)).await?;
         Ok(session.latest())
     }
 
     /// Returns the increase of the clients' median latency over the baseline.
-    pub(super) fn slowdown_us(&self) -> Option<u64> {
-        let now = self.clients.ledger().metrics(self.stats.started_us(), self.now_us());
-        Some(now.p50_us?.saturating_sub(self.report.baseline.as_ref()?.p50_us?))
+    pub(super) fn slowdown(&self) -> Option<Duration> {
+        let metrics = self.clients.ledger().metrics(self.stats.started(), self.now());
+        Some(metrics.p50?.saturating_sub(self.report.baseline.as_ref()?.p50?))
     }
 
     /// Sleeps until the next poll is due.
@@ -150,13 +151,13 @@ impl Runner<'_> {
     /// Polls the cluster until `holds` is true. Returns `false` on timeout.
     pub(super) async fn poll_until(
         &mut self,
-        within_us: u64,
+        within: Duration,
         holds: impl Fn(&ClusterView) -> bool,
     ) -> Result<bool, Finding> {
-        let until_us = self.now_us() + within_us;
+        let until = self.now() + within;
         while !holds(&self.session.latest()) {
             self.poll(&mut [])?;
-            if self.now_us() >= until_us {
+            if self.now() >= until {
                 return Ok(false);
             }
             self.sleep().await;
@@ -164,18 +165,18 @@ impl Runner<'_> {
         Ok(true)
     }
 
-    /// Polls the cluster until `until_us`. If `stop_when_decided` is set, stops once all conditions
-    /// are decided.
+    /// Polls the cluster up to the time `until`. If `stop_when_decided` is set, stops once all
+    /// conditions are decided.
     pub(super) async fn watch(
         &mut self,
-        until_us: u64,
+        until: Duration,
         watches: &mut [ConditionWatch],
         stop_when_decided: bool,
     ) -> Result<(), Finding> {
         loop {
             self.poll(watches)?;
             let are_decided = stop_when_decided && watches.iter().all(ConditionWatch::is_decided);
-            if are_decided || self.now_us() >= until_us {
+            if are_decided || self.now() >= until {
                 return Ok(());
             }
             self.sleep().await;
@@ -184,26 +185,26 @@ impl Runner<'_> {
 
     /// Takes one sample of the cluster. Returns an error if the drill must end.
     pub(super) fn poll(&mut self, watches: &mut [ConditionWatch]) -> Result<(), Finding> {
-        let at_us = self.now_us();
+        let at = self.now();
         while let Ok(event) = self.events.try_recv() {
             self.safety.observe_event(&event.kind);
             self.stats.observe_event(&event);
-            self.timeline.record_event(at_us, &event);
+            self.timeline.record_event(at, &event);
         }
         let view = self.session.latest();
-        self.timeline.record_view(self.now_us(), &view);
+        self.timeline.record_view(self.now(), &view);
         self.safety.observe_view(&view);
-        for event in self.sight.observe(&view, at_us) {
-            self.log_at(event.at_us, &event.text);
+        for event in self.sight.observe(&view, at) {
+            self.log_at(event.at, &event.text);
         }
         let is_in_contact = self.sight.lost_contact().is_none();
         if is_in_contact && let Some(change) = self.timeline.describe_leader_change(&view) {
             self.log(&change);
         }
         self.read_probes();
-        let at_us = self.now_us();
-        let metrics = (self.drill.clients > 0).then(|| self.clients.ledger().metrics(self.stats.started_us(), at_us));
-        let sample = Sample { at_us, view: &view, clients: metrics.as_ref(), step: &self.context };
+        let at = self.now();
+        let metrics = (self.drill.clients > 0).then(|| self.clients.ledger().metrics(self.stats.started(), at));
+        let sample = Sample { at, view: &view, clients: metrics.as_ref(), step: &self.context };
         if is_in_contact {
             self.timeline.observe(&sample);
         }
@@ -218,32 +219,31 @@ impl Runner<'_> {
             }
         }
         if let Some(progress) = &self.settings.progress {
-            progress
-                .send_replace(self.progress.snapshot(at_us, if watches.is_empty() { &self.watches } else { watches }));
+            progress.send_replace(self.progress.snapshot(at, if watches.is_empty() { &self.watches } else { watches }));
         }
         if self.report.has_injected {
             self.stats.observe_stall(&view);
         }
-        self.check_abort(&view, at_us)
+        self.check_abort(&view, at)
     }
 
     fn read_probes(&mut self) {
         let changes: Vec<_> = self.probes.iter_mut().filter_map(RunningProbe::next_change).collect();
         for change in changes {
-            self.log_at(change.at_us, &change.text);
+            self.log_at(change.at, &change.text);
         }
-        let now_us = self.now_us();
-        let known = self.probes.iter().filter_map(|it| Some((it.name, it.is_ok(self.probes_valid_from_us, now_us)?)));
+        let now = self.now();
+        let known = self.probes.iter().filter_map(|it| Some((it.name, it.is_ok(self.probes_valid_from, now)?)));
         self.context.probes = known.collect();
     }
 
     /// Returns an error if the drill must end now.
-    fn check_abort(&mut self, view: &ClusterView, at_us: u64) -> Result<(), Finding> {
+    fn check_abort(&mut self, view: &ClusterView, at: Duration) -> Result<(), Finding> {
         let aborted = |reason: String| Err(Finding::new(DrillVerdict::Aborted, reason));
-        let checked_us = std::mem::replace(&mut self.checked_us, at_us);
-        let failure = self.failures.find_new(view, at_us);
+        let checked_at = std::mem::replace(&mut self.checked_at, at);
+        let failure = self.failures.find_new(view, at);
         if let Some(failure) = &failure {
-            self.log_at(failure.at_us, &failure.text);
+            self.log_at(failure.at, &failure.text);
         }
         let failure = failure.map(|failure| failure.text);
         if self.abort.is_enabled()
@@ -258,7 +258,7 @@ impl Runner<'_> {
             return Ok(());
         }
         if !self.progress.is_asking()
-            && let Some(spot) = self.sight.blind_spots_since(checked_us).into_iter().find(ends_drill)
+            && let Some(spot) = self.sight.blind_spots_since(checked_at).into_iter().find(ends_drill)
             && (self.report.has_injected || self.sight.lost_contact().is_some())
         {
             return Err(Finding::new(DrillVerdict::Inconclusive, spot.reason));
@@ -270,25 +270,25 @@ impl Runner<'_> {
         if let Some(name) = self.lock.as_ref().and_then(DrillLock::taken_by) {
             return aborted(format!("the drill `{name}` has taken over the cluster"));
         }
-        failure.or_else(|| self.abort.reason(at_us)).map_or(Ok(()), aborted)
+        failure.or_else(|| self.abort.reason(at)).map_or(Ok(()), aborted)
     }
 }
 
 /// Returns whether a blind spot is too long for the drill to vouch for the cluster.
-pub(super) const fn ends_drill(blind_spot: &BlindSpot) -> bool {
-    blind_spot.duration_us() >= MAX_GAP_US
+pub(super) fn ends_drill(blind_spot: &BlindSpot) -> bool {
+    blind_spot.duration() >= MAX_GAP
 }
 
-/// Returns whether each member that responds was read at `since_us` or later. That includes its
+/// Returns whether each member that responds was read at `since` or later. That includes its
 /// counters, if it had any `before` the drill.
-fn is_fresh(view: &ClusterView, before: &ClusterView, since_us: u64) -> bool {
+fn is_fresh(view: &ClusterView, before: &ClusterView, since: RealTime) -> bool {
     view.nodes.iter().filter(|node| node.is_running() && !node.is_stale()).all(|node| {
-        let has_counters = before.node(node.id).and_then(counters_age_us).is_some();
-        let age_us = if has_counters { counters_age_us(node) } else { Some(silent_us(node)) };
-        age_us.is_some_and(|age_us| since_us.saturating_add(age_us) <= view.real_us)
+        let has_counters = before.node(node.id).and_then(counters_age).is_some();
+        let age = if has_counters { counters_age(node) } else { Some(silent_for(node)) };
+        age.is_some_and(|age| since + age <= RealTime::from_micros(view.real_us))
     })
 }
 
-fn counters_age_us(node: &NodeView) -> Option<u64> {
-    node.vitals.polling.as_ref()?.counters_age_us
+fn counters_age(node: &NodeView) -> Option<Duration> {
+    node.vitals.polling.as_ref()?.counters_age_us.map(Duration::from_micros)
 }

@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::command::{self, CommandEnvironment, CommandResult};
+use super::elapsed;
 use super::timeline::Noticed;
 use crate::drill::report::measured::BlindSpot;
 use crate::drill::report::probe::{ProbeReport, ProbeRun};
@@ -16,13 +17,13 @@ use crate::drill::spec::probe::{ApplicationProbe, ProbeName};
 use crate::util::units::exact_duration;
 
 /// A run hangs if it takes this much longer than twice the run before it.
-const HANG_US: u64 = 2_000_000;
+const HANG_MARGIN: Duration = Duration::from_secs(2);
 
 /// Runs a probe once.
 pub(super) async fn run_once(probe: &ApplicationProbe, environment: &CommandEnvironment) -> CommandResult {
-    match timeout(Duration::from_micros(probe.timeout_us), command::run(&probe.command, environment)).await {
+    match timeout(probe.timeout, command::run(&probe.command, environment)).await {
         Ok(result) => result,
-        Err(_) => CommandResult::Failed(format!("no result within {}", exact_duration(probe.timeout_us))),
+        Err(_) => CommandResult::Failed(format!("no result within {}", exact_duration(probe.timeout))),
     }
 }
 
@@ -37,7 +38,7 @@ pub(super) fn describe(name: ProbeName, result: &CommandResult) -> String {
 /// A probe that runs again and again until it is dropped.
 pub(super) struct RunningProbe {
     pub(super) name: ProbeName,
-    interval_us: u64,
+    interval: Duration,
     _task: JoinSet<()>,
     results: mpsc::UnboundedReceiver<(ProbeRun, CommandResult)>,
     runs: Vec<ProbeRun>,
@@ -47,22 +48,22 @@ pub(super) struct RunningProbe {
 impl RunningProbe {
     /// Starts the probe. `started` is the start time of the drill.
     pub(super) fn start(probe: ApplicationProbe, environment: CommandEnvironment, started: Instant) -> Self {
-        let ApplicationProbe { name, interval_us, .. } = probe;
+        let ApplicationProbe { name, interval, .. } = probe;
         let (sender, results) = mpsc::unbounded_channel();
         let mut task = JoinSet::new();
         task.spawn(async move {
             loop {
-                let began_us = started.elapsed().as_micros() as u64;
+                let began = elapsed(started);
                 let result = run_once(&probe, &environment).await;
-                let ended_us = started.elapsed().as_micros() as u64;
-                let run = ProbeRun { began_us, ended_us, is_ok: result == CommandResult::Succeeded };
+                let ended = elapsed(started);
+                let run = ProbeRun { began, ended, is_ok: result == CommandResult::Succeeded };
                 if sender.send((run, result)).is_err() {
                     return;
                 }
-                sleep(Duration::from_micros(interval_us)).await;
+                sleep(interval).await;
             }
         });
-        Self { name, interval_us, _task: task, results, runs: Vec::new(), last: None }
+        Self { name, interval, _task: task, results, runs: Vec::new(), last: None }
     }
 
     /// Reads new results up to the first change, so that conditions see each one. Returns that
@@ -76,7 +77,7 @@ impl RunningProbe {
             let has_changed = self.last.as_ref().map(discriminant) != Some(discriminant(&result));
             let result = self.last.insert(result);
             if has_changed {
-                return Some(Noticed { at_us: run.ended_us, text: describe(self.name, result) });
+                return Some(Noticed { at: run.ended, text: describe(self.name, result) });
             }
         }
     }
@@ -90,25 +91,25 @@ impl RunningProbe {
     }
 
     /// Returns whether the application works now, or `None` if that is unknown. A success counts
-    /// only if its run began at `valid_from_us` or later.
-    pub(super) fn is_ok(&self, valid_from_us: u64, now_us: u64) -> Option<bool> {
+    /// only if its run began at `valid_from` or later.
+    pub(super) fn is_ok(&self, valid_from: Duration, now: Duration) -> Option<bool> {
         let last = self.runs.last()?;
-        let hangs = now_us > last.ended_us + self.interval_us + 2 * (last.ended_us - last.began_us) + HANG_US;
-        if self.error().is_some() || (last.is_ok && (hangs || last.began_us < valid_from_us)) {
+        let hangs = now > last.ended + self.interval + 2 * last.took() + HANG_MARGIN;
+        if self.error().is_some() || (last.is_ok && (hangs || last.began < valid_from)) {
             return None;
         }
         Some(last.is_ok)
     }
 
-    /// Returns whether the probe worked at `then_us`, and now fails or hangs.
-    pub(super) fn is_worse_than(&self, then_us: u64, now_us: u64) -> bool {
-        let was_ok = self.runs.iter().rfind(|run| run.ended_us <= then_us).is_some_and(|run| run.is_ok);
-        was_ok && self.error().is_none() && self.is_ok(0, now_us) != Some(true)
+    /// Returns whether the probe worked at `then`, and now fails or hangs.
+    pub(super) fn is_worse_than(&self, then: Duration, now: Duration) -> bool {
+        let was_ok = self.runs.iter().rfind(|run| run.ended <= then).is_some_and(|run| run.is_ok);
+        was_ok && self.error().is_none() && self.is_ok(Duration::ZERO, now) != Some(true)
     }
 
-    /// Summarizes the runs that have ended since `from_us`.
-    pub(super) fn report(&self, from_us: u64, now_us: u64, blind_spots: &[BlindSpot]) -> ProbeReport {
-        let runs = &self.runs[self.runs.partition_point(|run| run.ended_us < from_us)..];
-        ProbeReport::new(self.name.to_string(), runs, blind_spots, self.is_ok(0, now_us).is_none())
+    /// Summarizes the runs that have ended since `from`.
+    pub(super) fn report(&self, from: Duration, now: Duration, blind_spots: &[BlindSpot]) -> ProbeReport {
+        let runs = &self.runs[self.runs.partition_point(|run| run.ended < from)..];
+        ProbeReport::new(self.name.to_string(), runs, blind_spots, self.is_ok(Duration::ZERO, now).is_none())
     }
 }

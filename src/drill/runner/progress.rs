@@ -1,5 +1,7 @@
 //! Publishes the progress of a running drill to the dashboard.
 
+use std::time::Duration;
+
 use crate::drill::report::verdict::DrillVerdict;
 use crate::drill::verify::watch::{ConditionWatch, LiveCondition};
 
@@ -13,20 +15,20 @@ pub struct DrillProgress {
     /// The active faults.
     pub faults: Vec<String>,
     /// The time until the active faults are healed.
-    pub remaining_us: u64,
+    pub remaining: Duration,
     /// The conditions that are being evaluated.
     pub conditions: Vec<LiveCondition>,
     /// The prompt that is waiting for a line of input from the user.
     pub question: Option<String>,
     /// The time since the drill started.
-    pub at_us: u64,
+    pub at: Duration,
 }
 
 /// Collects the state of a running drill for publishing.
 #[derive(Default)]
 pub(super) struct ProgressTracker {
     progress: DrillProgress,
-    faults_end_us: u64,
+    faults_end: Duration,
 }
 
 impl ProgressTracker {
@@ -42,9 +44,9 @@ impl ProgressTracker {
         self.progress.question.is_some()
     }
 
-    pub(super) fn set_faults(&mut self, faults: Vec<String>, end_us: u64) {
+    pub(super) fn set_faults(&mut self, faults: Vec<String>, end: Duration) {
         self.progress.faults = faults;
-        self.faults_end_us = end_us;
+        self.faults_end = end;
     }
 
     pub(super) fn clear_faults(&mut self) {
@@ -55,13 +57,8 @@ impl ProgressTracker {
         self.progress.steps.push((verdict, reason));
     }
 
-    pub(super) fn snapshot(&self, at_us: u64, watches: &[ConditionWatch]) -> DrillProgress {
+    pub(super) fn snapshot(&self, at: Duration, watches: &[ConditionWatch]) -> DrillProgress {
         let conditions = watches.iter().map(ConditionWatch::live).collect();
-        DrillProgress {
-            remaining_us: self.faults_end_us.saturating_sub(at_us),
-            conditions,
-            at_us,
-            ..self.progress.clone()
-        }
+        DrillProgress { remaining: self.faults_end.saturating_sub(at), conditions, at, ..self.progress.clone() }
     }
 }

@@ -4,6 +4,8 @@
 //! such as `elections == 1; outage < 2s`, are scored. The drill's time limit and virtual time are
 //! both paused during a prompt.
 
+use std::time::Duration;
+
 use tokio::sync::broadcast::error::RecvError;
 
 use super::Runner;
@@ -34,11 +36,11 @@ impl Runner<'_> {
         let mut input = lines.subscribe();
         self.log(question);
         self.progress.set_question(Some(question));
-        let mut last_us = self.now_us();
+        let mut last = self.now();
         let line = loop {
-            let now_us = self.now_us();
-            self.abort.add_prompt_time(now_us.saturating_sub(last_us));
-            last_us = now_us;
+            let now = self.now();
+            self.abort.add_prompt_time(now.saturating_sub(last));
+            last = now;
             self.poll(&mut [])?;
             tokio::select! {
                 line = input.recv() => match line {
@@ -77,9 +79,9 @@ impl Runner<'_> {
     }
 
     /// Starts watching the conditions in the user's guess, if this is the first step.
-    pub(super) fn watch_guess(&mut self, at_us: u64) {
+    pub(super) fn watch_guess(&mut self, at: Duration) {
         if let Some(guess) = self.report.guess.as_ref().filter(|_| self.report.steps.is_empty()) {
-            self.guesses = conditions(&guess.answer).map(|condition| ConditionWatch::new(condition, at_us)).collect();
+            self.guesses = conditions(&guess.answer).map(|condition| ConditionWatch::new(condition, at)).collect();
         }
     }
 

@@ -2,24 +2,27 @@
 //!
 //! The waits continue after an abort, because the outage that a fault caused is measured to its end.
 
+use std::time::Duration;
+
 use super::failures::{describe_absence, member_fault};
-use super::sight::silent_us;
+use super::sight::silent_for;
 use super::step::StepRun;
-use super::{Runner, STEADY_STATE_TIMEOUT_US};
+use super::{Runner, STEADY_STATE_TIMEOUT};
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::drill::verify::proof::{FaultClaim, Measurements, take_readings};
 use crate::drill::verify::watch::{ConditionStatus, ConditionWatch};
 use crate::model::Hosting;
+use crate::util::time::ClusterTime;
 use crate::util::units::duration;
 
 /// The duration of each measurement that checks whether a fault has healed. It exceeds the
 /// one-second interval between link probes.
-const MEASUREMENT_US: u64 = 1_500_000;
+const MEASUREMENT_TIME: Duration = Duration::from_millis(1_500);
 
 /// The shorter wait that applies when the operator has something more urgent to do.
-const URGENT_TIMEOUT_US: u64 = 10_000_000;
+const URGENT_TIMEOUT: Duration = Duration::from_secs(10);
 
-const RECOVERY_TIMEOUT_US: u64 = 30_000_000;
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Runner<'_> {
     /// Records why the step ends early, unless it already has a worse reason.
@@ -41,24 +44,25 @@ impl Runner<'_> {
     }
 
     /// Returns the time allowed for a fault to heal, and by default for the `after` conditions.
-    pub(super) fn recovery_timeout_us(&self) -> u64 {
+    pub(super) fn recovery_timeout(&self) -> Duration {
         // An engine without a store may drop a dead member, and promote it again only after a while.
-        if self.settings.lacks_store { 2 * RECOVERY_TIMEOUT_US } else { RECOVERY_TIMEOUT_US }
+        if self.settings.lacks_store { 2 * RECOVERY_TIMEOUT } else { RECOVERY_TIMEOUT }
+    }
+
+    fn since_undo(&self) -> Duration {
+        self.now().saturating_sub(self.undo.done_at)
     }
 
     /// Returns whether the drill has waited long enough since the faults were undone.
     fn is_recovery_overdue(&self) -> bool {
-        let limit_us = if self.abort.is_interrupted() || self.undo.has_failed {
-            URGENT_TIMEOUT_US
-        } else {
-            self.recovery_timeout_us()
-        };
-        self.now_us() - self.undo.done_us >= limit_us || self.session.is_closed()
+        let limit =
+            if self.abort.is_interrupted() || self.undo.has_failed { URGENT_TIMEOUT } else { self.recovery_timeout() };
+        self.since_undo() >= limit || self.session.is_closed()
     }
 
     /// Returns whether a write was acknowledged after the undo, and writes have not stopped again.
     pub(super) fn have_writes_resumed(&self) -> bool {
-        self.clients.ledger().is_writing(self.undo.done_us, self.now_us())
+        self.clients.ledger().is_writing(self.undo.done_at, self.now())
     }
 
     pub(super) async fn wait_for_recovery(&mut self, run: &mut StepRun) {
@@ -75,8 +79,8 @@ impl Runner<'_> {
                     // A link, disk or clock is healed by the undo, and the measurement only confirms that.
                     // A member that was stopped is healed when it is back.
                     let was_measured = run.claims.iter().any(FaultClaim::needs_heal_check);
-                    let at_us = if was_measured { self.undo.done_us } else { self.now_us() };
-                    self.log_at(at_us, &format!("healed: {faults}"));
+                    let at = if was_measured { self.undo.done_at } else { self.now() };
+                    self.log_at(at, &format!("healed: {faults}"));
                 }
             }
             Some(_) if self.undo.has_failed => {}
@@ -89,8 +93,8 @@ impl Runner<'_> {
         if run.remains.is_some() {
             self.watches.iter_mut().for_each(ConditionWatch::cut_short);
         }
-        let until_us = self.undo.done_us + 2 * RECOVERY_TIMEOUT_US;
-        while self.watches.iter().any(|watch| watch.is_open(until_us, self.now_us())) {
+        let until = self.undo.done_at + 2 * RECOVERY_TIMEOUT;
+        while self.watches.iter().any(|watch| watch.is_open(until, self.now())) {
             self.keep_observing(run).await;
         }
         match self.fresh_view().await {
@@ -105,7 +109,7 @@ impl Runner<'_> {
 
     fn are_users_waiting(&self) -> bool {
         (self.drill.clients > 0 && !self.have_writes_resumed())
-            || self.probes.iter().any(|probe| probe.is_worse_than(self.stats.started_us(), self.now_us()))
+            || self.probes.iter().any(|probe| probe.is_worse_than(self.stats.started(), self.now()))
     }
 
     /// Returns `None` on evidence that the faults have ended, and otherwise what is missing.
@@ -126,7 +130,7 @@ impl Runner<'_> {
             if self.is_recovery_overdue() {
                 return Some(remains);
             }
-            if !is_announced && self.now_us() - self.undo.done_us >= URGENT_TIMEOUT_US / 2 {
+            if !is_announced && self.since_undo() >= URGENT_TIMEOUT / 2 {
                 is_announced = true;
                 self.log(&format!("waiting for the fault to end: {remains}"));
             }
@@ -144,7 +148,7 @@ impl Runner<'_> {
             if let Some(absence) = describe_absence(node) {
                 return Some(absence);
             }
-            if silent_us(node) > self.now_us() - self.undo.done_us {
+            if silent_for(node) > self.since_undo() {
                 return Some(format!("{id} has not reported since"));
             }
             // Some engines drop a dead member, and make it a voter again only after a while.
@@ -166,18 +170,18 @@ impl Runner<'_> {
             return Ok(None);
         }
         let early = self.fresh_view().await?;
-        let early_us = self.now_us();
+        let early_at = self.now();
         self.stats.clear_write_waits();
-        self.watch(early_us + MEASUREMENT_US, &mut [], false).await?;
+        self.watch(early_at + MEASUREMENT_TIME, &mut [], false).await?;
         let late = self.fresh_view().await?;
         let after = Measurements {
             before: run.measured.before.clone(),
-            slowdown_us: self.slowdown_us(),
+            slowdown: self.slowdown(),
             early: take_readings(&early),
             late: take_readings(&late),
-            duration_us: self.now_us().saturating_sub(early_us),
-            cluster_us: late.now_us.saturating_sub(early.now_us),
-            write_waits_us: self.stats.take_write_waits(),
+            duration: self.now().saturating_sub(early_at),
+            cluster_duration: ClusterTime::from_micros(late.now_us).since(ClusterTime::from_micros(early.now_us)),
+            write_waits: self.stats.take_write_waits(),
             ..Measurements::default()
         };
         Ok(run.claims.iter().find_map(|claim| claim.remaining_effect(&after)))
@@ -188,7 +192,7 @@ impl Runner<'_> {
         self.abort.is_interrupted()
             || self.failures.has_found_failure()
             || self.report.warning.is_some()
-            || self.sight.blind_spots_since(self.stats.started_us()).iter().any(super::poll::ends_drill)
+            || self.sight.blind_spots_since(self.stats.started()).iter().any(super::poll::ends_drill)
     }
 
     /// Checks that the cluster returns to steady state. `so_far` is the drill's result so far.
@@ -197,8 +201,8 @@ impl Runner<'_> {
         if self.sight.lost_contact().is_some() && !self.abort.is_enabled() {
             return held;
         }
-        let within_us = if self.is_recovery_disturbed() { URGENT_TIMEOUT_US } else { STEADY_STATE_TIMEOUT_US };
-        let (is_steady, results) = match self.wait_for_steady_state(within_us).await {
+        let within = if self.is_recovery_disturbed() { URGENT_TIMEOUT } else { STEADY_STATE_TIMEOUT };
+        let (is_steady, results) = match self.wait_for_steady_state(within).await {
             Ok(steady) => steady,
             Err(finding) => return finding,
         };
@@ -207,7 +211,7 @@ impl Runner<'_> {
             return held;
         }
         let reason = self.describe_unmet(&self.report.steady_after);
-        let message = format!("the cluster did not return to steady state within {}: {reason}", duration(within_us));
+        let message = format!("the cluster did not return to steady state within {}: {reason}", duration(within));
         let statuses: Vec<_> = self.report.steady_after.iter().map(|result| result.status).collect();
         let is_unknown = statuses.contains(&ConditionStatus::Unknown) && !statuses.contains(&ConditionStatus::Failed);
         if self.is_recovery_disturbed() || is_unknown {

@@ -3,13 +3,17 @@
 //! Preparation arms the session, which means that it is allowed to change the cluster. It also sets
 //! the cluster's clock to real-time speed.
 
+use std::time::Duration;
+
 use super::DrillSettings;
+use crate::drill::PACE;
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::model::{Access, ElectionRules, Hosting, Operation, Pace};
 use crate::session::Session;
+use crate::util::time::Span as _;
 
 /// After a prompt, the session's permission to change an attached cluster is renewed for this long.
-const REARM_DURATION_US: u64 = 15 * 60 * 1_000_000;
+const REARM_DURATION: Duration = Duration::from_mins(15);
 
 /// The access level that a drill needs, and the session state to restore afterwards.
 pub(super) struct SessionSetup {
@@ -21,7 +25,7 @@ pub(super) struct SessionSetup {
 
 impl SessionSetup {
     pub(super) const fn new(access: Access) -> Self {
-        Self { access, was_armed: false, original_pace: Pace::REAL, had_paper_rules: false }
+        Self { access, was_armed: false, original_pace: PACE, had_paper_rules: false }
     }
 
     pub(super) const fn access(&self) -> Access {
@@ -37,14 +41,14 @@ impl SessionSetup {
             let _ = session.request(Operation::Rules(ElectionRules::Production), Some(settings.request_timeout)).await;
         }
         self.original_pace = session.latest().pace;
-        set_pace(session, settings, Pace::REAL).await;
+        set_pace(session, settings, PACE).await;
         Ok(())
     }
 
     pub(super) async fn rearm(&self, session: &Session, settings: &DrillSettings) {
         if self.manages_arming(session) {
             let reason = settings.reason.clone();
-            let arm = Operation::Arm { access: self.access, duration_us: REARM_DURATION_US, reason };
+            let arm = Operation::Arm { access: self.access, duration_us: REARM_DURATION.micros(), reason };
             let _ = session.request(arm, Some(settings.request_timeout)).await;
         }
     }
@@ -56,7 +60,7 @@ impl SessionSetup {
     }
 
     pub(super) async fn restore_demo(&self, session: &Session, settings: &DrillSettings) {
-        if self.original_pace != Pace::REAL {
+        if self.original_pace != PACE {
             set_pace(session, settings, self.original_pace).await;
         }
         if self.had_paper_rules {

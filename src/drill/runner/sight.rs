@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use super::elapsed;
 use super::timeline::Noticed;
 use crate::drill::report::measured::BlindSpot;
-use crate::drill::spec::election_timeout_us;
+use crate::drill::spec::election_timeout;
 use crate::drill::verify::evaluate::majority_leader;
 use crate::insight::{self, Presence};
 use crate::model::{ClusterView, Hosting, NodeView, STALE_US};
@@ -19,36 +20,38 @@ use crate::util::units::duration;
 const TICK: Duration = Duration::from_millis(50);
 
 /// If two ticks are this far apart, the console was not running.
-const MIN_PAUSE_US: u64 = 250_000;
+const MIN_PAUSE: Duration = Duration::from_millis(250);
 
 /// A follower may pass one of the console's calls on to a frozen leader, which delays its own report
 /// by this much.
-const FORWARDED_CALL_US: u64 = 2_000_000;
+const FORWARDED_CALL: Duration = Duration::from_secs(2);
 
 /// Followers give up on a dead leader within this many election timeouts.
-const FOLLOWED_TIMEOUTS: u64 = 3;
+const FOLLOWED_TIMEOUTS: u32 = 3;
 
 /// Returns the time since the node last reported to the console.
-pub(super) fn silent_us(node: &NodeView) -> u64 {
-    node.connection.as_ref().map_or(0, |connection| connection.age_us.unwrap_or(u64::MAX))
+pub(super) fn silent_for(node: &NodeView) -> Duration {
+    node.connection
+        .as_ref()
+        .map_or(Duration::ZERO, |connection| connection.age_us.map_or(Duration::MAX, Duration::from_micros))
 }
 
 /// Returns the time since any node last reported to the console.
-pub(super) fn all_silent_us(view: &ClusterView) -> u64 {
-    view.nodes.iter().map(silent_us).min().unwrap_or(u64::MAX)
+pub(super) fn all_silent_for(view: &ClusterView) -> Duration {
+    view.nodes.iter().map(silent_for).min().unwrap_or(Duration::MAX)
 }
 
 /// Notices when the drill's task does not run, as when the process is stopped or starved of CPU.
 pub(super) struct PauseDetector {
     /// The start time of the drill.
     pub(super) started: Instant,
-    last_tick_us: Mutex<u64>,
+    last_tick: Mutex<Duration>,
     pauses: Mutex<Vec<BlindSpot>>,
 }
 
 impl PauseDetector {
     pub(super) fn new(started: Instant) -> Self {
-        Self { started, last_tick_us: Mutex::new(started.elapsed().as_micros() as u64), pauses: Mutex::default() }
+        Self { started, last_tick: Mutex::new(elapsed(started)), pauses: Mutex::default() }
     }
 
     /// Keeps ticking. It must run in the drill's own task, so that it stops whenever that blocks.
@@ -60,17 +63,18 @@ impl PauseDetector {
     }
 
     fn tick(&self) {
-        let to_us = self.started.elapsed().as_micros() as u64;
-        let from_us = std::mem::replace(&mut *lock(&self.last_tick_us), to_us);
-        if to_us >= from_us + MIN_PAUSE_US {
-            let reason = format!("the console itself did not run for {}", duration(to_us - from_us));
-            lock(&self.pauses).push(BlindSpot { from_us, to_us, reason });
+        let to = elapsed(self.started);
+        let from = std::mem::replace(&mut *lock(&self.last_tick), to);
+        let gap = to.saturating_sub(from);
+        if gap >= MIN_PAUSE {
+            let reason = format!("the console itself did not run for {}", duration(gap));
+            lock(&self.pauses).push(BlindSpot { from, to, reason });
         }
     }
 }
 
 fn beginning_of(spot: &BlindSpot) -> Noticed {
-    Noticed { at_us: spot.from_us, text: spot.reason.clone() }
+    Noticed { at: spot.from, text: spot.reason.clone() }
 }
 
 pub(super) struct Sight {
@@ -87,28 +91,25 @@ impl Sight {
 
     /// Returns how long all nodes must be silent for the contact to count as lost. Without clients
     /// they may be idle, and then they report less often.
-    const fn max_silence_us(&self) -> u64 {
-        if self.has_clients { BlindSpot::LONG_US } else { STALE_US }
+    const fn max_silence(&self) -> Duration {
+        if self.has_clients { BlindSpot::LONG } else { Duration::from_micros(STALE_US) }
     }
 
     /// Updates the blind spots, and returns the events for the timeline.
-    pub(super) fn observe(&mut self, view: &ClusterView, now_us: u64) -> Vec<Noticed> {
+    pub(super) fn observe(&mut self, view: &ClusterView, now: Duration) -> Vec<Noticed> {
         self.pauses.tick();
         let pauses = std::mem::take(&mut *lock(&self.pauses.pauses));
         let mut events: Vec<_> = pauses.iter().filter(|pause| pause.is_long()).map(beginning_of).collect();
         self.ended.extend(pauses);
-        match (self.lost_contact.take(), self.find_lost_contact(view, now_us)) {
-            (Some(earlier), Some(_)) => self.lost_contact = Some(BlindSpot { to_us: now_us, ..earlier }),
+        match (self.lost_contact.take(), self.find_lost_contact(view, now)) {
+            (Some(earlier), Some(_)) => self.lost_contact = Some(BlindSpot { to: now, ..earlier }),
             (Some(earlier), None) => {
-                events.push(Noticed { at_us: now_us, text: "the console is in contact again".to_owned() });
-                self.ended.push(BlindSpot { to_us: now_us, ..earlier });
+                events.push(Noticed { at: now, text: "the console is in contact again".to_owned() });
+                self.ended.push(BlindSpot { to: now, ..earlier });
             }
             // Just after a pause, all reports are old.
             (None, Some(_))
-                if self
-                    .ended
-                    .last()
-                    .is_some_and(|last| last.is_long() && now_us < last.to_us + self.max_silence_us()) => {}
+                if self.ended.last().is_some_and(|last| last.is_long() && now < last.to + self.max_silence()) => {}
             (None, Some(new)) => {
                 events.push(beginning_of(&new));
                 self.lost_contact = Some(new);
@@ -118,25 +119,27 @@ impl Sight {
         events
     }
 
-    fn find_lost_contact(&self, view: &ClusterView, now_us: u64) -> Option<BlindSpot> {
+    fn find_lost_contact(&self, view: &ClusterView, now: Duration) -> Option<BlindSpot> {
         if view.session.hosting != Hosting::Attached {
             return None;
         }
-        let has_stalled_leader = majority_leader(view)
-            .is_none_or(|leader| silent_us(leader) >= all_silent_us(view).saturating_add(STALE_US));
+        let has_stalled_leader = majority_leader(view).is_none_or(|leader| {
+            silent_for(leader) >= all_silent_for(view).saturating_add(Duration::from_micros(STALE_US))
+        });
         let may_forward = !self.has_clients && has_stalled_leader;
-        if all_silent_us(view) >= self.max_silence_us() + if may_forward { FORWARDED_CALL_US } else { 0 } {
+        let forwarding = if may_forward { FORWARDED_CALL } else { Duration::ZERO };
+        if all_silent_for(view) >= self.max_silence() + forwarding {
             let reason = "the console lost contact with every member: its own network failed, or all of them did";
-            let from_us = now_us.saturating_sub(all_silent_us(view));
-            return Some(BlindSpot { from_us, to_us: now_us, reason: reason.to_owned() });
+            let from = now.saturating_sub(all_silent_for(view));
+            return Some(BlindSpot { from, to: now, reason: reason.to_owned() });
         }
         let leader = view.node(view.known_leader()?.0)?;
-        let limit_us = election_timeout_us(view)?.saturating_mul(FOLLOWED_TIMEOUTS).saturating_add(BlindSpot::LONG_US);
-        if silent_us(leader) < limit_us || insight::presence(view, leader) != Presence::Up {
+        let limit = election_timeout(view)?.saturating_mul(FOLLOWED_TIMEOUTS).saturating_add(BlindSpot::LONG);
+        if silent_for(leader) < limit || insight::presence(view, leader) != Presence::Up {
             return None;
         }
         let reason = format!("the console lost contact with {}, which still leads the others", leader.id);
-        Some(BlindSpot { from_us: now_us.saturating_sub(silent_us(leader)), to_us: now_us, reason })
+        Some(BlindSpot { from: now.saturating_sub(silent_for(leader)), to: now, reason })
     }
 
     /// Returns the present loss of contact, if there is one.
@@ -144,7 +147,7 @@ impl Sight {
         self.lost_contact.as_ref()
     }
 
-    pub(super) fn blind_spots_since(&self, from_us: u64) -> Vec<BlindSpot> {
-        self.ended.iter().chain(&self.lost_contact).filter(|spot| spot.to_us > from_us).cloned().collect()
+    pub(super) fn blind_spots_since(&self, from: Duration) -> Vec<BlindSpot> {
+        self.ended.iter().chain(&self.lost_contact).filter(|spot| spot.to > from).cloned().collect()
     }
 }

@@ -1,7 +1,9 @@
 //! Accumulates the measurements for the current step of a drill.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use crate::drill::PACE;
 use crate::drill::report::{Baseline, MetricRange, Outage};
 use crate::drill::spec::condition::{Metric, MetricRef};
 use crate::drill::verify::evaluate::{Sample, Value, highest_term};
@@ -10,23 +12,24 @@ use crate::drill::verify::proof;
 use crate::insight;
 use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, ConnectFailure, OutagePhases};
 use crate::raft::{EventKind, NodeId, Term};
+use crate::util::time::{ClusterDuration, ClusterTime, Span as _};
 
 #[derive(Debug, Default)]
 pub(super) struct StepStats {
     /// The time at which the step's faults were injected, relative to the start of the drill.
-    started_us: u64,
+    started: Duration,
     /// The cluster time and the term at which the step's faults were injected.
-    fault: Option<(u64, Term)>,
+    fault: Option<(ClusterTime, Term)>,
     /// The cluster time at which the first election after the faults started.
-    campaign_us: Option<u64>,
+    campaign: Option<ClusterTime>,
     /// The cluster time at which the first new leader after the faults was elected.
-    elected_us: Option<u64>,
+    elected: Option<ClusterTime>,
     /// For each node, samples of the age of its oldest unsynced write.
-    write_waits_us: BTreeMap<NodeId, Vec<u64>>,
+    write_waits: BTreeMap<NodeId, Vec<Duration>>,
     queue_lengths: Vec<u64>,
     was_busy: bool,
     /// The duration of the longest write stall, and the cluster summary at that time.
-    worst: Option<(u64, String)>,
+    worst: Option<(ClusterDuration, String)>,
     /// The lowest, highest and last value of each tracked metric.
     metrics: Vec<(MetricRef, Option<[Value; 3]>)>,
     /// The nodes that have refused a connection since the faults began.
@@ -36,32 +39,32 @@ pub(super) struct StepStats {
 impl StepStats {
     /// Marks the injection of a step's faults. `view` must be fresh, because it supplies the
     /// cluster time.
-    pub(super) fn start(&mut self, at_us: u64, view: &ClusterView) {
-        self.started_us = at_us;
-        self.fault = highest_term(view).map(|term| (view.now_us, term));
-        self.campaign_us = None;
-        self.elected_us = None;
+    pub(super) fn start(&mut self, at: Duration, view: &ClusterView) {
+        self.started = at;
+        self.fault = highest_term(view).map(|term| (ClusterTime::from_micros(view.now_us), term));
+        self.campaign = None;
+        self.elected = None;
         self.worst = None;
         self.closed_ports.clear();
     }
 
-    pub(super) const fn started_us(&self) -> u64 {
-        self.started_us
+    pub(super) const fn started(&self) -> Duration {
+        self.started
     }
 
     pub(super) fn observe_event(&mut self, event: &ClusterEvent) {
-        let at_us = event.at_us;
+        let at = ClusterTime::from_micros(event.at_us);
         let ClusterEventKind::Node { event, .. } = &event.kind else { return };
-        let Some((began_us, term)) = self.fault else { return };
-        if at_us < began_us {
+        let Some((began, term)) = self.fault else { return };
+        if at < began {
             return;
         }
         match event.kind {
             EventKind::BecamePreCandidate { .. } | EventKind::BecameCandidate => {
-                self.campaign_us.get_or_insert(at_us);
+                self.campaign.get_or_insert(at);
             }
             EventKind::BecameLeader if event.term > term => {
-                self.elected_us.get_or_insert(at_us);
+                self.elected.get_or_insert(at);
             }
             _ => {}
         }
@@ -70,20 +73,20 @@ impl StepStats {
     /// Saves the cluster summary if the current write stall is the longest so far.
     pub(super) fn observe_stall(&mut self, view: &ClusterView) {
         let verdict = insight::verdict(view);
-        let waited_us = verdict.for_us().unwrap_or(0);
+        let waited = verdict.for_us().map(ClusterDuration::from_micros).unwrap_or_default();
         // The later stages of an election end the stall, and say nothing about its cause.
-        let is_worse =
-            self.worst.as_ref().is_none_or(|(worst_us, _)| waited_us >= *worst_us && !insight::is_electing(view));
+        let is_worse = self.worst.as_ref().is_none_or(|(worst, _)| waited >= *worst && !insight::is_electing(view));
         if !verdict.is_healthy() && is_worse {
-            self.worst = Some((waited_us, insight::summary(view)));
+            self.worst = Some((waited, insight::summary(view)));
         }
     }
 
     pub(super) fn observe(&mut self, sample: &Sample<'_>) {
         let view = sample.view;
         for node in &view.nodes {
-            let waits_us = node.native.as_ref().map(|native| native.metrics.unsynced_us.unwrap_or(0));
-            self.write_waits_us.entry(node.id).or_default().extend(waits_us);
+            let wait =
+                node.native.as_ref().map(|native| Duration::from_micros(native.metrics.unsynced_us.unwrap_or(0)));
+            self.write_waits.entry(node.id).or_default().extend(wait);
             if node.failure() == Some(ConnectFailure::Refused) {
                 self.closed_ports.insert(node.id);
             }
@@ -106,11 +109,11 @@ impl StepStats {
     }
 
     pub(super) fn clear_write_waits(&mut self) {
-        self.write_waits_us.clear();
+        self.write_waits.clear();
     }
 
-    pub(super) fn take_write_waits(&mut self) -> BTreeMap<NodeId, Vec<u64>> {
-        std::mem::take(&mut self.write_waits_us)
+    pub(super) fn take_write_waits(&mut self) -> BTreeMap<NodeId, Vec<Duration>> {
+        std::mem::take(&mut self.write_waits)
     }
 
     pub(super) fn take_worst_summary(&mut self) -> Option<String> {
@@ -123,22 +126,22 @@ impl StepStats {
 
     /// Returns the longest outage that the session has recorded since the step's faults.
     pub(super) fn write_outage(&self, view: &ClusterView) -> Option<OutagePhases> {
-        let outages = view.history.outages_since(self.fault?.0);
+        let outages = view.history.outages_since(self.fault?.0.as_micros());
         outages.map(|outage| outage.outage(view.now_us)).max_by_key(|outage| outage.duration_us)
     }
 
     /// Returns the phases of the step's outage, if a new leader was elected.
     pub(super) fn outage(&self, ledger: &Ledger, terms: u64) -> Option<Outage> {
-        let ((fault_us, _), elected_us) = self.fault.zip(self.elected_us)?;
+        let ((fault, _), elected) = self.fault.zip(self.elected)?;
         // If the start of the election was not observed, count the election as instantaneous. In a
         // leadership transfer, for example, the successor campaigns immediately.
-        let campaign_us = self.campaign_us.unwrap_or(elected_us).min(elected_us);
-        let elected_at_us = self.started_us + elected_us.saturating_sub(fault_us);
-        let (_, first_us) = ledger.writes_between(elected_at_us, u64::MAX);
+        let campaign = self.campaign.unwrap_or(elected).min(elected);
+        let elected_in_drill = self.started + PACE.to_real(elected.since(fault));
+        let (_, first_write) = ledger.writes_between(elected_in_drill, Duration::MAX);
         Some(Outage {
-            detect_us: campaign_us.saturating_sub(fault_us),
-            elect_us: elected_us - campaign_us,
-            first_commit_us: first_us?.saturating_sub(elected_at_us),
+            detect: PACE.to_real(campaign.since(fault)),
+            elect: PACE.to_real(elected.since(campaign)),
+            first_commit: first_write?.saturating_sub(elected_in_drill),
             terms,
         })
     }
@@ -153,13 +156,13 @@ impl StepStats {
     /// Stops tracking metrics and returns their ranges, with baseline values where available.
     pub(super) fn take_ranges(&mut self, before: Option<&Baseline>) -> Vec<MetricRange> {
         let baseline = |metric: Metric| {
-            let us = match metric {
+            let value = match metric {
                 Metric::Writes => before.map(|before| before.writes_per_second),
-                Metric::P50 => before.and_then(|before| before.p50_us),
-                Metric::P99 => before.and_then(|before| before.p99_us),
+                Metric::P50 => before.and_then(|before| before.p50).map(Duration::micros),
+                Metric::P99 => before.and_then(|before| before.p99).map(Duration::micros),
                 _ => None,
             };
-            us.map_or_else(String::new, |us| format!("; {} before", Value::Number(us).display(metric.unit())))
+            value.map_or_else(String::new, |value| format!("; {} before", Value::Number(value).display(metric.unit())))
         };
         let range = |(tracked, range): (MetricRef, Option<[Value; 3]>)| {
             let unit = tracked.metric.unit();

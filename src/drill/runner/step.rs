@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::sight::silent_us;
+use super::sight::silent_for;
 use super::{Runner, describe_response};
 use crate::drill::hooks::{self, lease::HookLease};
 use crate::drill::report::verdict::{DrillVerdict, Finding};
@@ -25,19 +25,20 @@ use crate::model::policy::TTL_MS_MAX;
 use crate::model::{Answer, ClusterView, Hosting, MemberOperation, Operation, RefusalCode};
 use crate::raft::NodeId;
 use crate::session::Reply;
+use crate::util::time::ClusterTime;
 use crate::util::units::exact_duration;
 
 /// The time within which a step's start condition must hold.
-const START_TIMEOUT_US: u64 = 60_000_000;
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// How long traffic is measured before a fault is injected.
-const TRAFFIC_SAMPLE_US: u64 = 300_000;
+const TRAFFIC_SAMPLE: Duration = Duration::from_millis(300);
 
 /// The time allowed for in-flight messages to arrive after a fault is injected.
-const IN_FLIGHT_GRACE_US: u64 = 100_000;
+const IN_FLIGHT_GRACE: Duration = Duration::from_millis(100);
 
 /// If the target of a hook's crash or pause still responds after this long, the hook has missed.
-const HOOK_EFFECT_US: u64 = 5_000_000;
+const HOOK_EFFECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The nodes of a running cluster end a fault by themselves this long after its TTL. The step needs
 /// that time for its last readings.
@@ -52,8 +53,8 @@ pub(super) struct StepRun {
     /// The members that the step removes on purpose.
     pub(super) removed: Vec<NodeId>,
     /// The time at which the faults were injected.
-    pub(super) at_us: u64,
-    pub(super) lasted_us: u64,
+    pub(super) at: Duration,
+    pub(super) lasted: Duration,
     pub(super) measured: Measurements,
     pub(super) expect: Vec<ConditionWatch>,
     pub(super) after: Vec<ConditionWatch>,
@@ -89,7 +90,7 @@ impl BackgroundOperations {
             let status = if is_done { ConditionStatus::Held } else { ConditionStatus::Failed };
             let observed =
                 answer.map_or_else(|| "not finished in time".to_owned(), |answer| describe_response(&answer));
-            all.push(ConditionResult { condition: text.clone(), status, observed, after_us: None, plain_words: None });
+            all.push(ConditionResult { condition: text.clone(), status, observed, after: None, plain_words: None });
         }
         all
     }
@@ -109,9 +110,9 @@ fn refused(reason: String) -> Finding {
 
 impl Runner<'_> {
     /// Runs a step. Once a fault has begun, the step gets a report, however it ends.
-    pub(super) async fn run_step(&mut self, step: &Step, steps_started_us: u64) -> Result<StepReport, Finding> {
+    pub(super) async fn run_step(&mut self, step: &Step, steps_started: Duration) -> Result<StepReport, Finding> {
         let mut run = StepRun::default();
-        run.stopped = self.run_faults(step, steps_started_us, &mut run).await.err();
+        run.stopped = self.run_faults(step, steps_started, &mut run).await.err();
         if let Some(finding) = &run.stopped {
             if run.faults.is_empty() {
                 return Err(finding.clone());
@@ -121,8 +122,8 @@ impl Runner<'_> {
         }
         run.claims = FaultClaim::merged(std::mem::take(&mut run.claims));
         run.expect = std::mem::take(&mut self.watches);
-        run.lasted_us = self.now_us().saturating_sub(run.at_us);
-        run.requests = self.clients.ledger().operations_since(run.at_us);
+        run.lasted = self.now().saturating_sub(run.at);
+        run.requests = self.clients.ledger().operations_since(run.at);
         run.metrics = self.stats.take_ranges(self.report.baseline.as_ref());
         self.clients.write_to_targets(&[]);
         self.score_guess();
@@ -131,9 +132,9 @@ impl Runner<'_> {
         self.undo_faults(&mut run).await;
         self.progress.clear_faults();
         if run.stopped.is_none() {
-            let now_us = self.now_us();
+            let now = self.now();
             self.watches =
-                step.after.iter().map(|it| ConditionWatch::within(*it, self.recovery_timeout_us(), now_us)).collect();
+                step.after.iter().map(|it| ConditionWatch::within(*it, self.recovery_timeout(), now)).collect();
         }
         self.wait_for_recovery(&mut run).await;
         run.after = std::mem::take(&mut self.watches);
@@ -143,13 +144,13 @@ impl Runner<'_> {
     }
 
     /// Injects the step's faults when their time has come, and watches the cluster until they expire.
-    async fn run_faults(&mut self, step: &Step, steps_started_us: u64, run: &mut StepRun) -> Result<(), Finding> {
+    async fn run_faults(&mut self, step: &Step, steps_started: Duration, run: &mut StepRun) -> Result<(), Finding> {
         run.measured.long_before = take_readings(&*self.fresh_view().await?);
-        let long_before_us = self.now_us();
+        let long_before_at = self.now();
         // Measure normal traffic first. Silence on a link proves that it was cut only if the link
         // was in use before.
-        self.watch(self.now_us() + TRAFFIC_SAMPLE_US, &mut [], false).await?;
-        self.wait_for_start(step, steps_started_us).await?;
+        self.watch(self.now() + TRAFFIC_SAMPLE, &mut [], false).await?;
+        self.wait_for_start(step, steps_started).await?;
         if let Some(fault) = self.lasting_cluster_fault().await? {
             return Err(Finding::new(DrillVerdict::Aborted, format!("{fault}, so the fault was not injected")));
         }
@@ -160,23 +161,23 @@ impl Runner<'_> {
             view = self.fresh_view().await?;
         }
         let (queue_before, _) = self.stats.take_queue_samples();
-        run.measured.baseline_duration_us = self.now_us().saturating_sub(long_before_us);
+        run.measured.baseline_duration = self.now().saturating_sub(long_before_at);
         run.measured.before = take_readings(&view);
         self.inject(step, &roles, &view, run).await?;
         self.watch_alert();
-        self.watch_guess(run.at_us);
-        self.progress.set_faults(run.faults.clone(), run.at_us + step.ttl_us);
+        self.watch_guess(run.at);
+        self.progress.set_faults(run.faults.clone(), run.at + step.ttl);
         self.stats.track_metrics(&step.metrics, self.drill.clients > 0);
-        self.watches = step.expect.iter().map(|condition| ConditionWatch::expectation(*condition, run.at_us)).collect();
+        self.watches = step.expect.iter().map(|condition| ConditionWatch::expectation(*condition, run.at)).collect();
         self.is_view_outdated = true;
-        self.watch(self.now_us() + IN_FLIGHT_GRACE_US, &mut [], false).await?;
+        self.watch(self.now() + IN_FLIGHT_GRACE, &mut [], false).await?;
         let early = self.fresh_view().await?;
         self.is_view_outdated = false;
         run.measured.early = take_readings(&early);
-        let early_us = self.now_us();
+        let early_at = self.now();
         self.stats.clear_write_waits();
         let mut background = self.start_background(step, &roles, &early, run)?;
-        self.hold(run, step.ttl_us).await?;
+        self.hold(run, step.ttl).await?;
 
         // The last readings take time, which the conditions must not get in addition.
         let expect = std::mem::take(&mut self.watches);
@@ -186,12 +187,12 @@ impl Runner<'_> {
         let (queue_during, was_busy) = self.stats.take_queue_samples();
         let measured = &mut run.measured;
         measured.late = take_readings(&late);
-        measured.cluster_us = late.now_us.saturating_sub(early.now_us);
+        measured.cluster_duration = ClusterTime::from_micros(late.now_us).since(ClusterTime::from_micros(early.now_us));
         measured.queues = [queue_before, queue_during];
         measured.was_busy = was_busy;
-        measured.slowdown_us = self.slowdown_us();
-        measured.duration_us = self.now_us().saturating_sub(early_us);
-        measured.write_waits_us = self.stats.take_write_waits();
+        measured.slowdown = self.slowdown();
+        measured.duration = self.now().saturating_sub(early_at);
+        measured.write_waits = self.stats.take_write_waits();
         measured.closed.clone_from(self.stats.closed_ports());
         if self.drill.forecast {
             let earlier = view.forecast_log.forecasts.last().map_or(0, |last| last.number);
@@ -203,12 +204,12 @@ impl Runner<'_> {
 
     /// Polls until the faults expire. A hook whose target keeps running may have hit something
     /// else, so that ends the step early.
-    async fn hold(&mut self, run: &StepRun, ttl_us: u64) -> Result<(), Finding> {
+    async fn hold(&mut self, run: &StepRun, ttl: Duration) -> Result<(), Finding> {
         let mut was_stopped = false;
         loop {
             self.poll(&mut [])?;
-            let lasted_us = self.now_us().saturating_sub(run.at_us);
-            if lasted_us >= ttl_us {
+            let lasted = self.now().saturating_sub(run.at);
+            if lasted >= ttl {
                 return Ok(());
             }
             let view = self.session.latest();
@@ -216,14 +217,14 @@ impl Runner<'_> {
                 && let Some(target) = run.claims.iter().flat_map(FaultClaim::stopped).find_map(|id| view.node(*id))
             {
                 was_stopped |= !target.is_running() || target.is_stale();
-                if target.is_running() && lasted_us.saturating_sub(silent_us(target)) > HOOK_EFFECT_US {
+                if target.is_running() && lasted.saturating_sub(silent_for(target)) > HOOK_EFFECT_TIMEOUT {
                     let problem = if was_stopped {
                         "came back while the fault was active: a supervisor may have restarted it, or the hook ended"
                             .to_owned()
                     } else {
                         format!(
                             "still responds after {}: check `members` and the hook in the context",
-                            exact_duration(HOOK_EFFECT_US)
+                            exact_duration(HOOK_EFFECT_TIMEOUT)
                         )
                     };
                     let reason = format!("the fault could not be verified: {} {problem}", target.id);
@@ -235,17 +236,17 @@ impl Runner<'_> {
     }
 
     /// Waits for the step's start time or start condition, and for Enter if the step is manual.
-    async fn wait_for_start(&mut self, step: &Step, steps_started_us: u64) -> Result<(), Finding> {
+    async fn wait_for_start(&mut self, step: &Step, steps_started: Duration) -> Result<(), Finding> {
         if step.manual {
             self.prompt(&format!("press Enter to continue: {}", step.note)).await?;
         }
         match step.start {
             Start::Now => Ok(()),
-            Start::At(us) => self.watch(steps_started_us + us, &mut [], false).await,
+            Start::At(offset) => self.watch(steps_started + offset, &mut [], false).await,
             Start::When(condition) => {
-                let now_us = self.now_us();
-                let mut when = [ConditionWatch::within(condition, START_TIMEOUT_US, now_us)];
-                self.watch(now_us + START_TIMEOUT_US, &mut when, true).await?;
+                let now = self.now();
+                let mut when = [ConditionWatch::within(condition, START_TIMEOUT, now)];
+                self.watch(now + START_TIMEOUT, &mut when, true).await?;
                 if when[0].has_held() {
                     return Ok(());
                 }
@@ -266,7 +267,7 @@ impl Runner<'_> {
                 let reason = format!("`{text}` failed: {}", describe_response(&response));
                 return Err(Finding::new(DrillVerdict::Inconclusive, reason));
             }
-            self.timeline.record_operation(self.now_us(), &text, &session.latest());
+            self.timeline.record_operation(self.now(), &text, &session.latest());
             self.log(&format!("{text}: {}", describe_response(&response)));
         }
         Ok(())
@@ -309,7 +310,7 @@ impl Runner<'_> {
         let operations = step.concurrent.iter().map(|text| self.resolve_operation(text, roles, view, run));
         let operations: Vec<_> = operations.collect::<Result<_, _>>()?;
         for (_, text) in &operations {
-            self.timeline.record_operation(self.now_us(), text, &self.session.latest());
+            self.timeline.record_operation(self.now(), text, &self.session.latest());
         }
         let texts = operations.iter().map(|(_, text)| text.clone()).collect();
         let session = self.session.clone();
@@ -347,12 +348,12 @@ impl Runner<'_> {
             }
         }
         let term_before = highest_term(view);
-        let at_us = self.now_us();
+        let at = self.now();
         self.context.targets.clone_from(&targets);
         self.context.term_before = term_before;
         self.failures.begin_step(targets.clone());
-        self.stats.start(at_us, view);
-        run.at_us = at_us;
+        self.stats.start(at, view);
+        run.at = at;
         let grammar = Grammar::new(self.session.commands);
         for (index, fault) in faults.iter().enumerate() {
             let text = fault.print(grammar);
@@ -364,8 +365,8 @@ impl Runner<'_> {
                 run.is_hooked = self.settings.hooks.covers(operation);
                 self.failures.expect(&now, operation, &claim, run.is_hooked);
             }
-            self.timeline.record_view(self.now_us(), &now);
-            let injected = self.inject_fault(fault, &text, step.ttl_us).await;
+            self.timeline.record_view(self.now(), &now);
+            let injected = self.inject_fault(fault, &text, step.ttl).await;
             // A fault that was not confirmed may still have taken effect.
             if !injected.as_ref().is_err_and(|finding| finding.verdict == DrillVerdict::Refused) {
                 self.report.has_injected = true;
@@ -373,16 +374,16 @@ impl Runner<'_> {
                 run.faults.push(text.clone());
             }
             injected?;
-            self.timeline.record_operation(self.now_us(), &text, &now);
+            self.timeline.record_operation(self.now(), &text, &now);
         }
-        self.probes_valid_from_us = self.now_us();
-        self.clients.ledger().note_fault(self.now_us());
+        self.probes_valid_from = self.now();
+        self.clients.ledger().note_fault(self.now());
         if run.is_hooked {
             // A hook command may take seconds to inject its fault, so time the fault from now.
-            run.at_us = self.now_us();
-            self.clients.ledger().restart_rates(run.at_us);
+            run.at = self.now();
+            self.clients.ledger().restart_rates(run.at);
         }
-        self.log_at(run.at_us, &format!("{}: {}", step.note, run.faults.join("; ")));
+        self.log_at(run.at, &format!("{}: {}", step.note, run.faults.join("; ")));
         if step.expect.iter().any(|condition| condition.metric == Metric::TargetWrites) {
             self.clients.write_to_targets(&targets);
         }
@@ -392,7 +393,7 @@ impl Runner<'_> {
         Ok(())
     }
 
-    async fn inject_fault(&mut self, fault: &StepFault, text: &str, ttl_us: u64) -> Result<(), Finding> {
+    async fn inject_fault(&mut self, fault: &StepFault, text: &str, ttl: Duration) -> Result<(), Finding> {
         let operation = match fault {
             StepFault::Operation(operation) => operation,
             StepFault::Overload(times) => {
@@ -404,19 +405,19 @@ impl Runner<'_> {
                 return Ok(());
             }
         };
-        if let Some(call) = self.settings.hooks.call(operation, ttl_us).map_err(refused)? {
+        if let Some(call) = self.settings.hooks.call(operation, ttl).map_err(refused)? {
             let mut lease = HookLease::record(&call, &self.settings.hooks.journal).map_err(refused)?;
             self.report.has_injected = true;
             self.log(&format!("running the hook for {text}"));
             let started = self.poll_during(lease.start()).await;
-            self.undo.set_lease(lease, self.now_us() + hooks::timer_seconds(ttl_us) * 1_000_000);
+            self.undo.set_lease(lease, self.now() + hooks::timer(ttl));
             return started?.map_err(|reason| Finding::new(DrillVerdict::Inconclusive, reason));
         }
         // Register the undo first, because the fault may take effect even if the request times out.
         self.undo.add_fault(operation);
         let timeout = self.settings.request_timeout;
         let response = if self.before.session.hosting == Hosting::Attached {
-            let ttl = (Duration::from_micros(ttl_us) + TTL_MARGIN).min(Duration::from_millis(TTL_MS_MAX));
+            let ttl = (ttl + TTL_MARGIN).min(Duration::from_millis(TTL_MS_MAX));
             self.session.request_fault(operation.clone(), ttl, timeout).await
         } else {
             self.session.request(operation.clone(), Some(timeout)).await

@@ -2,11 +2,13 @@
 //!
 //! If the console had a blind spot during the step, whatever that may have caused is unknown.
 
+use std::time::Duration;
+
 use super::Runner;
 use super::step::StepRun;
-use crate::drill::report::measured::{BlindSpot, Measured};
+use crate::drill::report::measured::{BlindSpot, Measured, per_second};
 use crate::drill::report::verdict::{DrillVerdict, Finding};
-use crate::drill::report::{ForecastResult, RequestRate, StepForecast, StepReport};
+use crate::drill::report::{ForecastResult, RequestRate, StepForecast, StepReport, real_duration};
 use crate::drill::spec::Step;
 use crate::drill::verify::evaluate::highest_term;
 use crate::drill::verify::proof::FaultProof;
@@ -15,22 +17,22 @@ use crate::insight;
 use crate::model::{ClusterView, ForecastEvaluation, OutagePhases, PastForecast, grammar};
 
 /// An outage that was estimated by polling may exceed the clients' wait by this much.
-const POLLING_ERROR_US: u64 = 500_000;
+const POLLING_ERROR: Duration = Duration::from_millis(500);
 
 impl Runner<'_> {
     pub(super) fn step_report(&mut self, step: &Step, mut run: StepRun) -> StepReport {
         let view = self.session.latest();
-        let started_us = self.stats.started_us();
-        let now_us = self.now_us();
-        let mut blind_spots = self.sight.blind_spots_since(started_us);
-        let probes = self.probes.iter().map(|probe| probe.report(started_us, now_us, &blind_spots)).collect();
-        let gap_us = self.clients.ledger().metrics(started_us, now_us).outage_us;
-        blind_spots.retain(|spot| spot.distorts(gap_us));
+        let started = self.stats.started();
+        let now = self.now();
+        let mut blind_spots = self.sight.blind_spots_since(started);
+        let probes = self.probes.iter().map(|probe| probe.report(started, now, &blind_spots)).collect();
+        let gap = self.clients.ledger().metrics(started, now).outage;
+        blind_spots.retain(|spot| spot.distorts(gap));
         for spot in &blind_spots {
             run.expect.iter_mut().chain(&mut run.after).for_each(|watch| watch.discount(spot));
         }
         let terms = highest_term(&view).zip(self.context.term_before);
-        let elections = match terms.map(|(now, before)| now.0.saturating_sub(before.0)) {
+        let elections = match terms.map(|(after, before)| after.0.saturating_sub(before.0)) {
             Some(count) if self.sight.lost_contact().is_some() => Measured::partial(count),
             count => count.into(),
         };
@@ -42,12 +44,12 @@ impl Runner<'_> {
             proof: proof(&run),
             healed: run.remains.is_none() && !self.undo.has_failed,
             faults: run.faults,
-            at_us: run.at_us,
-            duration_us: run.lasted_us,
+            at: run.at,
+            duration: run.lasted,
             expect: run.expect.iter().map(ConditionWatch::result).chain(run.operations).collect(),
             after: run.after.iter().map(ConditionWatch::result).collect(),
             probes,
-            longest_outage_us: Measured::Unknown,
+            longest_outage: Measured::Unknown,
             writes_resumed: None,
             write_outage: None,
             outage: None,
@@ -62,12 +64,13 @@ impl Runner<'_> {
             if self.drill.clients > 0 {
                 let have_resumed = self.have_writes_resumed();
                 report.writes_resumed = Some(have_resumed);
-                report.longest_outage_us =
-                    if have_resumed { Measured::Exactly(gap_us) } else { Measured::AtLeast(gap_us) };
-                let reached = (run.requests * 1_000_000).checked_div(run.lasted_us);
-                report.rate = reached.map(|reached| RequestRate { requested: self.drill.rate.into(), reached });
+                report.longest_outage = if have_resumed { Measured::Exactly(gap) } else { Measured::AtLeast(gap) };
+                if !run.lasted.is_zero() {
+                    let reached = per_second(run.requests, run.lasted);
+                    report.rate = Some(RequestRate { requested: self.drill.rate.into(), reached });
+                }
             }
-            report.write_outage = self.write_outage(&view, report.longest_outage_us);
+            report.write_outage = self.write_outage(&view, report.longest_outage);
             report.outage = elections.lower_bound().and_then(|terms| self.stats.outage(&self.clients.ledger(), terms));
             // The members of the other engines know less about writes than the probes do.
             if !self.settings.lacks_store {
@@ -82,9 +85,9 @@ impl Runner<'_> {
 
     /// Returns the step's longest outage according to the members. Polling can be seconds off, so
     /// its estimate counts only if the clients confirm it.
-    fn write_outage(&self, view: &ClusterView, clients_waited: Measured) -> Option<OutagePhases> {
+    fn write_outage(&self, view: &ClusterView, clients_waited: Measured<Duration>) -> Option<OutagePhases> {
         let outage = self.stats.write_outage(view)?;
-        if view.is_polled() && outage.duration_us > clients_waited.lower_bound()? + POLLING_ERROR_US {
+        if view.is_polled() && real_duration(outage) > clients_waited.lower_bound()? + POLLING_ERROR {
             return None;
         }
         Some(outage)

@@ -10,22 +10,23 @@ use crate::raft::{NodeId, Term};
 use crate::recording::{Record, SessionRecorder};
 use crate::util::sync::lock;
 use crate::util::text::utc;
+use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 use crate::util::units::duration;
 
 /// A report has at most this many events and at most this many leader changes.
 const MAX_ENTRIES: usize = 500;
 
-/// Something that happened at `at_us`, which may be some time before the drill noticed it.
+/// Something that happened at the given time, which may be well before the drill noticed it.
 pub(super) struct Noticed {
-    pub(super) at_us: u64,
+    pub(super) at: Duration,
     pub(super) text: String,
 }
 
 pub(super) struct Timeline<'a> {
     output: &'a mut (dyn FnMut(&str) + Send),
     recorder: Option<&'a Mutex<SessionRecorder>>,
-    /// The Unix time at which the drill began, if the cluster runs in real time.
-    started_unix_us: Option<u64>,
+    /// The calendar time at which the drill began, if the cluster runs in real time.
+    started_unix: Option<UnixTime>,
     /// The version of the last view in the recording.
     recorded_version: u64,
     events: Vec<TimelineEvent>,
@@ -40,12 +41,12 @@ impl<'a> Timeline<'a> {
     pub(super) fn new(
         output: &'a mut (dyn FnMut(&str) + Send),
         recorder: Option<&'a Mutex<SessionRecorder>>,
-        started_unix_us: Option<u64>,
+        started_unix: Option<UnixTime>,
     ) -> Self {
         Self {
             output,
             recorder,
-            started_unix_us,
+            started_unix,
             recorded_version: 0,
             events: Vec::new(),
             announced_leader: None,
@@ -55,20 +56,20 @@ impl<'a> Timeline<'a> {
     }
 
     /// Converts a time since the start of the drill to UTC.
-    pub(super) fn clock_time(&self, at_us: u64) -> Option<String> {
-        Some(utc(Duration::from_micros(self.started_unix_us? + at_us)))
+    pub(super) fn clock_time(&self, at: Duration) -> Option<String> {
+        Some(utc((self.started_unix? + at).since_start()))
     }
 
     /// Adds an event, which may be older than others because it took time to verify.
-    pub(super) fn insert(&mut self, at_us: u64, text: &str) {
+    pub(super) fn insert(&mut self, at: Duration, text: &str) {
         if self.events.len() < MAX_ENTRIES {
-            let place = self.events.partition_point(|event| event.at_us <= at_us);
-            self.events.insert(place, TimelineEvent { at_us, at: self.clock_time(at_us), text: text.to_owned() });
+            let place = self.events.partition_point(|event| event.elapsed <= at);
+            self.events.insert(place, TimelineEvent { elapsed: at, at: self.clock_time(at), text: text.to_owned() });
         }
     }
 
-    pub(super) fn print(&mut self, at_us: u64, text: &str) {
-        (self.output)(&format!("{:>7} {text}", duration(at_us)));
+    pub(super) fn print(&mut self, at: Duration, text: &str) {
+        (self.output)(&format!("{:>7} {text}", duration(at)));
     }
 
     pub(super) fn copy_to(&self, report: &mut DrillReport) {
@@ -83,7 +84,7 @@ impl<'a> Timeline<'a> {
             self.last_change = Some(now);
             let leader = now.0.map(|node| node.to_string());
             let term = now.1.map(|term| term.0);
-            self.leaders.push(LeaderChange { at_us: sample.at_us, leader, term });
+            self.leaders.push(LeaderChange { at: sample.at, leader, term });
         }
     }
 
@@ -103,27 +104,28 @@ impl<'a> Timeline<'a> {
         Some(text)
     }
 
-    pub(super) fn record_event(&self, at_us: u64, event: &ClusterEvent) {
-        self.record(at_us, || Record::Event(event.clone()));
+    pub(super) fn record_event(&self, at: Duration, event: &ClusterEvent) {
+        self.record(at, || Record::Event(event.clone()));
     }
 
     /// Adds a view to the recording, unless it is unchanged.
-    pub(super) fn record_view(&mut self, at_us: u64, view: &ClusterView) {
+    pub(super) fn record_view(&mut self, at: Duration, view: &ClusterView) {
         if self.recorded_version != view.version {
-            self.record(at_us, || Record::View(Box::new(view.clone())));
+            self.record(at, || Record::View(Box::new(view.clone())));
             self.recorded_version = view.version;
         }
     }
 
     /// Adds an operation to the recording, so that `export --script` can reproduce it.
-    pub(super) fn record_operation(&self, at_us: u64, text: &str, before: &ClusterView) {
+    pub(super) fn record_operation(&self, at: Duration, text: &str, before: &ClusterView) {
         let line = format!("$ {text}: run by the drill");
-        self.record(at_us, || Record::Answer { at_us: before.now_us + 1, line, is_ok: true, is_milestone: false });
+        let just_after = ClusterTime::from_micros(before.now_us) + ClusterDuration::from_micros(1);
+        self.record(at, || Record::Answer { at_us: just_after.as_micros(), line, is_ok: true, is_milestone: false });
     }
 
-    fn record(&self, at_us: u64, record: impl FnOnce() -> Record) {
+    fn record(&self, at: Duration, record: impl FnOnce() -> Record) {
         if let Some(recorder) = self.recorder {
-            lock(recorder).record(at_us / 1_000, record());
+            lock(recorder).record(at.as_millis() as u64, record());
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Undoes a drill's faults and membership changes, and announces at once if that fails.
 
 use std::pin::pin;
+use std::time::Duration;
 
 use super::step::StepRun;
 use super::{Runner, describe_response};
@@ -17,10 +18,10 @@ pub(super) struct UndoLog {
     operations: Vec<Operation>,
     lease: Option<HookLease>,
     /// When the hook's own timer ends its fault.
-    timer_ends_us: u64,
+    timer_ends: Duration,
     member_changes: Vec<MemberOperation>,
     /// When the last faults were undone.
-    pub(super) done_us: u64,
+    pub(super) done_at: Duration,
     pub(super) has_failed: bool,
 }
 
@@ -33,9 +34,9 @@ impl UndoLog {
         self.member_changes.push(change);
     }
 
-    pub(super) fn set_lease(&mut self, lease: HookLease, timer_ends_us: u64) {
+    pub(super) fn set_lease(&mut self, lease: HookLease, timer_ends: Duration) {
         self.lease = Some(lease);
-        self.timer_ends_us = timer_ends_us;
+        self.timer_ends = timer_ends;
     }
 }
 
@@ -48,8 +49,8 @@ impl Runner<'_> {
             self.undo_hook(lease, run).await;
         }
         self.send_undo_operations().await;
-        self.undo.done_us = self.now_us();
-        self.probes_valid_from_us = self.undo.done_us;
+        self.undo.done_at = self.now();
+        self.probes_valid_from = self.undo.done_at;
     }
 
     pub(super) async fn send_undo_operations(&mut self) {
@@ -64,7 +65,7 @@ impl Runner<'_> {
             let response = self.session.request(operation.clone(), Some(self.settings.request_timeout)).await;
             let text = grammar::print(&operation);
             if matches!(&response, Ok(answer) if answer.is_ok()) {
-                self.timeline.record_operation(self.now_us(), &text, &view);
+                self.timeline.record_operation(self.now(), &text, &view);
             } else if !matches!(response, Ok(Answer::Refused { code: RefusalCode::AlreadyRunning, .. })) {
                 let note = format!(
                     "`{text}` failed: {}; faults expire when this session closes",
@@ -101,8 +102,8 @@ impl Runner<'_> {
     }
 
     fn describe_timer(&self) -> String {
-        let ends_us = self.undo.timer_ends_us;
-        let time = self.timeline.clock_time(ends_us).unwrap_or_else(|| duration(ends_us));
+        let ends = self.undo.timer_ends;
+        let time = self.timeline.clock_time(ends).unwrap_or_else(|| duration(ends));
         format!("; the hook's own timer expires at {time}, but does not run `undo`")
     }
 

@@ -8,6 +8,7 @@
 //! leader. A second key press skips an incomplete step, so the presenter cannot get stuck.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::aliases::Aliases;
 use super::file::{AnswerSource, AudienceQuestion, Scene, SceneStep};
@@ -19,12 +20,13 @@ use crate::insight;
 use crate::model::grammar::Grammar;
 use crate::model::{Answer, ClusterView, Operation, OperationId, RunState, Target, impact, narrate};
 use crate::raft::Index;
+use crate::util::time::RealTime;
 
 /// The conditions that must hold before a scene starts.
 const HEALTHY: [&str; 3] = ["leaders == 1", "claimants == 1", "in_sync == all"];
 
 /// The minimum real time between two operations that reset the cluster for a scene.
-const RESET_INTERVAL_US: u64 = 1_000_000;
+const RESET_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug)]
 enum Phase {
@@ -73,7 +75,7 @@ pub struct Show {
     /// Whether the show must wait for a response to its most recent operation.
     is_awaited: bool,
     /// The time of the last operation that was sent to reset the cluster.
-    last_reset_us: Option<u64>,
+    last_reset: Option<RealTime>,
     /// Whether the presenter has tried to advance before the step was complete. A second attempt
     /// skips the step.
     skip_requested: bool,
@@ -102,7 +104,7 @@ impl Show {
             unanswered: Vec::new(),
             awaited_id: None,
             is_awaited: false,
-            last_reset_us: None,
+            last_reset: None,
             skip_requested: false,
             answer: String::new(),
             guess: Guess::default(),
@@ -218,19 +220,20 @@ impl Show {
         if let Some(operation) = missing {
             // The view may not show the effect of the previous operation yet, so wait before
             // sending another.
-            let is_too_soon =
-                self.last_reset_us.is_some_and(|last_reset_us| view.real_us < last_reset_us + RESET_INTERVAL_US);
+            let is_too_soon = self
+                .last_reset
+                .is_some_and(|last_reset| RealTime::from_micros(view.real_us) < last_reset + RESET_INTERVAL);
             if is_too_soon {
                 return None;
             }
-            self.last_reset_us = Some(view.real_us);
+            self.last_reset = Some(RealTime::from_micros(view.real_us));
             self.is_awaited = true;
             return Some(operation);
         }
         if HEALTHY.iter().all(|text| self.holds(text, view) == Some(true)) {
             self.aliases = Aliases::from_view(view);
             self.start_index = view.leader().and_then(|leader| leader.last).map_or(Index::ZERO, |last| last.index);
-            self.last_reset_us = None;
+            self.last_reset = None;
             self.has_paused = false;
             let needed = self.scene().map_or(0, |scene| scene.min_nodes);
             let count = self.aliases.0.len();
@@ -266,7 +269,8 @@ impl Show {
                 return Some(self.set_paused(false));
             }
             let watches = step.until.iter().filter_map(|text| self.aliases.fill(text).ok()?.parse().ok());
-            let watches = watches.map(|condition| ConditionWatch::new(condition, view.real_us)).collect();
+            let now = RealTime::from_micros(view.real_us).since_start();
+            let watches = watches.map(|condition| ConditionWatch::new(condition, now)).collect();
             self.phase = Phase::Waiting(view.version, watches);
             return None;
         };
@@ -435,7 +439,7 @@ impl Show {
         self.step = 0;
         self.phase = Phase::Preparing;
         self.awaited_id = None;
-        self.last_reset_us = None;
+        self.last_reset = None;
         self.error = None;
         self.skip_requested = false;
     }
@@ -503,5 +507,5 @@ impl Show {
 }
 
 fn scene_sample<'a>(view: &'a ClusterView, step: &'a StepContext) -> Sample<'a> {
-    Sample { at_us: view.real_us, view, clients: None, step }
+    Sample { at: RealTime::from_micros(view.real_us).since_start(), view, clients: None, step }
 }

@@ -4,6 +4,7 @@
 //! the available metrics, which are computed from node reports and from the drill's clients.
 
 use std::fmt;
+use std::time::Duration;
 
 use super::probe::ProbeName;
 use crate::drill::verify::evaluate::Value;
@@ -233,10 +234,10 @@ pub enum Operand {
 pub enum TimeQualifier {
     /// The condition must be true at the end of the observation period.
     AtEnd,
-    /// The condition must become true within this many microseconds.
-    Within(u64),
-    /// The condition must stay true for this many microseconds.
-    For(u64),
+    /// The condition must become true within this time.
+    Within(Duration),
+    /// The condition must stay true for this long.
+    For(Duration),
     /// The condition must be true throughout the observation period.
     Always,
 }
@@ -368,7 +369,9 @@ fn split_timing(text: &str) -> Result<(&str, TimeQualifier), ConditionError> {
     if let Some(rest) = text.strip_suffix(" always") {
         return Ok((rest, TimeQualifier::Always));
     }
-    let time = |time: &str| values::duration(time.trim()).map_err(|error| ConditionError(error.to_string()));
+    let time = |time: &str| {
+        values::duration(time.trim()).map(Duration::from_micros).map_err(|error| ConditionError(error.to_string()))
+    };
     if let Some((rest, within)) = text.rsplit_once(" within ") {
         return Ok((rest, TimeQualifier::Within(time(within)?)));
     }
@@ -484,8 +487,8 @@ impl fmt::Display for DrillCondition {
         }
         match self.timing {
             TimeQualifier::AtEnd => Ok(()),
-            TimeQualifier::Within(us) => write!(f, " within {}", exact_duration(us)),
-            TimeQualifier::For(us) => write!(f, " for {}", exact_duration(us)),
+            TimeQualifier::Within(limit) => write!(f, " within {}", exact_duration(limit)),
+            TimeQualifier::For(span) => write!(f, " for {}", exact_duration(span)),
             TimeQualifier::Always => f.write_str(" always"),
         }
     }

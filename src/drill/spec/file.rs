@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -25,25 +26,25 @@ use crate::util::units::exact_duration;
 pub use super::Step;
 
 /// The default duration of a fault.
-const DEFAULT_TTL_US: u64 = 5_000_000;
+const DEFAULT_TTL: Duration = Duration::from_secs(5);
 /// The maximum duration of a fault. It stays below the ten minutes after which nodes remove a fault
 /// automatically.
-pub const TTL_US_MAX: u64 = 9 * 60 * 1_000_000;
+pub const TTL_MAX: Duration = Duration::from_mins(9);
 /// The minimum duration of a fault. A shorter fault cannot be verified.
-const TTL_US_MIN: u64 = 500_000;
+const TTL_MIN: Duration = Duration::from_millis(500);
 /// The default duration of the baseline measurement.
-const DEFAULT_BASELINE_US: u64 = 2_000_000;
+const DEFAULT_BASELINE: Duration = Duration::from_secs(2);
 /// The default time that monitoring has to detect a fault.
-const DEFAULT_ALERT_TIMEOUT_US: u64 = 30_000_000;
+const DEFAULT_ALERT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The default time limit of a drill.
-const DEFAULT_TIME_BOX_US: u64 = 5 * 60 * 1_000_000;
+const DEFAULT_TIME_BOX: Duration = Duration::from_mins(5);
 /// The maximum time limit of a drill. A session's permission to change an attached cluster expires,
 /// and the drill must end before it does.
-pub const TIME_BOX_US_MAX: u64 = 14 * 60 * 1_000_000;
+pub const TIME_BOX_MAX: Duration = Duration::from_mins(14);
 /// The default pause between two runs of a probe.
-const DEFAULT_PROBE_INTERVAL_US: u64 = 500_000;
-const DEFAULT_PROBE_TIMEOUT_US: u64 = 2_000_000;
-const PROBE_US_MIN: u64 = 10_000;
+const DEFAULT_PROBE_INTERVAL: Duration = Duration::from_millis(500);
+const DEFAULT_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const PROBE_TIME_MIN: Duration = Duration::from_millis(10);
 const DEFAULT_CLIENTS: u64 = 4;
 const DEFAULT_RATE: u32 = 100;
 /// The maximum number of clients. Together with `RATE_MAX`, it keeps the client history small
@@ -207,20 +208,21 @@ pub(crate) fn error_at<T>(at: usize, message: impl Into<String>) -> ParseResult<
     Err(DrillFileError::Value { at, message: message.into() })
 }
 
-fn parse_duration(text: Option<&Text>, default_us: u64, min_us: u64, max_us: u64) -> ParseResult<u64> {
-    let Some(text) = text else { return Ok(default_us) };
+fn parse_duration(text: Option<&Text>, default: Duration, min: Duration, max: Duration) -> ParseResult<Duration> {
+    let Some(text) = text else { return Ok(default) };
     let at = text.span().start;
-    let us = values::duration(text.get_ref()).or_else(|error| error_at(at, error.to_string()))?;
-    if (min_us..=max_us).contains(&us) {
-        return Ok(us);
+    let micros = values::duration(text.get_ref()).or_else(|error| error_at(at, error.to_string()))?;
+    let duration = Duration::from_micros(micros);
+    if (min..=max).contains(&duration) {
+        return Ok(duration);
     }
     error_at(
         at,
         format!(
             "`{}` is out of range: write a time from {} to {}",
             sanitize_str(text.get_ref()),
-            exact_duration(min_us),
-            exact_duration(max_us)
+            exact_duration(min),
+            exact_duration(max)
         ),
     )
 }
@@ -317,15 +319,15 @@ fn misspelled_role(text: &str) -> Option<String> {
 }
 
 /// Validates a fault, with sample nodes in place of its roles.
-fn validate_fault(text: &str, ttl_us: u64) -> Result<(), String> {
+fn validate_fault(text: &str, ttl: Duration) -> Result<(), String> {
     let nodes: Vec<_> = (1..=25).map(NodeId).collect();
     let text = names::resolve_roles(text, &nodes, names::new_node(&nodes)).map_err(|error| error.0)?;
     let fault =
         StepFault::parse(&text, Grammar::default()).map_err(|message| misspelled_role(&text).unwrap_or(message))?;
     let claim =
         FaultClaim::from_fault(&fault, &nodes).map_err(|message| format!("`{}`: {message}", sanitize_str(&text)))?;
-    if ttl_us < claim.min_duration_us() {
-        let min = exact_duration(claim.min_duration_us());
+    if ttl < claim.min_duration() {
+        let min = exact_duration(claim.min_duration());
         return Err(format!("`{}` must last for at least {min} to be verified: raise ttl", sanitize_str(&text)));
     }
     Ok(())
@@ -356,7 +358,7 @@ fn parse_step(number: usize, table: &Spanned<StepTable>, max_faults: u64) -> Par
     let start = match (when, at) {
         (Some(_), Some(at)) => return error_at(at.span().start, "a step can have `when` or `at`, not both"),
         (Some(when), None) => Start::When(parse_global_conditions(std::slice::from_ref(when))?[0]),
-        (None, Some(_)) => Start::At(parse_duration(at.as_ref(), 0, 0, TTL_US_MAX)?),
+        (None, Some(_)) => Start::At(parse_duration(at.as_ref(), Duration::ZERO, Duration::ZERO, TTL_MAX)?),
         (None, None) => Start::Now,
     };
     let offset = faults.span().start;
@@ -365,13 +367,13 @@ fn parse_step(number: usize, table: &Spanned<StepTable>, max_faults: u64) -> Par
         let count = faults.len();
         return error_at(offset, format!("the step has {count} faults, but max_faults allows 1 to {max_faults}"));
     }
-    let ttl_us = parse_duration(ttl.as_ref(), DEFAULT_TTL_US, TTL_US_MIN, TTL_US_MAX)?;
-    faults.iter().try_for_each(|text| validate_fault(text, ttl_us).or_else(|message| error_at(offset, message)))?;
+    let ttl = parse_duration(ttl.as_ref(), DEFAULT_TTL, TTL_MIN, TTL_MAX)?;
+    faults.iter().try_for_each(|text| validate_fault(text, ttl).or_else(|message| error_at(offset, message)))?;
     let during = |text: &Text| {
         let condition = parse_condition(text)?;
         match condition.timing {
-            TimeQualifier::Within(us) | TimeQualifier::For(us) if us > ttl_us => {
-                let ttl = exact_duration(ttl_us);
+            TimeQualifier::Within(span) | TimeQualifier::For(span) if span > ttl => {
+                let ttl = exact_duration(ttl);
                 error_at(
                     text.span().start,
                     format!("`{condition}` takes longer than the fault, which lasts {ttl}: raise ttl"),
@@ -395,7 +397,7 @@ fn parse_step(number: usize, table: &Spanned<StepTable>, max_faults: u64) -> Par
         prepare,
         concurrent: meanwhile,
         faults: faults.clone(),
-        ttl_us,
+        ttl,
         expect: expect.iter().map(during).collect::<ParseResult<_>>()?,
         after: after.iter().map(afterwards).collect::<ParseResult<_>>()?,
         metrics: metrics.iter().map(metric).collect::<ParseResult<_>>()?,
@@ -409,10 +411,7 @@ fn alert(table: &AlertTable) -> ParseResult<ExpectedAlert> {
         let message = "a command is missing: set one that exits with an error code when the alert fires";
         return error_at(table.run.span().start, message);
     }
-    Ok(ExpectedAlert {
-        run,
-        within_us: parse_duration(table.within.as_ref(), DEFAULT_ALERT_TIMEOUT_US, TTL_US_MIN, TTL_US_MAX)?,
-    })
+    Ok(ExpectedAlert { run, within: parse_duration(table.within.as_ref(), DEFAULT_ALERT_TIMEOUT, TTL_MIN, TTL_MAX)? })
 }
 
 fn question(text: &Text) -> ParseResult<String> {
@@ -441,8 +440,8 @@ pub(crate) fn parse_probe(name: &str, at: usize, table: &ProbeTable) -> ParseRes
     Ok(ApplicationProbe {
         name: name.parse().or_else(|message: String| error_at(at, message))?,
         command,
-        interval_us: parse_duration(table.every.as_ref(), DEFAULT_PROBE_INTERVAL_US, PROBE_US_MIN, TTL_US_MAX)?,
-        timeout_us: parse_duration(table.timeout.as_ref(), DEFAULT_PROBE_TIMEOUT_US, PROBE_US_MIN, TTL_US_MAX)?,
+        interval: parse_duration(table.every.as_ref(), DEFAULT_PROBE_INTERVAL, PROBE_TIME_MIN, TTL_MAX)?,
+        timeout: parse_duration(table.timeout.as_ref(), DEFAULT_PROBE_TIMEOUT, PROBE_TIME_MIN, TTL_MAX)?,
     })
 }
 
@@ -511,17 +510,17 @@ pub(crate) fn parse(text: &str) -> Result<Drill, DrillFileError> {
         hypothesis: one_line(&table.hypothesis),
         purpose: table.why.as_deref().map(one_line),
         probes,
-        timed_for_us: table
+        timed_for: table
             .timed_for
             .as_ref()
-            .map(|text| parse_duration(Some(text), 0, 1_000, TTL_US_MAX))
+            .map(|text| parse_duration(Some(text), Duration::ZERO, Duration::from_millis(1), TTL_MAX))
             .transpose()?,
         min_nodes: parse_min_nodes(table.nodes.as_ref())?,
         cluster: table.cluster.as_deref().map(sanitize_str),
         owner: table.owner.as_deref().map(one_line),
         seed: table.seed,
         severity: parse_number(table.severity.as_ref(), 1, 100)?,
-        time_box_us: parse_duration(table.time_box.as_ref(), DEFAULT_TIME_BOX_US, TTL_US_MIN, TIME_BOX_US_MAX)?,
+        time_box: parse_duration(table.time_box.as_ref(), DEFAULT_TIME_BOX, TTL_MIN, TIME_BOX_MAX)?,
         max_faults,
         never: parse_never(&table.never)?,
         has_default_steady_state: steady_state == default_steady_state(),
@@ -530,7 +529,7 @@ pub(crate) fn parse(text: &str) -> Result<Drill, DrillFileError> {
         abort_if: parse_global_conditions(&table.abort_if)?,
         clients: parse_number(file.load.clients.as_ref(), DEFAULT_CLIENTS, CLIENTS_MAX)?,
         rate: parse_number(file.load.rate.as_ref(), DEFAULT_RATE, RATE_MAX)?,
-        baseline_us: parse_duration(file.baseline.duration.as_ref(), DEFAULT_BASELINE_US, TTL_US_MIN, TTL_US_MAX)?,
+        baseline: parse_duration(file.baseline.duration.as_ref(), DEFAULT_BASELINE, TTL_MIN, TTL_MAX)?,
         forecast: file.forecast.computed.unwrap_or(true),
         question: file.forecast.ask.as_ref().map(question).transpose()?,
         alert: file.alert.as_ref().map(alert).transpose()?,

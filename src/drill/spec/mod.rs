@@ -8,14 +8,18 @@ pub mod names;
 pub mod probe;
 mod workload;
 
+use std::time::Duration;
+
+use crate::drill::PACE;
 use crate::model::grammar::Grammar;
 use crate::model::{ClusterView, NodeView, RunState, impact};
 use crate::raft::{Configuration, NodeId, Role};
 use crate::session::NODES_MAX;
+use crate::util::time::{ClusterDuration, Span as _};
 use crate::util::units::exact_duration;
 use condition::{DrillCondition, MetricRef, Operand, TimeQualifier};
 use fault::StepFault;
-use file::{LOSE_LEADER, LOSE_QUORUM, TIME_BOX_US_MAX, TTL_US_MAX};
+use file::{LOSE_LEADER, LOSE_QUORUM, TIME_BOX_MAX, TTL_MAX};
 use probe::ApplicationProbe;
 
 /// A validated drill definition.
@@ -36,7 +40,7 @@ pub struct Drill {
     /// The weight of the drill in the score of a suite.
     pub severity: u64,
     /// The time limit for the whole drill.
-    pub time_box_us: u64,
+    pub time_box: Duration,
     /// The maximum number of faults in one step.
     pub max_faults: u64,
     /// The forbidden faults: operation names, `lose-leader` or `lose-quorum`.
@@ -50,7 +54,7 @@ pub struct Drill {
     /// The total number of client operations per second.
     pub rate: u32,
     /// The duration of the baseline measurement.
-    pub baseline_us: u64,
+    pub baseline: Duration,
     /// Whether the report compares each fault's forecast with its actual effect.
     pub forecast: bool,
     /// The question that the user is asked before the first step.
@@ -60,7 +64,7 @@ pub struct Drill {
     pub probes: Vec<ApplicationProbe>,
     /// The election timeout that the drill's time limits assume. If an external engine has a longer
     /// election timeout, the limits are scaled up.
-    pub timed_for_us: Option<u64>,
+    pub timed_for: Option<Duration>,
     /// The text of the drill file.
     pub source: String,
 }
@@ -71,7 +75,7 @@ pub struct ExpectedAlert {
     /// A shell command that fails while the alert is firing.
     pub run: String,
     /// The time within which the alert must fire.
-    pub within_us: u64,
+    pub within: Duration,
 }
 
 /// When a step begins.
@@ -79,9 +83,8 @@ pub struct ExpectedAlert {
 pub enum Start {
     /// Start as soon as the previous step ends.
     Now,
-    /// Start at this offset in microseconds, measured from when the drill became ready to run its
-    /// first step.
-    At(u64),
+    /// Start this long after the drill became ready to run its first step.
+    At(Duration),
     /// Start when this condition holds.
     When(DrillCondition),
 }
@@ -99,7 +102,7 @@ pub struct Step {
     /// The leadership transfers and membership changes to run while the faults are active.
     pub concurrent: Vec<String>,
     /// The duration of the faults.
-    pub ttl_us: u64,
+    pub ttl: Duration,
     /// The conditions that must hold while the faults are active.
     pub expect: Vec<DrillCondition>,
     /// The conditions that must hold after the faults are healed.
@@ -115,16 +118,19 @@ fn healthy_cluster(nodes: &[NodeId]) -> ClusterView {
     let view = |id: &NodeId| {
         let mut node = NodeView::new(*id, RunState::Running, None);
         node.role = Some(if *id == nodes[0] { Role::Leader } else { Role::Follower });
-        node.vitals.election_timeout_us = Some(u64::MAX);
+        node.vitals.election_timeout_us = Some(ClusterDuration::MAX.as_micros());
         node
     };
     let members = Configuration::new(nodes.iter().copied());
     ClusterView { nodes: nodes.iter().map(view).collect(), members, ..ClusterView::default() }
 }
 
-/// Returns the longest election timeout that any member reports.
-pub(crate) fn election_timeout_us(view: &ClusterView) -> Option<u64> {
-    view.nodes.iter().filter_map(|node| node.vitals.election_timeout_us).max()
+/// Returns the longest election timeout that any member reports, as the real time that it takes
+/// during a drill.
+pub(crate) fn election_timeout(view: &ClusterView) -> Option<Duration> {
+    let timeouts =
+        view.nodes.iter().filter_map(|node| node.vitals.election_timeout_us.map(ClusterDuration::from_micros));
+    Some(PACE.to_real(timeouts.max()?))
 }
 
 impl Drill {
@@ -136,25 +142,30 @@ impl Drill {
     }
 
     /// Scales up the drill's time limits if an external engine's election timeout exceeds
-    /// `timed_for_us`. The factor is the ratio of the two, rounded up to a multiple of 0.5. It
+    /// `timed_for`. The factor is the ratio of the two, rounded up to a multiple of 0.5. It
     /// applies to `time_box`, `ttl` and `within`. Returns a note for the report.
     fn scale_to(&mut self, view: &ClusterView) -> Option<String> {
-        let timeout_us = election_timeout_us(view).filter(|_| view.is_polled())?;
-        let halves = Some(timeout_us.saturating_mul(2).div_ceil(self.timed_for_us?)).filter(|halves| *halves > 2)?;
-        let scale = |us: &mut u64, max_us| *us = (us.saturating_mul(halves) / 2).min(max_us);
-        scale(&mut self.time_box_us, TIME_BOX_US_MAX);
+        let timeout = election_timeout(view).filter(|_| view.is_polled())?;
+        let halves = timeout.micros().saturating_mul(2).div_ceil(self.timed_for?.micros());
+        if halves <= 2 {
+            return None;
+        }
+        let scale = |limit: &mut Duration, max| {
+            *limit = Duration::from_micros(limit.micros().saturating_mul(halves) / 2).min(max);
+        };
+        scale(&mut self.time_box, TIME_BOX_MAX);
         for step in &mut self.steps {
-            scale(&mut step.ttl_us, TTL_US_MAX);
+            scale(&mut step.ttl, TTL_MAX);
             for condition in step.expect.iter_mut().chain(&mut step.after) {
-                if let TimeQualifier::Within(us) = &mut condition.timing {
-                    scale(us, TTL_US_MAX);
+                if let TimeQualifier::Within(limit) = &mut condition.timing {
+                    scale(limit, TTL_MAX);
                 }
             }
         }
         Some(format!(
             "time limits are scaled by {} for the election timeout of {}",
             halves as f64 / 2.0,
-            exact_duration(timeout_us)
+            exact_duration(timeout)
         ))
     }
 
@@ -193,7 +204,7 @@ impl Drill {
     /// Checks whether the drill contradicts itself, and so cannot pass on any cluster. Returns the
     /// error message and the offending text from the drill file.
     pub(crate) fn find_contradiction(&self) -> Option<(String, String)> {
-        if self.steps.iter().map(|step| step.ttl_us).sum::<u64>() > self.time_box_us {
+        if self.steps.iter().map(|step| step.ttl).sum::<Duration>() > self.time_box {
             let reason = "the steps' `ttl` values add up to more than `time_box`: raise it, or shorten them";
             return Some((reason.into(), "time_box".into()));
         }

@@ -1,6 +1,7 @@
 //! The definition of a probe, which checks the user's application during a drill.
 
 use std::fmt;
+use std::time::Duration;
 
 const NAME_BYTES_MAX: usize = 24;
 
@@ -32,8 +33,8 @@ pub struct ApplicationProbe {
     /// The program and its arguments. The probe is ok if it exits with 0 in time.
     pub command: Vec<String>,
     /// The pause between two runs.
-    pub interval_us: u64,
-    pub timeout_us: u64,
+    pub interval: Duration,
+    pub timeout: Duration,
 }
 
 /// Returns the command that requests `url`. curl is used because it honors the system's

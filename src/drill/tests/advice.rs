@@ -1,5 +1,7 @@
 //! Tests the rules that produce advice after a drill.
 
+use std::time::Duration;
+
 use super::fixtures::{condition_result, report};
 use crate::drill::report::advice::advise;
 use crate::drill::report::verdict::DrillVerdict;
@@ -19,13 +21,11 @@ fn healthy() -> (ClusterView, DrillReport) {
     (view, report)
 }
 
-fn outage(report: &mut DrillReport, [detect, elect, first_commit]: [u64; 3], terms: u64) {
-    let detect_us = detect * 1_000;
-    let elect_us = elect * 1_000;
-    let first_commit_us = first_commit * 1_000;
+fn outage(report: &mut DrillReport, phases_ms: [u64; 3], terms: u64) {
+    let [detect, elect, first_commit] = phases_ms.map(Duration::from_millis);
     report.steps[0].write_outage = None;
-    report.steps[0].longest_outage_us = Some(detect_us + elect_us + first_commit_us).into();
-    report.steps[0].outage = Some(Outage { detect_us, elect_us, first_commit_us, terms });
+    report.steps[0].longest_outage = Some(detect + elect + first_commit).into();
+    report.steps[0].outage = Some(Outage { detect, elect, first_commit, terms });
 }
 
 /// For each advice rule, a change that triggers only that rule.
@@ -75,12 +75,12 @@ const CASES: &[Case] = &[
     ("needless-election", |_, report| report.steps[0].targets = vec!["n4".into()]),
     ("slow-recovery", |_, report| {
         let mut slow = condition_result("in_sync == all within 30s", ConditionStatus::Held, "5 after 14s");
-        slow.after_us = Some(14_000_000);
+        slow.after = Some(Duration::from_secs(14));
         report.steps[0].after = vec![slow];
     }),
     ("close-call", |_, report| {
         let mut close = condition_result("leader != target within 5s", ConditionStatus::Held, "n2 after 4.6s");
-        close.after_us = Some(4_600_000);
+        close.after = Some(Duration::from_millis(4_600));
         report.steps[0].expect = vec![close];
     }),
     ("wrong-forecast", |_, report| {
@@ -89,9 +89,9 @@ const CASES: &[Case] = &[
         report.steps[0].forecasts =
             vec![StepForecast { fault, expected, result: ForecastResult::Wrong, actual: "n3 took over".into() }];
     }),
-    ("no-alert", |_, report| report.alert.as_mut().expect("the sample report should set this field").after_us = None),
+    ("no-alert", |_, report| report.alert.as_mut().expect("the sample report should set this field").after = None),
     ("late-alert", |_, report| {
-        report.alert.as_mut().expect("the sample report should set this field").after_us = Some(8_000_000);
+        report.alert.as_mut().expect("the sample report should set this field").after = Some(Duration::from_secs(8));
     }),
     ("unknown-outcomes", |_, report| report.clients.unknown = 3),
     ("little-load", |_, report| {

@@ -53,7 +53,7 @@ fn console_that_does_not_run_is_not_an_outage() {
             "{report:#?}"
         );
         let step = &report.steps[0];
-        assert_eq!((step.longest_outage_us, step.expect[0].status), (Measured::Unknown, ConditionStatus::Unknown));
+        assert_eq!((step.longest_outage, step.expect[0].status), (Measured::Unknown, ConditionStatus::Unknown));
     }
 }
 
@@ -66,7 +66,8 @@ fn outage_is_measured_past_the_abort() {
         perform(&session, "restart all").await;
     });
     assert_eq!(report.verdict, DrillVerdict::Aborted, "{report:#?}");
-    assert!(matches!(report.steps[0].longest_outage_us, Measured::Exactly(6_000_000..8_000_000)), "{report:#?}");
+    let Measured::Exactly(outage) = report.steps[0].longest_outage else { panic!("{report:#?}") };
+    assert!((6..8).contains(&outage.as_secs()), "{report:#?}");
     assert_eq!(report.clients.lost_writes, Measured::Exactly(0));
 }
 
@@ -74,7 +75,8 @@ fn outage_is_measured_past_the_abort() {
 fn keys_that_cannot_be_read_back_are_not_vouched_for() {
     let report = disturbed("isolate n3", "leaders == 1", async |session| perform(&session, "crash all").await);
     assert_eq!((report.clients.lost_writes, report.linearizable), (Measured::Unknown, None));
-    assert!(matches!(report.steps[0].longest_outage_us, Measured::AtLeast(30_000_000..)), "{report:#?}");
+    let Measured::AtLeast(outage) = report.steps[0].longest_outage else { panic!("{report:#?}") };
+    assert!(outage >= Duration::from_secs(30), "{report:#?}");
     let suite = SuiteReport::new("test".into(), vec![report]);
     assert!(text::drill(&suite.drills[0]).contains("lost writes: unknown"));
     assert!(markdown::page(&suite).contains("writes lost: unknown"));

@@ -1,5 +1,7 @@
 //! Sample drill reports for tests.
 
+use std::time::Duration;
+
 use crate::drill::report::measured::{BlindSpot, Measured};
 use crate::drill::report::probe::{ProbeReport, ProbeRun};
 use crate::drill::report::verdict::DrillVerdict;
@@ -17,14 +19,18 @@ use crate::model::OutagePhases;
 fn slots() -> Vec<LoadSlot> {
     let slot = |second: u64| match second {
         0 | 11 => LoadSlot::default(),
-        3 => LoadSlot { writes: Some(10), failed: Some(4), p99_us: Some(700_000) },
-        _ => LoadSlot { writes: Some(45 + second), failed: Some(0), p99_us: Some(8_000 + 100 * second) },
+        3 => LoadSlot { writes: Some(10), failed: Some(4), p99: Some(Duration::from_millis(700)) },
+        _ => LoadSlot {
+            writes: Some(45 + second),
+            failed: Some(0),
+            p99: Some(Duration::from_micros(8_000 + 100 * second)),
+        },
     };
     (0..12).map(slot).collect()
 }
 
 pub(super) fn condition_result(condition: &str, status: ConditionStatus, seen: &str) -> ConditionResult {
-    ConditionResult { condition: condition.into(), status, observed: seen.into(), after_us: None, plain_words: None }
+    ConditionResult { condition: condition.into(), status, observed: seen.into(), after: None, plain_words: None }
 }
 
 fn forecast(result: ForecastResult) -> StepForecast {
@@ -35,7 +41,10 @@ fn forecast(result: ForecastResult) -> StepForecast {
 
 fn probe() -> ProbeReport {
     let runs: Vec<_> = (1..11)
-        .map(|at| ProbeRun { began_us: at * 1_000_000, ended_us: at * 1_000_000 + 20_000, is_ok: at != 3 })
+        .map(|second| {
+            let began = Duration::from_secs(second);
+            ProbeRun { began, ended: began + Duration::from_millis(20), is_ok: second != 3 }
+        })
         .collect();
     ProbeReport::new("shop".into(), &runs, &[], false)
 }
@@ -48,14 +57,14 @@ pub(super) fn step(verdict: DrillVerdict) -> StepReport {
         verdict,
         reason: "as expected".into(),
         faults: vec!["crash n1".into()],
-        at_us: 3_000_000,
-        duration_us: 5_000_000,
+        at: Duration::from_secs(3),
+        duration: Duration::from_secs(5),
         proof: Some(FaultProof { verified: true, evidence: "n1 was down".into() }),
         expect: vec![condition_result("leaders == 1 within 2s", status, "0 after 2.1s")],
         after: vec![condition_result("in_sync == all", ConditionStatus::Held, "3 after 800ms")],
         healed: true,
         probes: vec![probe()],
-        longest_outage_us: Measured::Exactly(700_000),
+        longest_outage: Measured::Exactly(Duration::from_millis(700)),
         writes_resumed: Some(true),
         rate: Some(RequestRate { requested: 100, reached: 70 }),
         target_reads: None,
@@ -65,7 +74,12 @@ pub(super) fn step(verdict: DrillVerdict) -> StepReport {
             elect_us: Some(50_000),
             commit_us: Some(15_000),
         }),
-        outage: Some(Outage { detect_us: 400_000, elect_us: 50_000, first_commit_us: 20_000, terms: 1 }),
+        outage: Some(Outage {
+            detect: Duration::from_millis(400),
+            elect: Duration::from_millis(50),
+            first_commit: Duration::from_millis(20),
+            terms: 1,
+        }),
         forecasts: vec![forecast(ForecastResult::Right)],
         metrics: vec![MetricRange {
             metric: "p99".into(),
@@ -101,8 +115,8 @@ pub(super) fn report(verdict: DrillVerdict) -> DrillReport {
         occasion: Some("game day".into()),
         probes: vec![probe()],
         blind_spots: vec![BlindSpot {
-            from_us: 11_000_000,
-            to_us: 12_000_000,
+            from: Duration::from_secs(11),
+            to: Duration::from_secs(12),
             reason: "the console itself did not run for 1s".into(),
         }],
         source: "[drill]\nname = \"<a drill>\"\n".into(),
@@ -111,8 +125,12 @@ pub(super) fn report(verdict: DrillVerdict) -> DrillReport {
         nodes: 3,
         seed: 7,
         at: Some("2026-01-01T12:00:00.000Z".into()),
-        duration_us: 12_345_678,
-        baseline: Some(Baseline { writes_per_second: 50, p50_us: Some(2_000), p99_us: Some(9_000) }),
+        duration: Duration::from_micros(12_345_678),
+        baseline: Some(Baseline {
+            writes_per_second: 50,
+            p50: Some(Duration::from_millis(2)),
+            p99: Some(Duration::from_millis(9)),
+        }),
         steady_before: vec![condition_result("leaders == 1", ConditionStatus::Held, "1")],
         steps: vec![step(verdict)],
         steady_after: vec![condition_result(
@@ -141,18 +159,18 @@ pub(super) fn report(verdict: DrillVerdict) -> DrillReport {
         }),
         alert: Some(AlertReport {
             run: "raft-tui check --expect 3".into(),
-            within_us: 10_000_000,
-            after_us: (verdict != DrillVerdict::Broke).then_some(1_200_000),
+            within: Duration::from_secs(10),
+            after: (verdict != DrillVerdict::Broke).then_some(Duration::from_millis(1_200)),
             output: (verdict != DrillVerdict::Broke).then(|| "CRITICAL <no leader>".into()),
         }),
         leaders: vec![
-            LeaderChange { at_us: 400_000, leader: Some("n1".into()), term: Some(1) },
-            LeaderChange { at_us: 3_000_000, leader: None, term: Some(1) },
-            LeaderChange { at_us: 3_700_000, leader: Some("n2".into()), term: Some(2) },
+            LeaderChange { at: Duration::from_millis(400), leader: Some("n1".into()), term: Some(1) },
+            LeaderChange { at: Duration::from_secs(3), leader: None, term: Some(1) },
+            LeaderChange { at: Duration::from_millis(3_700), leader: Some("n2".into()), term: Some(2) },
         ],
-        load: LoadCurve { slot_us: 1_000_000, slots: slots() },
+        load: LoadCurve { slot_length: Duration::from_secs(1), slots: slots() },
         timeline: vec![TimelineEvent {
-            at_us: 3_000_000,
+            elapsed: Duration::from_secs(3),
             at: Some("2026-01-01T12:00:03.000Z".into()),
             text: "crash n1".into(),
         }],

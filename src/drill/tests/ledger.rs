@@ -1,6 +1,7 @@
 //! Tests the ledger of client operations and its compact history.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -14,6 +15,10 @@ use crate::raft::Term;
 use crate::raft::rng::Rng;
 
 const CLIENTS: usize = 3;
+
+const fn micros(count: u64) -> Duration {
+    Duration::from_micros(count)
+}
 
 /// Simulates a store that sometimes loses replies, refuses requests or returns wrong values.
 fn respond(store: &mut BTreeMap<Bytes, Vec<Bytes>>, sent: ClientRequest, rng: &mut Rng) -> HistoryEvent {
@@ -53,9 +58,9 @@ fn run(seed: u64) -> (Ledger, Vec<HistoryRecord>) {
             let op = sent.op;
             let event = respond(&mut store, sent, &mut rng);
             records.extend(recorder.end(now, op, event.clone()));
-            ledger.end(op, now, event);
+            ledger.end(op, micros(now), event);
         } else {
-            let sent = slot.insert(ledger.begin(client, now).expect("the client should be idle")).clone();
+            let sent = slot.insert(ledger.begin(client, micros(now)).expect("the client should be idle")).clone();
             records.extend(recorder.invoke(now, client, sent.key, sent.call, None));
         }
     }
@@ -77,15 +82,16 @@ fn compact_history_gets_same_linearizability_verdict_as_full_history() {
 #[test]
 fn outage_and_failed_write_metrics_exclude_time_before_step_start() {
     let mut ledger = Ledger::new(1, "a drill", 7, 7);
-    let mut write = |at_us, is_ok, since_us| {
+    let mut write = |at, is_ok, since| {
+        let [at, since] = [at, since].map(micros);
         for _ in ["write", "read"] {
-            let sent = ledger.begin(0, at_us).expect("the client should be idle");
+            let sent = ledger.begin(0, at).expect("the client should be idle");
             let ok = HistoryEvent::Ok { result: CallResult::Done, term: None, index: None };
-            ledger.end(sent.op, at_us, if is_ok { ok } else { HistoryEvent::Fail { reason: "refused".into() } });
+            ledger.end(sent.op, at, if is_ok { ok } else { HistoryEvent::Fail { reason: "refused".into() } });
         }
-        let metrics = ledger.metrics(since_us, at_us);
-        assert_eq!(metrics, ledger.metrics(since_us, at_us));
-        (metrics.outage_us, metrics.failed_writes)
+        let metrics = ledger.metrics(since, at);
+        assert_eq!(metrics, ledger.metrics(since, at));
+        (metrics.outage.as_micros(), metrics.failed_writes)
     };
     assert_eq!(write(10, true, 0), (10, 0));
     assert_eq!(write(50, false, 0), (40, 1));
@@ -96,25 +102,25 @@ fn outage_and_failed_write_metrics_exclude_time_before_step_start() {
 }
 
 /// Completes an operation successfully. A read returns `value`.
-fn answer(ledger: &mut Ledger, sent: &ClientRequest, at_us: u64, value: Option<&str>) {
+fn answer(ledger: &mut Ledger, sent: &ClientRequest, at: Duration, value: Option<&str>) {
     let result = match sent.call {
         Call::Get => CallResult::Value(value.map(|value| value.to_owned().into())),
         _ => CallResult::Done,
     };
-    ledger.end(sent.op, at_us, HistoryEvent::Ok { result, term: Some(Term(1)), index: None });
+    ledger.end(sent.op, at, HistoryEvent::Ok { result, term: Some(Term(1)), index: None });
 }
 
 #[test]
 fn stale_reads_and_lost_writes_are_counted() {
     let mut ledger = Ledger::new(1, "a drill", 7, 7);
-    let first = ledger.begin(0, 0).expect("the write should start");
-    answer(&mut ledger, &first, 1, None);
-    let read = ledger.begin(0, 2).expect("the read should start");
-    answer(&mut ledger, &read, 3, None);
+    let first = ledger.begin(0, micros(0)).expect("the write should start");
+    answer(&mut ledger, &first, micros(1), None);
+    let read = ledger.begin(0, micros(2)).expect("the read should start");
+    answer(&mut ledger, &read, micros(3), None);
     assert_eq!(ledger.totals().stale_reads, Measured::Exactly(1), "the write was acknowledged before the read began");
-    let second = ledger.begin(0, 4).expect("the write should start");
-    ledger.end(second.op, 5, HistoryEvent::Info { reason: "no answer".into() });
-    let reads = ledger.final_reads(6);
+    let second = ledger.begin(0, micros(4)).expect("the write should start");
+    ledger.end(second.op, micros(5), HistoryEvent::Info { reason: "no answer".into() });
+    let reads = ledger.final_reads(micros(6));
     // The write of 2 has an unknown outcome, so 2 is a valid final value.
     ledger.check_final_value(&reads[0].key, Some(&"2".into()));
     assert!(ledger.totals().lost_keys.is_empty());
@@ -125,20 +131,24 @@ fn stale_reads_and_lost_writes_are_counted() {
 #[test]
 fn outage_is_longest_gap_between_acknowledged_writes() {
     let mut ledger = Ledger::new(1, "a drill", 7, 7);
-    for at_us in [0, 100, 900, 1_000] {
+    for at in [0, 100, 900, 1_000].map(micros) {
         // Writes and reads alternate, so two operations include exactly one write.
         for _ in 0..2 {
-            let sent = ledger.begin(0, at_us).expect("the client should be idle");
-            answer(&mut ledger, &sent, at_us, Some("9"));
+            let sent = ledger.begin(0, at).expect("the client should be idle");
+            answer(&mut ledger, &sent, at, Some("9"));
         }
     }
-    let metrics = ledger.metrics(0, 1_200);
+    let metrics = ledger.metrics(Duration::ZERO, micros(1_200));
     assert_eq!(
-        (metrics.outage_us, metrics.writes, metrics.failed_writes),
-        (800, None, 0),
+        (metrics.outage, metrics.writes, metrics.failed_writes),
+        (micros(800), None, 0),
         "the first window is incomplete"
     );
-    assert_eq!(ledger.metrics(0, 1_000_500).writes, Some(2), "only those of the last second count");
+    assert_eq!(
+        ledger.metrics(Duration::ZERO, micros(1_000_500)).writes,
+        Some(2),
+        "only those of the last second count"
+    );
 }
 
 #[test]
@@ -159,30 +169,34 @@ fn no_write_counts_as_lost_or_kept_until_its_key_is_read_back() {
 fn one_stall_among_many_fast_operations_shows_in_the_latency() {
     let mut ledger = Ledger::new(1, "d", 7, 7);
     ledger.set_rate(1_000);
-    let mut now_us = 0;
+    let mut now = Duration::ZERO;
     for number in 0..801 {
-        let sent = ledger.begin(0, now_us).expect("the client should be idle");
-        now_us += if number == 400 { 200_000 } else { 1_000 };
-        answer(&mut ledger, &sent, now_us, None);
+        let sent = ledger.begin(0, now).expect("the client should be idle");
+        now += Duration::from_millis(if number == 400 { 200 } else { 1 });
+        answer(&mut ledger, &sent, now, None);
     }
-    let metrics = ledger.metrics(0, now_us);
-    assert_eq!((metrics.p50_us, metrics.p99_us), (Some(1_000), Some(200_000)));
+    let metrics = ledger.metrics(Duration::ZERO, now);
+    assert_eq!((metrics.p50, metrics.p99), (Some(Duration::from_millis(1)), Some(Duration::from_millis(200))));
 }
 
 #[test]
 fn late_reply_to_request_from_before_fault_is_no_success_during_it() {
     let mut ledger = Ledger::new(1, "a drill", 7, 1);
-    ledger.note_fault(1_000);
-    for (sent_us, writes) in [(900, 0), (300_000, 1)] {
+    ledger.note_fault(Duration::from_millis(1));
+    for (sent_at, writes) in [(micros(900), 0), (Duration::from_millis(300), 1)] {
         // A client writes and reads in turns.
         for result in [CallResult::Done, CallResult::Value(None)] {
-            let sent = ledger.begin(0, sent_us).expect("the client should be idle");
-            ledger.end(sent.op, sent_us + 200_000, HistoryEvent::Ok { result, term: None, index: None });
+            let sent = ledger.begin(0, sent_at).expect("the client should be idle");
+            ledger.end(
+                sent.op,
+                sent_at + Duration::from_millis(200),
+                HistoryEvent::Ok { result, term: None, index: None },
+            );
         }
-        let metrics = ledger.metrics(1_000, 1_100_000);
+        let metrics = ledger.metrics(Duration::from_millis(1), Duration::from_millis(1_100));
         assert_eq!(metrics.writes, Some(writes));
         assert_eq!(metrics.writes_ok.is_some(), writes > 0);
         assert_eq!(metrics.reads_ok.is_some(), writes > 0);
-        assert_eq!(metrics.p99_us, Some(200_000));
+        assert_eq!(metrics.p99, Some(Duration::from_millis(200)));
     }
 }

@@ -1,9 +1,12 @@
 //! Tests the verification of faults.
 
+use std::time::Duration;
+
 use crate::drill::verify::proof::{FaultClaim, FaultProof, Measurements, take_readings};
 use crate::model::{ClusterView, ConnectionInfo, Dropped, PeerTraffic, ProbeCounts, RunState, Traffic, grammar};
 use crate::raft::{Epoch, NodeId};
 use crate::support::{probes, views};
+use crate::util::time::{ClusterDuration, ClusterTime, Span as _};
 
 /// Returns a three-node view in which n1 has received `count` messages from the leader n3.
 fn received(count: u64) -> ClusterView {
@@ -24,7 +27,7 @@ fn proof(fault: &str, change: impl FnOnce(&mut Measurements)) -> FaultProof {
         before: take_readings(&received(50)),
         early: take_readings(&received(60)),
         late: take_readings(&received(60)),
-        duration_us: 4_000_000,
+        duration: Duration::from_secs(4),
         after: take_readings(&received(90)),
         ..Measurements::default()
     };
@@ -61,7 +64,7 @@ fn verify_link_fault(fault: &str, counts: ProbeCounts) -> FaultProof {
         let before = ProbeCounts { message_bytes: 20_000, ..ProbeCounts::default() };
         measured.long_before = take_readings(&probed(ProbeCounts::default(), 1_000));
         measured.before = take_readings(&probed(before, 1_000));
-        measured.baseline_duration_us = 1_000_000;
+        measured.baseline_duration = Duration::from_secs(1);
         measured.early = measured.long_before.clone();
         measured.late = take_readings(&probed(counts, 1_000));
     });
@@ -124,7 +127,7 @@ fn bandwidth_limit_is_unverified_under_low_load() {
     let idle = proof("bandwidth n1<>n2 10kB/s", |measured| {
         measured.long_before = counted(0);
         measured.before = counted(9_000);
-        measured.baseline_duration_us = 1_000_000;
+        measured.baseline_duration = Duration::from_secs(1);
         measured.early = counted(9_000);
         measured.late = counted(47_000);
     });
@@ -155,27 +158,27 @@ fn crash_fault_is_verified_only_if_node_went_down_and_restarted() {
 
 #[test]
 fn pause_fault_is_verified_only_if_node_stops_reporting() {
-    let pause = |age_us| {
+    let pause = |age: Duration| {
         proof("pause n1", |measured| {
             let mut view = received(0);
-            view.nodes[0].connection = Some(ConnectionInfo { age_us: Some(age_us), ..ConnectionInfo::default() });
+            view.nodes[0].connection = Some(ConnectionInfo { age_us: Some(age.micros()), ..ConnectionInfo::default() });
             measured.late = take_readings(&view);
         })
     };
-    assert!(pause(3_900_000).verified);
-    assert!(!pause(40_000).verified, "it still reports");
+    assert!(pause(Duration::from_millis(3_900)).verified);
+    assert!(!pause(Duration::from_millis(40)).verified, "it still reports");
 }
 
 #[test]
 fn slow_disk_is_verified_by_median_write_wait() {
-    let slow = |waits: &[u64]| {
+    let slow = |waits_ms: &[u64]| {
         proof("slow-disk n1 80ms", |measured| {
-            measured.write_waits_us.insert(NodeId(1), waits.to_vec());
+            measured.write_waits.insert(NodeId(1), waits_ms.iter().copied().map(Duration::from_millis).collect());
         })
     };
-    assert!(slow(&[0, 40_000, 70_000, 30_000, 90_000]).verified);
+    assert!(slow(&[0, 40, 70, 30, 90]).verified);
     // A single stall does not prove that the disk is slow.
-    assert!(!slow(&[0, 0, 900_000, 0, 1_000]).verified && !slow(&[]).verified);
+    assert!(!slow(&[0, 0, 900, 0, 1]).verified && !slow(&[]).verified);
 }
 
 #[test]
@@ -191,7 +194,13 @@ fn link_fault_counts_as_healed_when_probes_recover() {
         let before = take_readings(&before);
         let early = take_readings(&early);
         let late = take_readings(&late);
-        claim.remaining_effect(&Measurements { before, early, late, duration_us: 1_500_000, ..Measurements::default() })
+        claim.remaining_effect(&Measurements {
+            before,
+            early,
+            late,
+            duration: Duration::from_millis(1_500),
+            ..Measurements::default()
+        })
     };
     let probes = |sent, arrived| ProbeCounts { sent, arrived, ..ProbeCounts::default() };
     for (fault, since, round_trip_us, expected) in [
@@ -211,10 +220,10 @@ fn link_fault_counts_as_healed_when_probes_recover() {
     }
 }
 
-/// Returns a three-node view in which the first node's clock reads `clock_us`.
-fn with_clock(clock_us: u64) -> ClusterView {
+/// Returns a three-node view in which the first node's clock reads `clock`.
+fn with_clock(clock: ClusterTime) -> ClusterView {
     let mut view = views::healthy(3);
-    view.nodes[0].reported_us = clock_us;
+    view.nodes[0].reported_us = clock.as_micros();
     view
 }
 
@@ -230,9 +239,9 @@ fn clock_skew_is_verified_by_reported_time() {
         ("skew-clock n1 1.1", 4_000_000, false),
     ] {
         let proof = proof(fault, |measured| {
-            measured.early = take_readings(&with_clock(1_000));
-            measured.late = take_readings(&with_clock(1_000 + shown_us));
-            measured.cluster_us = 4_000_000;
+            measured.early = take_readings(&with_clock(ClusterTime::from_micros(1_000)));
+            measured.late = take_readings(&with_clock(ClusterTime::from_micros(1_000 + shown_us)));
+            measured.cluster_duration = ClusterDuration::from_secs(4);
         });
         assert_eq!(proof.verified, expected, "{fault} {shown_us}: {proof:?}");
     }

@@ -54,7 +54,7 @@ async fn leader_crash_drill_passes() {
     assert!(forecast.expected.contains("takes over") && forecast.actual.contains(actual), "{forecast:?}");
     assert!(step.proof.as_ref().is_some_and(|proof| proof.verified), "{step:?}");
     let outage = step.outage.expect("another node became leader");
-    assert!(outage.detect_us > 0 && outage.terms > 0, "{outage:?}");
+    assert!(outage.detect > Duration::ZERO && outage.terms > 0, "{outage:?}");
     assert_eq!(report.linearizable, Some(true));
     assert!(report.clients.ok > 10 && report.notes.is_empty(), "{:?}", report.notes);
 }
@@ -98,7 +98,7 @@ async fn manual_drill_step_waits_for_enter_and_reports_requested_metrics() {
     assert!(writes.metric == "writes" && writes.highest > Some(Value::Number(0)), "{writes:?}");
     assert!(role.metric == "role target" && role.lowest.is_some(), "{role:?}");
     assert!(report.leaders.iter().any(|change| change.leader.is_some()), "{:?}", report.leaders);
-    assert!(report.load.slots.iter().any(|slot| slot.writes > Some(0) && slot.p99_us.is_some()), "{:?}", report.load);
+    assert!(report.load.slots.iter().any(|slot| slot.writes > Some(0) && slot.p99.is_some()), "{:?}", report.load);
 }
 
 #[tokio::test(start_paused = true)]

@@ -85,11 +85,11 @@ fn timeline_dates_a_fault_by_its_beginning_and_its_end() {
             run_over(session, &one_step("", fault), 1).await
         });
         let timeline = &report.timeline;
-        assert!(timeline.is_sorted_by_key(|event| event.at_us), "{timeline:#?}");
+        assert!(timeline.is_sorted_by_key(|event| event.elapsed), "{timeline:#?}");
         let step = &report.steps[0];
-        let time_of = |start: &str| timeline.iter().find(|event| event.text.starts_with(start)).expect(start).at_us;
-        assert_eq!(time_of(&step.note), step.at_us, "{timeline:#?}");
-        assert!(time_of("healed").abs_diff(step.at_us + step.duration_us) < 50_000, "{timeline:#?}");
+        let time_of = |start: &str| timeline.iter().find(|event| event.text.starts_with(start)).expect(start).elapsed;
+        assert_eq!(time_of(&step.note), step.at, "{timeline:#?}");
+        assert!(time_of("healed").abs_diff(step.at + step.duration) < Duration::from_millis(50), "{timeline:#?}");
     }
 }
 
@@ -121,12 +121,12 @@ fn manual_step_prompt_suspends_virtual_time_and_drill_time_limit() {
         let settings =
             DrillSettings { input_lines: Some(lines.clone()), progress: Some(Arc::new(sink)), ..settings(1) };
         tokio::spawn(async move {
-            let prompted_us =
-                progress.wait_for(|progress| progress.question.is_some()).await.expect("the drill should prompt").at_us;
+            let prompted_at =
+                progress.wait_for(|progress| progress.question.is_some()).await.expect("the drill should prompt").at;
             for _ in 0..10 {
                 progress.changed().await.expect("polling should continue during the prompt");
             }
-            assert_eq!(progress.borrow().at_us, prompted_us, "virtual time advanced during the prompt");
+            assert_eq!(progress.borrow().at, prompted_at, "virtual time advanced during the prompt");
             lines.send(String::new()).expect("the drill should be waiting for input");
         });
         run(session, &drill, &settings, &mut |_| (), Box::pin(std::future::pending())).await

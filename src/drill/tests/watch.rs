@@ -1,5 +1,7 @@
 //! Tests the time qualifiers of conditions.
 
+use std::time::Duration;
+
 use crate::drill::verify::evaluate::{Sample, StepContext};
 use crate::drill::verify::ledger::ClientMetrics;
 use crate::drill::verify::watch::{ConditionStatus, ConditionWatch};
@@ -8,7 +10,7 @@ use crate::support::views;
 
 /// Evaluates a condition on one sample per second. `up` gives the number of live nodes in each.
 fn status(text: &str, up: &[u64]) -> ConditionStatus {
-    let mut watch = ConditionWatch::new(text.parse().expect(text), 0);
+    let mut watch = ConditionWatch::new(text.parse().expect(text), Duration::ZERO);
     for (second, up) in up.iter().enumerate() {
         let mut view = views::healthy(3);
         for node in view.nodes.iter_mut().rev().skip(*up as usize) {
@@ -16,7 +18,12 @@ fn status(text: &str, up: &[u64]) -> ConditionStatus {
         }
         let clients = ClientMetrics::default();
         let step = StepContext::default();
-        watch.observe(&Sample { at_us: second as u64 * 1_000_000, view: &view, clients: Some(&clients), step: &step });
+        watch.observe(&Sample {
+            at: Duration::from_secs(second as u64),
+            view: &view,
+            clients: Some(&clients),
+            step: &step,
+        });
     }
     watch.result().status
 }
@@ -48,13 +55,13 @@ fn probe_must_keep_working_after_its_deadline() {
     for (results, expected) in
         [("xx......", Held), (".x......", Held), ("..xxxxxx", Failed), ("x....x..", Failed), ("..??????", Unknown)]
     {
-        let mut watch = ConditionWatch::expectation("probe shop == ok within 3s".parse().unwrap(), 0);
+        let mut watch = ConditionWatch::expectation("probe shop == ok within 3s".parse().unwrap(), Duration::ZERO);
         for (second, result) in (0..).zip(results.chars()) {
             let mut step = StepContext::default();
             if result != '?' {
                 step.probes.insert("shop".parse().unwrap(), result == '.');
             }
-            watch.observe(&Sample { at_us: second * 1_000_000, view: &view, clients: None, step: &step });
+            watch.observe(&Sample { at: Duration::from_secs(second), view: &view, clients: None, step: &step });
         }
         assert_eq!(watch.result().status, expected, "{results}");
     }

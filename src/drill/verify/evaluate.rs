@@ -4,6 +4,7 @@
 //! false.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::Serialize;
 
@@ -16,6 +17,7 @@ use crate::model::Target;
 use crate::model::{ClusterView, NodeView, RunState, Topic};
 use crate::raft::event::ProgressMode;
 use crate::raft::{Index, NodeId, Role, Term};
+use crate::util::time::Span as _;
 use crate::util::units;
 
 /// The number of committed entries that a node may lack and still count as in sync. Some entries
@@ -71,8 +73,8 @@ pub(crate) struct StepContext {
 /// The state of the cluster and of the drill's clients at one point in time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sample<'a> {
-    /// The time since the drill started.
-    pub at_us: u64,
+    /// The time since the drill started, or in a scene since the session did.
+    pub at: Duration,
     pub view: &'a ClusterView,
     /// The client metrics, or `None` in a scene, which has no clients.
     pub clients: Option<&'a ClientMetrics>,
@@ -239,9 +241,9 @@ impl Sample<'_> {
             Metric::Writes => clients?.writes?,
             Metric::WritesOk => clients?.writes_ok?,
             Metric::ReadsOk => clients?.reads_ok?,
-            Metric::P50 => clients?.p50_us?,
-            Metric::P99 => clients?.p99_us?,
-            Metric::Outage => clients?.outage_us,
+            Metric::P50 => clients?.p50?.micros(),
+            Metric::P99 => clients?.p99?.micros(),
+            Metric::Outage => clients?.outage.micros(),
             Metric::FailedWrites => clients?.failed_writes,
             // No write reaches a target that is cut off from the console.
             Metric::TargetWrites

@@ -6,6 +6,7 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -16,6 +17,7 @@ use crate::check::history::{Call, CallResult, HistoryEvent, Recorder};
 use crate::drill::report::measured::{BlindSpot, Measured};
 use crate::raft::rng::Rng;
 use crate::util::text::sanitize;
+use crate::util::time::{Span as _, micros, optional_micros, whole_micros};
 
 /// The prefix of every key that drills write.
 pub(crate) const PREFIX: &str = "drill-";
@@ -26,19 +28,25 @@ const NAME_MAX: usize = 40;
 const MAX_OPERATIONS_PER_KEY: u64 = 400;
 
 /// The length of the sliding window for rates and latencies.
-const WINDOW_US: u64 = 1_000_000;
+const WINDOW: Duration = Duration::from_secs(1);
 /// The window is longer if it would otherwise hold fewer round trips than this.
-const WINDOW_ROUND_TRIPS: u64 = 3;
+const WINDOW_ROUND_TRIPS: u32 = 3;
 
 /// The maximum number of time slots in a load curve.
-const MAX_SLOTS: u64 = 200;
+const MAX_SLOTS: u32 = 200;
 /// A load curve divides the drill into time slots. These are the possible slot lengths.
-const SLOT_LENGTHS_US: [u64; 5] = [100_000, 200_000, 500_000, 1_000_000, 2_000_000];
-/// The slot length for drills that are too long for any of [`SLOT_LENGTHS_US`].
-const SLOT_US_MAX: u64 = 5_000_000;
+const SLOT_LENGTHS: [Duration; 5] = [
+    Duration::from_millis(100),
+    Duration::from_millis(200),
+    Duration::from_millis(500),
+    Duration::from_secs(1),
+    Duration::from_secs(2),
+];
+/// The slot length for drills that are too long for any of [`SLOT_LENGTHS`].
+const SLOT_LENGTH_MAX: Duration = Duration::from_secs(5);
 
 /// An operation that has been pending for this long is included in the latency percentiles.
-const SLOW_PENDING_US: u64 = WINDOW_US / 4;
+const SLOW_PENDING: Duration = Duration::from_millis(250);
 
 /// A report names at most this many keys that have lost writes.
 const MAX_NAMED_KEYS: usize = 100;
@@ -51,9 +59,9 @@ pub(crate) struct ClientMetrics {
     pub writes_ok: Option<u64>,
     /// The read success rate, in parts per million.
     pub reads_ok: Option<u64>,
-    pub p50_us: Option<u64>,
-    pub p99_us: Option<u64>,
-    pub outage_us: u64,
+    pub p50: Option<Duration>,
+    pub p99: Option<Duration>,
+    pub outage: Duration,
     pub failed_writes: u64,
     pub target_writes: Option<u64>,
     pub stale_reads: u64,
@@ -77,7 +85,7 @@ enum Outcome {
 
 #[derive(Clone, Debug)]
 struct PendingOp {
-    sent_us: u64,
+    sent: Duration,
     key: Bytes,
     /// The number being written, or `None` for a read.
     write: Option<u64>,
@@ -85,7 +93,8 @@ struct PendingOp {
     floor: u64,
 }
 
-/// A completed operation. The struct is packed because a long drill stores over a million.
+/// A completed operation. A long drill stores over a million, so the struct is packed and its
+/// times are integers, which are smaller than a `Duration`.
 #[derive(Clone, Copy, Debug)]
 #[repr(Rust, packed(2))]
 struct CompletedOp {
@@ -96,14 +105,29 @@ struct CompletedOp {
     outcome: Outcome,
 }
 
+impl CompletedOp {
+    fn new(at: Duration, latency: Duration, is_write: bool, outcome: Outcome) -> Self {
+        let latency_us = u32::try_from(latency.micros()).unwrap_or(u32::MAX);
+        Self { at_us: at.micros(), latency_us, is_write, outcome }
+    }
+
+    const fn at(&self) -> Duration {
+        Duration::from_micros(self.at_us)
+    }
+
+    fn latency(&self) -> Duration {
+        Duration::from_micros(self.latency_us.into())
+    }
+}
+
 /// Running totals of the writes since a step began, so that each operation is visited once.
 #[derive(Clone, Copy, Debug, Default)]
 struct StepWrites {
-    since_us: u64,
+    began: Duration,
     /// The number of completed operations that have already been processed.
     visited: usize,
-    last_ok_us: u64,
-    longest_gap_us: u64,
+    last_ok: Duration,
+    longest_gap: Duration,
     failed: u64,
 }
 
@@ -180,13 +204,13 @@ pub(crate) struct Ledger {
     /// The keys that were read back at the end, and how many acknowledged writes each has lost.
     lost_by_key: BTreeMap<Bytes, u64>,
     /// The time that the requested rate leaves each client for one operation.
-    interval_us: u64,
+    interval: Duration,
     /// Rates and latencies are known once their window lies after this time.
-    rates_from_us: u64,
+    rates_from: Duration,
     /// The time at which the latest fault was in place.
-    injected_us: u64,
+    injected_at: Duration,
     /// The latency of the fastest successful read.
-    fastest_us: Option<u64>,
+    fastest: Option<Duration>,
 }
 
 fn parse_value(value: Option<&Bytes>) -> u64 {
@@ -222,43 +246,43 @@ impl Ledger {
             stale_reads: 0,
             target_writes: None,
             lost_by_key: BTreeMap::new(),
-            interval_us: u64::MAX,
-            rates_from_us: 0,
-            injected_us: 0,
-            fastest_us: None,
+            interval: Duration::MAX,
+            rates_from: Duration::ZERO,
+            injected_at: Duration::ZERO,
+            fastest: None,
         }
     }
 
     /// Sets the number of operations per second that all clients together are to send.
     pub(crate) fn set_rate(&mut self, rate: u32) {
-        self.interval_us = self.owners.len() as u64 * 1_000_000 / u64::from(rate);
+        self.interval = whole_micros(Duration::from_secs(self.owners.len() as u64) / rate);
     }
 
-    /// Keeps the operations before `from_us` out of the rates and latencies.
-    pub(crate) const fn restart_rates(&mut self, from_us: u64) {
-        self.rates_from_us = from_us;
+    /// Keeps the operations before `from` out of the rates and latencies.
+    pub(crate) const fn restart_rates(&mut self, from: Duration) {
+        self.rates_from = from;
     }
 
     /// Notes that a fault is in place. An operation that was sent earlier may have been committed
     /// before the fault, so its success does not count towards the rates.
-    pub(crate) const fn note_fault(&mut self, now_us: u64) {
-        self.injected_us = now_us;
+    pub(crate) const fn note_fault(&mut self, now: Duration) {
+        self.injected_at = now;
     }
 
     fn counts_for_rates(&self, completed: &CompletedOp) -> bool {
-        let sent_us = completed.at_us.saturating_sub(completed.latency_us.into());
-        completed.outcome != Outcome::Ok || sent_us >= self.injected_us
+        let sent = completed.at().saturating_sub(completed.latency());
+        completed.outcome != Outcome::Ok || sent >= self.injected_at
     }
 
     /// Returns a percentile of `latencies`. A slow operation also counts for those that its client
     /// could not send meanwhile. Otherwise a stall would vanish among the fast ones around it.
-    fn percentile(&self, latencies: &mut [u64], percent: u64) -> Option<u64> {
+    fn percentile(&self, latencies: &mut [Duration], percent: u64) -> Option<Duration> {
         latencies.sort_unstable();
-        let weights = latencies.iter().map(|us| (us / self.interval_us).max(1));
+        let weights = latencies.iter().map(|latency| (latency.micros() / self.interval.micros()).max(1));
         let mut rank = weights.clone().sum::<u64>().saturating_sub(1) * percent / 100;
-        for (us, weight) in latencies.iter().zip(weights) {
+        for (latency, weight) in latencies.iter().zip(weights) {
             if rank < weight {
-                return Some(*us);
+                return Some(*latency);
             }
             rank -= weight;
         }
@@ -266,7 +290,7 @@ impl Ledger {
     }
 
     /// Chooses and records a client's next operation. Writes and reads alternate.
-    pub(crate) fn begin(&mut self, client: usize, now_us: u64) -> Option<ClientRequest> {
+    pub(crate) fn begin(&mut self, client: usize, now: Duration) -> Option<ClientRequest> {
         let is_write = self.owners.get(client)?.uses.is_multiple_of(2);
         let owner = if is_write { client } else { self.rng.below(self.owners.len() as u64) as usize };
         if is_write && self.owners[owner].uses >= MAX_OPERATIONS_PER_KEY / 2 {
@@ -277,30 +301,31 @@ impl Ledger {
         let key = self.owners[owner].key.clone();
         self.last_value += u64::from(is_write);
         let write = is_write.then_some(self.last_value);
-        self.send(client, key, write, now_us)
+        self.send(client, key, write, now)
     }
 
-    fn send(&mut self, client: usize, key: Bytes, write: Option<u64>, now_us: u64) -> Option<ClientRequest> {
+    fn send(&mut self, client: usize, key: Bytes, write: Option<u64>, now: Duration) -> Option<ClientRequest> {
         let call = write.map_or(Call::Get, |number| Call::Set(number.to_string().into()));
-        let record = self.recorder.invoke(now_us * 1_000, client, key.clone(), call.clone(), None)?;
+        let record = self.recorder.invoke(now.as_nanos() as u64, client, key.clone(), call.clone(), None)?;
         let op = record.op;
         let state = self.keys.entry(key.clone()).or_default();
         state.history.push(record);
         // The outcome of a write is unknown until its response arrives.
         state.unknown.extend(write);
         let floor = state.acknowledged;
-        self.pending.insert(op, PendingOp { sent_us: now_us, key: key.clone(), write, floor });
+        self.pending.insert(op, PendingOp { sent: now, key: key.clone(), write, floor });
         Some(ClientRequest { op, key, call })
     }
 
     /// Records the outcome of an operation.
-    pub(crate) fn end(&mut self, op: u64, now_us: u64, event: HistoryEvent) {
+    pub(crate) fn end(&mut self, op: u64, now: Duration, event: HistoryEvent) {
         let Some(pending) = self.pending.remove(&op) else { return };
         let outcome = match &event {
             HistoryEvent::Ok { .. } => Outcome::Ok,
             HistoryEvent::Fail { .. } => Outcome::Fail,
             HistoryEvent::Info { .. } | HistoryEvent::Invoke { .. } => Outcome::Unknown,
         };
+        let latency = now.saturating_sub(pending.sent);
         let state = self.keys.entry(pending.key).or_default();
         if let Some(number) = pending.write {
             if outcome != Outcome::Unknown {
@@ -310,26 +335,25 @@ impl Ledger {
                 state.acknowledged = number;
             }
         } else if let HistoryEvent::Ok { result: CallResult::Value(value), .. } = &event {
-            self.fastest_us = Some(self.fastest_us.unwrap_or(u64::MAX).min(now_us.saturating_sub(pending.sent_us)));
+            self.fastest = Some(self.fastest.unwrap_or(Duration::MAX).min(latency));
             let read = parse_value(value.as_ref());
             if read < pending.floor && !state.unknown.contains(&read) {
                 self.stale_reads += 1;
             }
         }
-        let latency_us = u32::try_from(now_us.saturating_sub(pending.sent_us)).unwrap_or(u32::MAX);
-        self.completed.push(CompletedOp { at_us: now_us, latency_us, is_write: pending.write.is_some(), outcome });
-        if let Some(record) = self.recorder.end(now_us * 1_000, op, event) {
+        self.completed.push(CompletedOp::new(now, latency, pending.write.is_some(), outcome));
+        if let Some(record) = self.recorder.end(now.as_nanos() as u64, op, event) {
             state.history.push(record);
         }
     }
 
     /// Starts a final read of every key. These reads are part of the history.
-    pub(crate) fn final_reads(&mut self, now_us: u64) -> Vec<ClientRequest> {
+    pub(crate) fn final_reads(&mut self, now: Duration) -> Vec<ClientRequest> {
         let keys: Vec<_> = self.keys.keys().cloned().collect();
         let read = |key| {
             // Each read needs a new client, because a client can have only one pending operation.
             let client = self.recorder.add_client();
-            self.send(client, key, None, now_us)
+            self.send(client, key, None, now)
         };
         keys.into_iter().filter_map(read).collect()
     }
@@ -402,46 +426,46 @@ impl Ledger {
         }
     }
 
-    /// Returns whether a write was acknowledged since `from_us`, and the next one is not overdue.
-    pub(crate) fn is_writing(&self, from_us: u64, now_us: u64) -> bool {
-        let pause_us = self.interval_us.saturating_mul(2).max(WINDOW_US);
-        self.writes(from_us.max(now_us.saturating_sub(pause_us))).next().is_some()
+    /// Returns whether a write was acknowledged since `from`, and the next one is not overdue.
+    pub(crate) fn is_writing(&self, from: Duration, now: Duration) -> bool {
+        let pause = self.interval.saturating_mul(2).max(WINDOW);
+        self.writes(from.max(now.saturating_sub(pause))).next().is_some()
     }
 
-    /// Returns the number of operations that have ended since `from_us`.
-    pub(crate) fn operations_since(&self, from_us: u64) -> u64 {
-        self.since(from_us).len() as u64
+    /// Returns the number of operations that have ended since `from`.
+    pub(crate) fn operations_since(&self, from: Duration) -> u64 {
+        self.since(from).len() as u64
     }
 
     /// Returns the number of writes acknowledged in a time range, and the time of the first one.
-    pub(crate) fn writes_between(&self, from_us: u64, to_us: u64) -> (u64, Option<u64>) {
-        let mut writes = self.writes(from_us).take_while(|at_us| *at_us <= to_us);
+    pub(crate) fn writes_between(&self, from: Duration, to: Duration) -> (u64, Option<Duration>) {
+        let mut writes = self.writes(from).take_while(|at| *at <= to);
         let first = writes.next();
         (first.iter().count() as u64 + writes.count() as u64, first)
     }
 
-    /// Returns the operations that completed at or after `from_us`, in order of completion.
-    fn since(&self, from_us: u64) -> &[CompletedOp] {
-        &self.completed[self.completed.partition_point(|completed| completed.at_us < from_us)..]
+    /// Returns the operations that completed at or after `from`, in order of completion.
+    fn since(&self, from: Duration) -> &[CompletedOp] {
+        &self.completed[self.completed.partition_point(|completed| completed.at() < from)..]
     }
 
-    fn writes(&self, from_us: u64) -> impl Iterator<Item = u64> + '_ {
-        self.since(from_us)
+    fn writes(&self, from: Duration) -> impl Iterator<Item = Duration> + '_ {
+        self.since(from)
             .iter()
             .filter(|completed| completed.is_write && completed.outcome == Outcome::Ok)
-            .map(|completed| completed.at_us)
+            .map(CompletedOp::at)
     }
 
-    fn step_writes(&self, since_us: u64) -> StepWrites {
+    fn step_writes(&self, began: Duration) -> StepWrites {
         let mut step = self.step_writes.get();
-        if step.since_us != since_us {
-            step = StepWrites { since_us, last_ok_us: since_us, ..StepWrites::default() };
+        if step.began != began {
+            step = StepWrites { began, last_ok: began, ..StepWrites::default() };
         }
-        let first = step.visited.max(self.completed.len() - self.since(since_us).len());
+        let first = step.visited.max(self.completed.len() - self.since(began).len());
         for write in self.completed[first..].iter().filter(|completed| completed.is_write) {
             if write.outcome == Outcome::Ok {
-                step.longest_gap_us = step.longest_gap_us.max(write.at_us.saturating_sub(step.last_ok_us));
-                step.last_ok_us = step.last_ok_us.max(write.at_us);
+                step.longest_gap = step.longest_gap.max(write.at().saturating_sub(step.last_ok));
+                step.last_ok = step.last_ok.max(write.at());
             } else {
                 step.failed += 1;
             }
@@ -451,47 +475,47 @@ impl Ledger {
         step
     }
 
-    /// Returns the throughput and latency up to `to_us`, in time slots of equal length.
-    pub(crate) fn curve(&self, to_us: u64, blind_spots: &[BlindSpot]) -> LoadCurve {
-        let slot_us = SLOT_LENGTHS_US.into_iter().find(|slot_us| to_us / slot_us < MAX_SLOTS).unwrap_or(SLOT_US_MAX);
+    /// Returns the throughput and latency up to `to`, in time slots of equal length.
+    pub(crate) fn curve(&self, to: Duration, blind_spots: &[BlindSpot]) -> LoadCurve {
+        let slot_length = SLOT_LENGTHS.into_iter().find(|length| to < *length * MAX_SLOTS).unwrap_or(SLOT_LENGTH_MAX);
         let mut slots = Vec::new();
-        for from_us in (0..to_us).step_by(slot_us as usize) {
+        for from in (0..).map(|slot| slot_length * slot).take_while(|from| *from < to) {
             // The operations that a blind spot has delayed end just after it.
             let is_blind =
-                blind_spots.iter().any(|spot| spot.overlaps(from_us.saturating_sub(slot_us), from_us + slot_us));
+                blind_spots.iter().any(|spot| spot.overlaps(from.saturating_sub(slot_length), from + slot_length));
             if is_blind || self.owners.is_empty() {
                 slots.push(LoadSlot::default());
                 continue;
             }
-            let completed = self.since(from_us);
-            let completed = &completed[..completed.partition_point(|completed| completed.at_us < from_us + slot_us)];
-            let mut latencies: Vec<_> = completed.iter().map(|completed| u64::from(completed.latency_us)).collect();
+            let completed = self.since(from);
+            let completed = &completed[..completed.partition_point(|completed| completed.at() < from + slot_length)];
+            let mut latencies: Vec<_> = completed.iter().map(CompletedOp::latency).collect();
             let ok = |completed: &&CompletedOp| completed.is_write && completed.outcome == Outcome::Ok;
             slots.push(LoadSlot {
                 writes: Some(completed.iter().filter(ok).count() as u64),
                 failed: Some(completed.iter().filter(|completed| completed.outcome != Outcome::Ok).count() as u64),
-                p99_us: self.percentile(&mut latencies, 99),
+                p99: self.percentile(&mut latencies, 99),
             });
         }
-        LoadCurve { slot_us, slots }
+        LoadCurve { slot_length, slots }
     }
 
-    /// Returns the current metrics for a step that started at `since_us`. Rates and latencies are
+    /// Returns the current metrics for a step that started at `began`. Rates and latencies are
     /// unknown for the first second, because their window would include time before the step.
-    pub(crate) fn metrics(&self, since_us: u64, now_us: u64) -> ClientMetrics {
+    pub(crate) fn metrics(&self, began: Duration, now: Duration) -> ClientMetrics {
         // Far from the cluster, a second has room for so few operations that all of them may be reads.
-        let window_us = WINDOW_US.max(WINDOW_ROUND_TRIPS * self.fastest_us.unwrap_or(0));
-        let metrics = self.metrics_in_window(now_us.saturating_sub(window_us), since_us, now_us);
-        if now_us.saturating_sub(since_us.max(self.rates_from_us)) >= window_us {
-            let writes = metrics.writes.map(|writes| (writes * WINDOW_US).div_ceil(window_us));
+        let window = WINDOW.max(WINDOW_ROUND_TRIPS * self.fastest.unwrap_or_default());
+        let metrics = self.metrics_in_window(now.saturating_sub(window), began, now);
+        if now.saturating_sub(began.max(self.rates_from)) >= window {
+            let writes = metrics.writes.map(|writes| (writes * WINDOW.micros()).div_ceil(window.micros()));
             return ClientMetrics { writes, ..metrics };
         }
-        ClientMetrics { writes: None, writes_ok: None, reads_ok: None, p50_us: None, p99_us: None, ..metrics }
+        ClientMetrics { writes: None, writes_ok: None, reads_ok: None, p50: None, p99: None, ..metrics }
     }
 
-    /// Returns the metrics for a window that starts at `window_start_us`.
-    pub(crate) fn metrics_in_window(&self, window_start_us: u64, since_us: u64, now_us: u64) -> ClientMetrics {
-        let recent = self.since(window_start_us);
+    /// Returns the metrics for a window that starts at `window_start`.
+    pub(crate) fn metrics_in_window(&self, window_start: Duration, began: Duration, now: Duration) -> ClientMetrics {
+        let recent = self.since(window_start);
         let rated = recent.iter().filter(|completed| self.counts_for_rates(completed));
         let share = |write: bool| {
             let matching = rated.clone().filter(|completed| completed.is_write == write);
@@ -500,20 +524,19 @@ impl Ledger {
         let waiting = self
             .pending
             .values()
-            .map(|pending| now_us.saturating_sub(pending.sent_us))
-            .filter(|us| *us >= SLOW_PENDING_US);
-        let mut latencies: Vec<_> =
-            recent.iter().map(|completed| u64::from(completed.latency_us)).chain(waiting).collect();
-        let step = self.step_writes(since_us);
+            .map(|pending| now.saturating_sub(pending.sent))
+            .filter(|waited| *waited >= SLOW_PENDING);
+        let mut latencies: Vec<_> = recent.iter().map(CompletedOp::latency).chain(waiting).collect();
+        let step = self.step_writes(began);
         ClientMetrics {
             writes: Some(
                 rated.clone().filter(|completed| completed.is_write && completed.outcome == Outcome::Ok).count() as u64,
             ),
             writes_ok: share(true),
             reads_ok: share(false),
-            p50_us: self.percentile(&mut latencies, 50),
-            p99_us: self.percentile(&mut latencies, 99),
-            outage_us: step.longest_gap_us.max(now_us.saturating_sub(step.last_ok_us)),
+            p50: self.percentile(&mut latencies, 50),
+            p99: self.percentile(&mut latencies, 99),
+            outage: step.longest_gap.max(now.saturating_sub(step.last_ok)),
             failed_writes: step.failed,
             target_writes: self.target_writes,
             stale_reads: self.stale_reads,
@@ -544,8 +567,8 @@ pub(crate) fn decode_name(encoded: &str) -> String {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct LoadCurve {
     /// The duration that each element of `slots` covers.
-    #[serde(rename = "every_us")]
-    pub slot_us: u64,
+    #[serde(rename = "every_us", with = "micros")]
+    pub slot_length: Duration,
     pub slots: Vec<LoadSlot>,
 }
 
@@ -557,5 +580,6 @@ pub(crate) struct LoadSlot {
     /// The number of operations that failed or have an unknown outcome.
     pub failed: Option<u64>,
     /// 99th percentile of the latency of all operations.
-    pub p99_us: Option<u64>,
+    #[serde(rename = "p99_us", with = "optional_micros")]
+    pub p99: Option<Duration>,
 }

@@ -4,9 +4,12 @@
 //! or undid the fault. An unverified fault makes its step inconclusive.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::drill::PACE;
+use crate::drill::report::measured::per_second;
 use crate::drill::spec::fault::StepFault;
 use crate::insight::{self, Presence};
 use crate::model::native_report::HALT_DISK_FULL;
@@ -15,6 +18,7 @@ use crate::model::{
 };
 use crate::raft::{Epoch, NodeId};
 use crate::transport::faults::Rules;
+use crate::util::time::{ClusterDuration, ClusterTime, UnixTime, whole_micros};
 use crate::util::units::{counted, duration, size};
 
 // A node reports its halt reason only as text, so drills search that text for these phrases. Keep
@@ -36,8 +40,8 @@ pub(crate) enum FaultClaim {
     Halted(Vec<NodeId>, &'static str),
     /// These nodes are paused.
     Paused(Vec<NodeId>),
-    /// Disk writes on these nodes are delayed by the given number of microseconds.
-    SlowDisk(Vec<NodeId>, u64),
+    /// Disk writes on these nodes are delayed by the given time.
+    SlowDisk(Vec<NodeId>, ClusterDuration),
     /// The clocks of these nodes run at the given rate.
     Clock(Vec<NodeId>, ClockRate),
     /// The data on the disks of these nodes is corrupt.
@@ -49,24 +53,24 @@ pub(crate) enum FaultClaim {
 }
 
 /// The minimum duration needed to verify a degraded link or a skewed clock.
-const MIN_SAMPLING_US: u64 = 3_000_000;
+const MIN_SAMPLING: Duration = Duration::from_secs(3);
 
 /// The tolerance for comparing two readings of a process's start time. A larger difference means
 /// that the process has restarted.
-const START_JITTER_MS: u64 = 1_500;
+const START_JITTER: Duration = Duration::from_millis(1_500);
 
 /// A link probe is overdue after this long. Nodes send one probe per second.
-const PROBE_DUE_US: u64 = 1_500_000;
+const PROBE_DUE: ClusterDuration = ClusterDuration::from_millis(1_500);
 
-/// The maximum number of probes per second on a normal link. Nodes probe faster only while the link
+/// The shortest mean time between probes on a normal link. Nodes probe faster only while the link
 /// has a fault rule.
-const MAX_NORMAL_PROBE_RATE: u64 = 5;
+const MIN_NORMAL_PROBE_INTERVAL: ClusterDuration = ClusterDuration::from_millis(200);
 
 /// The minimum number of round trips needed to verify a delay.
 const ROUND_TRIPS_MIN: u64 = 10;
 
 /// The increase in round-trip time that thread scheduling alone can cause.
-const NOISE_US: u64 = 20_000;
+const NOISE: Duration = Duration::from_millis(20);
 
 /// The leader's queue length indicates an overload once it reaches `OVERLOAD_FACTOR` times its
 /// baseline plus this many requests.
@@ -94,15 +98,15 @@ pub(crate) struct Measurements {
     /// The readings just before the fault was injected.
     pub before: BTreeMap<NodeId, Reading>,
     /// The time between the two readings that were taken before the fault was injected.
-    pub baseline_duration_us: u64,
+    pub baseline_duration: Duration,
     /// The readings just after the fault was injected.
     pub early: BTreeMap<NodeId, Reading>,
     /// The readings just before the fault was undone.
     pub late: BTreeMap<NodeId, Reading>,
     /// The real time between the `early` and `late` readings.
-    pub duration_us: u64,
+    pub duration: Duration,
     /// The cluster time between the `early` and `late` readings.
-    pub cluster_us: u64,
+    pub cluster_duration: ClusterDuration,
     /// The readings after the cluster recovered.
     pub after: BTreeMap<NodeId, Reading>,
     /// The nodes that refused connections during the fault.
@@ -110,34 +114,32 @@ pub(crate) struct Measurements {
     /// Samples of the leader's queue length, before and during the fault.
     pub queues: [Vec<u64>; 2],
     /// How much higher the clients' median latency was at the end than in the baseline.
-    pub slowdown_us: Option<u64>,
+    pub slowdown: Option<Duration>,
     /// Whether the leader refused requests as busy during the fault.
     pub was_busy: bool,
     /// For each node, samples of the age of its oldest unsynced write during the fault.
-    pub write_waits_us: BTreeMap<NodeId, Vec<u64>>,
+    pub write_waits: BTreeMap<NodeId, Vec<Duration>>,
 }
 
 /// Identifies one run of a node's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Process {
     Epoch(Epoch),
-    Started { unix_ms: u64 },
+    Started(UnixTime),
 }
 
 impl Process {
     /// Returns `None` if the node's engine reports no start time.
     pub(crate) fn of(node: &NodeView) -> Option<Self> {
         match &node.vitals.polling {
-            Some(polling) => Some(Self::Started { unix_ms: polling.started_unix_ms? }),
+            Some(polling) => Some(Self::Started(UnixTime::from_millis(polling.started_unix_ms?))),
             None => Some(Self::Epoch(node.status()?.epoch)),
         }
     }
 
     pub(crate) fn differs_from(self, earlier: Self) -> bool {
         match (self, earlier) {
-            (Self::Started { unix_ms }, Self::Started { unix_ms: earlier_ms }) => {
-                unix_ms.abs_diff(earlier_ms) > START_JITTER_MS
-            }
+            (Self::Started(one), Self::Started(other)) => one.max(other).since(one.min(other)) > START_JITTER,
             _ => self != earlier,
         }
     }
@@ -162,10 +164,10 @@ pub(crate) struct Reading {
     /// The problems that the node's storage found at startup.
     notes: Vec<String>,
     /// The time on the node's own clock.
-    clock_us: u64,
+    clock: ClusterTime,
     commit: u64,
     /// The age of the node's last report, or `None` for an in-process node.
-    age_us: Option<u64>,
+    age: Option<Duration>,
     /// The number of messages received from each peer, or bytes for an external engine.
     received: BTreeMap<NodeId, u64>,
     /// The number of malformed messages that the node discarded.
@@ -196,14 +198,15 @@ impl Measurements {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct ProbedLink {
     counts: ProbeCounts,
-    round_trip_us: Option<u64>,
+    round_trip: Option<ClusterDuration>,
     /// Whether a probe has arrived recently.
     is_alive: bool,
 }
 
-fn probed(link: &LinkMeasurements, now_us: u64) -> ProbedLink {
-    let is_alive = link.last_received_us.is_some_and(|at_us| now_us.saturating_sub(at_us) < PROBE_DUE_US);
-    ProbedLink { counts: link.counts, round_trip_us: link.round_trip_us, is_alive }
+fn probed(link: &LinkMeasurements, now: ClusterTime) -> ProbedLink {
+    let last_received = link.last_received_us.map(ClusterTime::from_micros);
+    let is_alive = last_received.is_some_and(|at| now.since(at) < PROBE_DUE);
+    ProbedLink { counts: link.counts, round_trip: link.round_trip_us.map(ClusterDuration::from_micros), is_alive }
 }
 
 /// Takes a reading of every node.
@@ -211,12 +214,14 @@ pub(crate) fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
     let reading = |node: &NodeView| {
         let traffic = node.native.as_ref().and_then(|native| native.traffic.as_ref());
         let polling = node.vitals.polling.as_ref();
-        let timeout_us = node.vitals.election_timeout_us.unwrap_or(u64::MAX);
-        let misses_leader = node.vitals.since_leader_us.is_some_and(|us| us / 2 > timeout_us)
-            || matches!(insight::presence(view, node), Presence::Silent { .. });
+        let timeout = node.vitals.election_timeout_us.map_or(ClusterDuration::MAX, ClusterDuration::from_micros);
+        let misses_leader =
+            node.vitals.since_leader_us.map(ClusterDuration::from_micros).is_some_and(|since| since / 2 > timeout)
+                || matches!(insight::presence(view, node), Presence::Silent { .. });
         let messages = traffic.iter().flat_map(|traffic| &traffic.peers).map(|peer| (peer.id, peer.received));
         let bytes =
             node.vitals.traffic.iter().filter(|_| polling.is_some()).map(|link| (link.peer, link.received_bytes));
+        let clock = ClusterTime::from_micros(node.reported_us);
         let reading = Reading {
             is_leader: view.leader().is_some_and(|leader| leader.id == node.id),
             is_polled: polling.is_some(),
@@ -230,12 +235,12 @@ pub(crate) fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
             ),
             halted: if let RunState::Halted { reason } = &node.run_state { Some(reason.clone()) } else { None },
             notes: node.native.as_ref().map(|native| native.notes.clone()).unwrap_or_default(),
-            clock_us: node.reported_us,
+            clock,
             commit: node.commit.map_or(0, |index| index.0),
-            age_us: node.connection.as_ref().and_then(|reach| reach.age_us),
+            age: node.connection.as_ref().and_then(|reach| reach.age_us.map(Duration::from_micros)),
             received: messages.chain(bytes).collect(),
             malformed: traffic.map_or(0, |traffic| traffic.malformed),
-            probed: node.environment.links.iter().map(|link| (link.peer, probed(link, node.reported_us))).collect(),
+            probed: node.environment.links.iter().map(|link| (link.peer, probed(link, clock))).collect(),
         };
         (node.id, reading)
     };
@@ -278,8 +283,8 @@ impl FaultClaim {
             Operation::FailDisk(target) => Ok(Self::Halted(nodes(target)?, HALT_DISK_FAILED)),
             Operation::FillDisk(target) => Ok(Self::Halted(nodes(target)?, HALT_DISK_FULL)),
             Operation::Pause(target) => nodes(target).map(Self::Paused),
-            Operation::SlowDisk { node, delay_us } if *delay_us > 0 => {
-                nodes(node).map(|nodes| Self::SlowDisk(nodes, *delay_us))
+            Operation::SlowDisk { node, delay_us } if !ClusterDuration::from_micros(*delay_us).is_zero() => {
+                nodes(node).map(|nodes| Self::SlowDisk(nodes, ClusterDuration::from_micros(*delay_us)))
             }
             Operation::SkewClock { node, rate } if *rate != ClockRate::NORMAL => {
                 nodes(node).map(|nodes| Self::Clock(nodes, *rate))
@@ -358,8 +363,8 @@ impl FaultClaim {
     }
 
     /// Returns how long the fault must last to be verifiable.
-    pub(crate) const fn min_duration_us(&self) -> u64 {
-        if matches!(self, Self::Degraded(..) | Self::Clock(..)) { MIN_SAMPLING_US } else { 0 }
+    pub(crate) const fn min_duration(&self) -> Duration {
+        if matches!(self, Self::Degraded(..) | Self::Clock(..)) { MIN_SAMPLING } else { Duration::ZERO }
     }
 
     /// Checks whether the measurements show the expected effect.
@@ -373,15 +378,17 @@ impl FaultClaim {
                 None => verify_down(nodes, measured),
             },
             Self::Paused(nodes) => verify_paused(nodes, measured),
-            Self::SlowDisk(nodes, delay_us) => verify_slow_disk(nodes, *delay_us, measured),
+            Self::SlowDisk(nodes, delay) => verify_slow_disk(nodes, *delay, measured),
             Self::Clock(nodes, rate) => verify_clock_skew(nodes, *rate, measured),
             Self::Damaged(nodes) => verify_disk_corruption(nodes, measured),
             Self::Overload => verify_overload(measured),
             Self::Degraded(_, LinkRule::Delay { delay_us, .. }) if measured.is_polled() => {
-                verify_client_latency(*delay_us, measured)
+                verify_client_latency(ClusterDuration::from_micros(*delay_us), measured)
             }
             Self::Degraded(links, LinkRule::Delay { delay_us, jitter_us }) => {
-                verify_delay(links, *delay_us, *jitter_us, measured)
+                let delay = ClusterDuration::from_micros(*delay_us);
+                let jitter = ClusterDuration::from_micros(*jitter_us);
+                verify_delay(links, delay, jitter, measured)
             }
             Self::Degraded(links, LinkRule::Bandwidth { bytes_per_second }) => {
                 verify_bandwidth(links, *bytes_per_second, measured)
@@ -440,7 +447,7 @@ fn verify_cut(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, Str
             .get(&to)
             .and_then(|reading| reading.probed.get(&from))
             .is_some_and(|reading| reading.is_alive);
-        used += usize::from(carried > 0 || (is_alive && measured.duration_us >= 2 * PROBE_DUE_US));
+        used += usize::from(carried > 0 || (is_alive && measured.duration >= PACE.to_real(PROBE_DUE * 2)));
         before += carried;
     }
     if used == 0 {
@@ -448,7 +455,7 @@ fn verify_cut(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, Str
     }
     let links = counted(used, "link", "links");
     let before = if before > 0 { counted(before as usize, unit, units) } else { "probes".to_owned() };
-    (true, format!("no message arrived for {} on {links} that had carried {before}", duration(measured.duration_us)))
+    (true, format!("no message arrived for {} on {links} that had carried {before}", duration(measured.duration)))
 }
 
 /// Verifies a cut without traffic counters. A node at one end must still answer the console, and
@@ -514,12 +521,12 @@ fn halted_with(node: NodeId, phrase: &str, measured: &Measurements) -> bool {
 fn verify_paused(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
     let mut evidence = Vec::new();
     for node in nodes {
-        match measured.late.get(node).and_then(|reading| reading.age_us) {
-            Some(age_us) if age_us >= measured.duration_us / 2 => {
-                evidence.push(format!("{node} reported nothing for {}", duration(age_us)));
+        match measured.late.get(node).and_then(|reading| reading.age) {
+            Some(age) if age >= whole_micros(measured.duration / 2) => {
+                evidence.push(format!("{node} reported nothing for {}", duration(age)));
             }
-            Some(age_us) => {
-                return (false, format!("{node} sent a report {} before the fault expired", duration(age_us)));
+            Some(age) => {
+                return (false, format!("{node} sent a report {} before the fault expired", duration(age)));
             }
             None if measured.is_polled() && !measured.late.contains_key(node) => {
                 evidence.push(format!("{node} was silent until the others dropped it from the cluster"));
@@ -542,16 +549,16 @@ fn verify_paused(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
 }
 
 /// Verifies that the median wait for a disk write was at least a quarter of the requested delay.
-fn verify_slow_disk(nodes: &[NodeId], delay_us: u64, measured: &Measurements) -> (bool, String) {
+fn verify_slow_disk(nodes: &[NodeId], delay: ClusterDuration, measured: &Measurements) -> (bool, String) {
     let mut evidence = Vec::new();
     // Cap the expected delay at the fault's duration, because no longer wait can be observed.
-    let wanted_us = delay_us.min(measured.duration_us) / 4;
+    let wanted = whole_micros(PACE.to_real(delay).min(measured.duration) / 4);
     for node in nodes {
-        let mut waits_us = measured.write_waits_us.get(node).cloned().unwrap_or_default();
-        waits_us.sort_unstable();
-        let median_us = waits_us.get(waits_us.len() / 2).copied().unwrap_or(0);
-        let message = format!("the median wait for a disk write on {node} was {}", duration(median_us));
-        if median_us < wanted_us {
+        let mut waits = measured.write_waits.get(node).cloned().unwrap_or_default();
+        waits.sort_unstable();
+        let median = waits.get(waits.len() / 2).copied().unwrap_or_default();
+        let message = format!("the median wait for a disk write on {node} was {}", duration(median));
+        if median < wanted {
             return (false, message);
         }
         evidence.push(message);
@@ -564,11 +571,11 @@ fn verify_clock_skew(nodes: &[NodeId], rate: ClockRate, measured: &Measurements)
     let requested = f64::from(rate.node) / f64::from(rate.cluster);
     let mut evidence = Vec::new();
     for node in nodes {
-        let clock = |readings: &BTreeMap<NodeId, Reading>| readings.get(node).map(|reading| reading.clock_us);
+        let clock = |readings: &BTreeMap<NodeId, Reading>| readings.get(node).map(|reading| reading.clock);
         let Some((first, last)) = clock(&measured.early).zip(clock(&measured.late)) else {
             return (false, format!("{node} did not report its clock"));
         };
-        let observed = last.saturating_sub(first) as f64 / measured.cluster_us.max(1) as f64;
+        let observed = last.since(first).as_micros() as f64 / measured.cluster_duration.as_micros().max(1) as f64;
         let message =
             format!("the clock on {node} ran at {observed:.2} times normal speed (requested: {requested:.2})");
         if (observed - requested).abs() > (requested * 0.15).min((requested - 1.0).abs() / 2.0) {
@@ -597,9 +604,9 @@ fn verify_disk_corruption(nodes: &[NodeId], measured: &Measurements) -> (bool, S
 fn verify_overload(measured: &Measurements) -> (bool, String) {
     let highest =
         |readings: &BTreeMap<NodeId, Reading>| readings.values().map(|reading| reading.commit).max().unwrap_or(0);
-    let per_second = |from, to, took_us: u64| highest(to).saturating_sub(highest(from)) * 1_000_000 / took_us.max(1);
-    let baseline = per_second(&measured.long_before, &measured.before, measured.baseline_duration_us);
-    let committed = per_second(&measured.early, &measured.late, measured.duration_us);
+    let commit_rate = |from, to, took| per_second(highest(to).saturating_sub(highest(from)), took);
+    let baseline = commit_rate(&measured.long_before, &measured.before, measured.baseline_duration);
+    let committed = commit_rate(&measured.early, &measured.late, measured.duration);
     let [before, during] = measured.queues.each_ref().map(|all| {
         let mut all = all.clone();
         all.sort_unstable();
@@ -645,25 +652,31 @@ fn probes_during_fault((from, to): (NodeId, NodeId), measured: &Measurements) ->
 }
 
 /// Returns whether a link was probed at the higher rate that nodes use during a fault.
-const fn is_probed_often(sent: u64, lasted_us: u64) -> bool {
-    sent * 1_000_000 > MAX_NORMAL_PROBE_RATE * lasted_us
+fn is_probed_often(sent: u64, lasted: Duration) -> bool {
+    MIN_NORMAL_PROBE_INTERVAL * sent > PACE.to_cluster(lasted)
 }
 
 /// Verifies a link delay by checking that the clients' latency rose. This is used for external
 /// engines, which have no link probes.
-fn verify_client_latency(delay_us: u64, measured: &Measurements) -> (bool, String) {
-    let Some(us) = measured.slowdown_us else { return (false, "the clients measured no latency".to_owned()) };
+fn verify_client_latency(delay: ClusterDuration, measured: &Measurements) -> (bool, String) {
+    let Some(slowdown) = measured.slowdown else { return (false, "the clients measured no latency".to_owned()) };
     (
-        us >= delay_us * 4 / 5,
-        format!("the clients' median latency rose by {}, with a delay of {}", duration(us), duration(delay_us)),
+        slowdown >= PACE.to_real(delay * 4 / 5),
+        format!("the clients' median latency rose by {}, with a delay of {}", duration(slowdown), duration(delay)),
     )
 }
 
 /// Verifies that each pair's round-trip time grew by the requested delay, within 20%.
-fn verify_delay(links: &[(NodeId, NodeId)], delay_us: u64, jitter_us: u64, measured: &Measurements) -> (bool, String) {
+fn verify_delay(
+    links: &[(NodeId, NodeId)],
+    delay: ClusterDuration,
+    jitter: ClusterDuration,
+    measured: &Measurements,
+) -> (bool, String) {
     let pairs: BTreeSet<_> = links.iter().map(|(from, to)| (*from.min(to), *from.max(to))).collect();
-    let mut min_us = u64::MAX;
-    let mut max_us = 0;
+    let noise = PACE.to_cluster(NOISE);
+    let mut min = ClusterDuration::MAX;
+    let mut max = ClusterDuration::ZERO;
     for (one, other) in pairs {
         let both = [(one, other), (other, one)];
         let trips: Vec<_> = both.iter().filter_map(|link| probes_during_fault(*link, measured)).collect();
@@ -671,45 +684,46 @@ fn verify_delay(links: &[(NodeId, NodeId)], delay_us: u64, jitter_us: u64, measu
         if count < ROUND_TRIPS_MIN {
             return (false, format!("{one} and {other} measured too few round trips ({count})"));
         }
-        let mean_us = trips.iter().map(|counts| counts.round_trips_us).sum::<u64>() / count;
-        let last = |(from, to): &(NodeId, NodeId)| measured.before.get(to)?.probed.get(from)?.round_trip_us;
-        let grown_us = mean_us.saturating_sub(both.iter().find_map(last).unwrap_or(0));
+        let total: ClusterDuration =
+            trips.iter().map(|counts| ClusterDuration::from_micros(counts.round_trips_us)).sum();
+        let mean = total / count;
+        let last = |(from, to): &(NodeId, NodeId)| measured.before.get(to)?.probed.get(from)?.round_trip;
+        let grown = mean.saturating_sub(both.iter().find_map(last).unwrap_or_default());
         let directions = links.iter().filter(|link| both.contains(link)).count() as u64;
-        let wanted = (directions * delay_us * 4 / 5, directions * (delay_us + jitter_us) * 6 / 5 + NOISE_US);
-        if !(wanted.0..=wanted.1).contains(&grown_us) {
-            let grown = duration(grown_us);
-            let requested = duration(directions * delay_us);
+        let wanted = (delay * directions * 4 / 5, (delay + jitter) * directions * 6 / 5 + noise);
+        if !(wanted.0..=wanted.1).contains(&grown) {
+            let grown = duration(grown);
+            let requested = duration(delay * directions);
             return (
                 false,
                 format!("round trips between {one} and {other} took {grown} longer (requested: {requested})"),
             );
         }
-        min_us = min_us.min(grown_us);
-        max_us = max_us.max(grown_us);
+        min = min.min(grown);
+        max = max.max(grown);
     }
-    let min = duration(min_us);
-    let max = duration(max_us);
+    let min = duration(min);
+    let max = duration(max);
     (true, format!("round trips on {} took {min} to {max} longer", counted(links.len(), "link", "links")))
 }
 
 /// Verifies that the busiest link was saturated at the bandwidth limit, and had exceeded the limit
 /// before the fault.
-fn verify_bandwidth(links: &[(NodeId, NodeId)], per_second: u64, measured: &Measurements) -> (bool, String) {
-    let speed = |bytes: u64, lasted_us: u64| bytes.saturating_mul(1_000_000) / lasted_us.max(1);
+fn verify_bandwidth(links: &[(NodeId, NodeId)], limit: u64, measured: &Measurements) -> (bool, String) {
     let bytes = |readings: &BTreeMap<NodeId, Reading>, (from, to): (NodeId, NodeId)| {
         Some(readings.get(&to)?.probed.get(&from)?.counts.message_bytes)
     };
     let speeds = |link: &(NodeId, NodeId)| {
         let before = bytes(&measured.before, *link)?.saturating_sub(bytes(&measured.long_before, *link)?);
         let during = probes_during_fault(*link, measured)?.message_bytes;
-        Some((speed(during, measured.duration_us), speed(before, measured.baseline_duration_us), *link))
+        Some((per_second(during, measured.duration), per_second(before, measured.baseline_duration), *link))
     };
     let Some((max, before, (from, to))) = links.iter().filter_map(speeds).max() else {
         return (false, "no node reported its incoming traffic".to_owned());
     };
-    let [most_shown, before_shown, requested] = [max, before, per_second].map(size);
+    let [most_shown, before_shown, requested] = [max, before, limit].map(size);
     let message = format!("{from}>{to} carried {most_shown} per second (baseline: {before_shown}, limit: {requested})");
-    if before < per_second / 5 * 6 || max < per_second / 2 {
+    if before < limit / 5 * 6 || max < limit / 2 {
         return (false, format!("{message}: the load is too low to reach the limit"));
     }
     // Low traffic does not prove the bandwidth limit, because a busy host can cause it too. Nodes
@@ -717,10 +731,10 @@ fn verify_bandwidth(links: &[(NodeId, NodeId)], per_second: u64, measured: &Meas
     // held up behind other messages, so use the direction with the higher rate.
     let sent =
         [(from, to), (to, from)].into_iter().filter_map(|link| Some(probes_during_fault(link, measured)?.sent)).max();
-    if !is_probed_often(sent.unwrap_or(0), measured.duration_us) {
+    if !is_probed_often(sent.unwrap_or(0), measured.duration) {
         return (false, format!("{message}, but {from} and {to} probed the link as if it had no fault"));
     }
-    (max <= per_second / 5 * 6, message)
+    (max <= limit / 5 * 6, message)
 }
 
 /// Verifies that the receivers discarded corrupt messages during the fault, and none before it.
@@ -836,11 +850,11 @@ fn still_cut(link: (NodeId, NodeId), measured: &Measurements) -> Option<String> 
         }
         let is_silent = ends.iter().any(|end| end.is_leader) && arrived(link, &measured.early, &measured.late)? == 0;
         return is_silent
-            .then(|| format!("no message from {from} reached {to} for {} afterward", duration(measured.duration_us)));
+            .then(|| format!("no message from {from} reached {to} for {} afterward", duration(measured.duration)));
     }
     let was_alive = measured.before.get(&to).and_then(|item| item.probed.get(&from)).is_some_and(|item| item.is_alive);
     let is_silent = was_alive && probes_since_undo(link, measured)?.0 == 0;
-    is_silent.then(|| format!("no probe from {from} reached {to} for {} afterward", duration(measured.duration_us)))
+    is_silent.then(|| format!("no probe from {from} reached {to} for {} afterward", duration(measured.duration)))
 }
 
 fn still_degraded(link: (NodeId, NodeId), rule: LinkRule, measured: &Measurements) -> Option<String> {
@@ -849,15 +863,16 @@ fn still_degraded(link: (NodeId, NodeId), rule: LinkRule, measured: &Measurement
         return Some(reason);
     }
     let (_, sent) = probes_since_undo(link, measured)?;
-    if is_probed_often(sent, measured.duration_us) {
-        let lasted = duration(measured.duration_us);
+    if is_probed_often(sent, measured.duration) {
+        let lasted = duration(measured.duration);
         return Some(format!("{from} and {to} still probed at the rate used during faults: {sent} times in {lasted}"));
     }
     let LinkRule::Delay { delay_us, .. } = rule else { return None };
-    let trip = |readings: &BTreeMap<NodeId, Reading>| readings.get(&to)?.probed.get(&from)?.round_trip_us;
-    let longer_us = trip(&measured.late)?.saturating_sub(trip(&measured.before).unwrap_or(0));
-    let is_slow = longer_us > (delay_us / 2).max(NOISE_US);
-    is_slow.then(|| format!("a round trip between {from} and {to} still took {} longer", duration(longer_us)))
+    let delay = ClusterDuration::from_micros(delay_us);
+    let trip = |readings: &BTreeMap<NodeId, Reading>| readings.get(&to)?.probed.get(&from)?.round_trip;
+    let longer = trip(&measured.late)?.saturating_sub(trip(&measured.before).unwrap_or_default());
+    let is_slow = longer > (delay / 2).max(PACE.to_cluster(NOISE));
+    is_slow.then(|| format!("a round trip between {from} and {to} still took {} longer", duration(longer)))
 }
 
 #[cfg(test)]

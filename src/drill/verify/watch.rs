@@ -3,15 +3,18 @@
 //! The result depends only on the samples. A condition is unknown if it could not be evaluated at
 //! the times that decide it.
 
+use std::time::Duration;
+
 use serde::Serialize;
 
 use super::evaluate::Sample;
 use crate::drill::report::measured::BlindSpot;
 use crate::drill::spec::condition::{Comparison, DrillCondition, Metric, Operand, Subject, TimeQualifier};
+use crate::util::time::optional_micros;
 use crate::util::units::duration;
 
 /// A value says nothing about the time more than this long after it was sampled.
-pub(crate) const MAX_GAP_US: u64 = 2_000_000;
+pub(crate) const MAX_GAP: Duration = Duration::from_secs(2);
 
 /// Whether a condition was met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -45,7 +48,8 @@ pub(crate) struct ConditionResult {
     pub observed: String,
     /// How long it took to decide the condition, or `None` if it was still undecided when watching
     /// ended.
-    pub after_us: Option<u64>,
+    #[serde(rename = "after_us", with = "optional_micros")]
+    pub after: Option<Duration>,
     /// What reports show in place of `condition` and `observed`, if those would mislead.
     #[serde(skip)]
     pub plain_words: Option<[String; 2]>,
@@ -67,43 +71,43 @@ pub struct LiveCondition {
 #[derive(Clone, Debug)]
 pub(crate) struct ConditionWatch {
     condition: DrillCondition,
-    started_us: u64,
+    started: Duration,
     /// The time since which the condition has been continuously true.
-    true_since_us: Option<u64>,
-    decided: Option<(ConditionStatus, u64)>,
+    true_since: Option<Duration>,
+    decided: Option<(ConditionStatus, Duration)>,
     /// The metric's last known value as text, and whether that value satisfied the condition.
     last: Option<(String, bool)>,
     /// The time of the value in `last`.
-    evaluated_us: u64,
-    sampled_us: u64,
-    /// Whether the metric has been unknown for more than [`MAX_GAP_US`] since its first value.
+    evaluated_at: Duration,
+    sampled_at: Duration,
+    /// Whether the metric has been unknown for more than [`MAX_GAP`] since its first value.
     has_gap: bool,
     /// Whether a `within` condition must also stay true after its deadline.
     must_last: bool,
 }
 
 impl ConditionWatch {
-    pub(crate) const fn new(condition: DrillCondition, started_us: u64) -> Self {
+    pub(crate) const fn new(condition: DrillCondition, started: Duration) -> Self {
         Self {
             condition,
-            started_us,
-            true_since_us: None,
+            started,
+            true_since: None,
             decided: None,
             last: None,
-            evaluated_us: started_us,
-            sampled_us: started_us,
+            evaluated_at: started,
+            sampled_at: started,
             has_gap: false,
             must_last: false,
         }
     }
 
     /// Watches a condition of `expect`. A probe that must work again by a deadline may not relapse.
-    pub(crate) fn expectation(condition: DrillCondition, started_us: u64) -> Self {
+    pub(crate) fn expectation(condition: DrillCondition, started: Duration) -> Self {
         let expects_success = (condition.comparison == Comparison::Equal) == (condition.operand == Operand::Word("ok"));
         let must_last = condition.metric == Metric::Probe
             && expects_success
             && matches!(condition.timing, TimeQualifier::Within(_));
-        Self { must_last, ..Self::new(condition, started_us) }
+        Self { must_last, ..Self::new(condition, started) }
     }
 
     /// Returns whether the condition is about what the members report.
@@ -111,16 +115,16 @@ impl ConditionWatch {
         !self.condition.metric.is_client_metric() && self.condition.metric != Metric::Probe
     }
 
-    /// Watches a condition, with `within default_us` as the time qualifier if it has none.
-    pub(crate) fn within(condition: DrillCondition, default_us: u64, started_us: u64) -> Self {
+    /// Watches a condition, with `within default` as the time qualifier if it has none.
+    pub(crate) fn within(condition: DrillCondition, default: Duration, started: Duration) -> Self {
         let timing =
-            if condition.timing == TimeQualifier::AtEnd { TimeQualifier::Within(default_us) } else { condition.timing };
-        Self::new(DrillCondition { timing, ..condition }, started_us)
+            if condition.timing == TimeQualifier::AtEnd { TimeQualifier::Within(default) } else { condition.timing };
+        Self::new(DrillCondition { timing, ..condition }, started)
     }
 
     /// Watches an `abort_if` condition, which has no deadline.
     pub(crate) fn guard(condition: DrillCondition) -> Self {
-        Self::within(condition, u64::MAX, 0)
+        Self::within(condition, Duration::MAX, Duration::ZERO)
     }
 
     /// Updates the state of the condition with a new sample.
@@ -128,57 +132,53 @@ impl ConditionWatch {
         if self.decided.is_some() {
             return;
         }
-        let elapsed_us = sample.at_us.saturating_sub(self.started_us);
+        let elapsed = sample.at.saturating_sub(self.started);
         let evaluated = sample.evaluate(&self.condition);
         let had_value = self.last.is_some();
-        self.sampled_us = sample.at_us;
+        self.sampled_at = sample.at;
         // A slow probe ends as a success or a failure, which covers the time that it took.
         self.has_gap |= had_value && !self.is_current() && self.condition.metric != Metric::Probe;
         if let Some((holds, value)) = evaluated {
-            self.evaluated_us = sample.at_us;
+            self.evaluated_at = sample.at;
             self.last = Some((value.display(self.condition.metric.unit()), holds));
         }
         let holds = evaluated.is_some_and(|(holds, _)| holds);
-        let since_us = *self.true_since_us.get_or_insert(sample.at_us);
+        let since = *self.true_since.get_or_insert(sample.at);
         if !holds {
-            self.true_since_us = None;
+            self.true_since = None;
         }
-        let lasted_us = sample.at_us.saturating_sub(since_us);
+        let lasted = sample.at.saturating_sub(since);
         self.decided = match self.condition.timing {
             // The first value came too late to tell whether the condition held in time.
-            TimeQualifier::Within(within_us)
-                if elapsed_us > within_us && !had_value && (holds || evaluated.is_none()) =>
-            {
-                Some((ConditionStatus::Unknown, elapsed_us))
+            TimeQualifier::Within(within) if elapsed > within && !had_value && (holds || evaluated.is_none()) => {
+                Some((ConditionStatus::Unknown, elapsed))
             }
-            TimeQualifier::Within(within_us) if self.must_last => {
-                let has_failed = elapsed_us >= within_us && evaluated.is_some() && !holds;
-                has_failed.then_some((ConditionStatus::Failed, elapsed_us))
+            TimeQualifier::Within(within) if self.must_last => {
+                let has_failed = elapsed >= within && evaluated.is_some() && !holds;
+                has_failed.then_some((ConditionStatus::Failed, elapsed))
             }
-            TimeQualifier::Within(within_us) if holds && elapsed_us <= within_us => {
-                Some((ConditionStatus::Held, elapsed_us))
-            }
-            TimeQualifier::Within(within_us) if elapsed_us > within_us => Some((ConditionStatus::Failed, elapsed_us)),
-            TimeQualifier::For(for_us) if holds && lasted_us >= for_us => Some((ConditionStatus::Held, elapsed_us)),
-            TimeQualifier::Always if evaluated.is_some() && !holds => Some((ConditionStatus::Failed, elapsed_us)),
+            TimeQualifier::Within(within) if holds && elapsed <= within => Some((ConditionStatus::Held, elapsed)),
+            TimeQualifier::Within(within) if elapsed > within => Some((ConditionStatus::Failed, elapsed)),
+            TimeQualifier::For(span) if holds && lasted >= span => Some((ConditionStatus::Held, elapsed)),
+            TimeQualifier::Always if evaluated.is_some() && !holds => Some((ConditionStatus::Failed, elapsed)),
             TimeQualifier::AtEnd | TimeQualifier::Within(_) | TimeQualifier::For(_) | TimeQualifier::Always => None,
         };
     }
 
     /// Returns whether the last known value still describes the present.
-    const fn is_current(&self) -> bool {
-        self.sampled_us <= self.evaluated_us + MAX_GAP_US
+    fn is_current(&self) -> bool {
+        self.sampled_at <= self.evaluated_at + MAX_GAP
     }
 
     /// Makes the condition unknown unless it is decided, because watching ends early.
     pub(crate) fn cut_short(&mut self) {
-        self.decided.get_or_insert_with(|| (ConditionStatus::Unknown, self.sampled_us.saturating_sub(self.started_us)));
+        self.decided.get_or_insert_with(|| (ConditionStatus::Unknown, self.sampled_at.saturating_sub(self.started)));
     }
 
     /// Makes the condition unknown if the console's own trouble may have made it fail.
     pub(crate) fn discount(&mut self, blind_spot: &BlindSpot) {
         let is_affected = blind_spot.is_long() || !self.needs_reports();
-        if is_affected && blind_spot.from_us <= self.sampled_us && self.result().status == ConditionStatus::Failed {
+        if is_affected && blind_spot.from <= self.sampled_at && self.result().status == ConditionStatus::Failed {
             self.decided = None;
             self.cut_short();
         }
@@ -189,10 +189,10 @@ impl ConditionWatch {
         self.decided.is_some()
     }
 
-    /// Returns whether to keep watching. `until_us` is the limit for a `for` condition to begin.
-    pub(crate) const fn is_open(&self, until_us: u64, now_us: u64) -> bool {
+    /// Returns whether to keep watching. `until` is the limit for a `for` condition to begin.
+    pub(crate) fn is_open(&self, until: Duration, now: Duration) -> bool {
         let has_deadline = matches!(self.condition.timing, TimeQualifier::Within(_));
-        !self.is_decided() && (has_deadline || now_us < until_us || self.true_since_us.is_some())
+        !self.is_decided() && (has_deadline || now < until || self.true_since.is_some())
     }
 
     /// Returns whether the final status is `Held`.
@@ -226,28 +226,28 @@ impl ConditionWatch {
             (_, Some((_, true))) if self.must_last => ConditionStatus::Held,
             (_, Some(_)) => ConditionStatus::Failed,
         };
-        let (status, after_us) = match self.decided {
+        let (status, after) = match self.decided {
             Some((ConditionStatus::Unknown, _)) => (ConditionStatus::Unknown, None),
-            Some((status, after_us)) => (status, Some(after_us)),
-            None if self.must_last => (at_end, self.true_since_us.map(|us| us.saturating_sub(self.started_us))),
+            Some((status, after)) => (status, Some(after)),
+            None if self.must_last => (at_end, self.true_since.map(|since| since.saturating_sub(self.started))),
             None => (at_end, None),
         };
         let value = self.last.as_ref().map_or("unknown", |(value, _)| value);
-        let observed = match (status, after_us) {
+        let observed = match (status, after) {
             (ConditionStatus::Unknown, _) => "unknown".to_owned(),
-            (_, Some(..1_000)) => format!("{value} immediately"),
-            (_, Some(us)) => format!("{value} after {}", duration(us)),
+            (_, Some(after)) if after < Duration::from_millis(1) => format!("{value} immediately"),
+            (_, Some(after)) => format!("{value} after {}", duration(after)),
             (_, None) => value.to_owned(),
         };
         let mut condition = self.condition;
-        if condition.timing == TimeQualifier::Within(u64::MAX) {
+        if condition.timing == TimeQualifier::Within(Duration::MAX) {
             condition.timing = TimeQualifier::AtEnd;
         }
         ConditionResult {
             condition: condition.to_string(),
             status,
             observed,
-            after_us,
+            after,
             plain_words: self.plain_words(status),
         }
     }
@@ -256,7 +256,7 @@ impl ConditionWatch {
     /// them is left out, because it would read as another length of that outage.
     fn plain_words(&self, status: ConditionStatus) -> Option<[String; 2]> {
         let DrillCondition { metric, comparison, operand, timing, .. } = self.condition;
-        let TimeQualifier::Within(limit_us) = timing else { return None };
+        let TimeQualifier::Within(limit) = timing else { return None };
         let (goal, verb) = match (metric, comparison, operand) {
             (Metric::Leader, Comparison::NotEqual, Operand::Node(Subject::Target)) => ("a new leader", "took over"),
             (Metric::Writes, Comparison::Greater, Operand::Number(0)) => ("successful writes", "per second"),
@@ -268,6 +268,6 @@ impl ConditionWatch {
             Some((_, false)) if status == ConditionStatus::Failed => "none".to_owned(),
             _ => "unknown".to_owned(),
         };
-        (limit_us < u64::MAX).then(|| [format!("{goal} within {}", duration(limit_us)), observed])
+        (limit < Duration::MAX).then(|| [format!("{goal} within {}", duration(limit)), observed])
     }
 }

@@ -144,7 +144,8 @@ pub(crate) fn preview(
             Ok(StepFault::Overload(_)) => nothing,
             Ok(StepFault::Operation(operation)) => {
                 let is_attached = view.session.hosting == Hosting::Attached && !view.is_polled();
-                let operation = if is_attached { impact::undoable(operation, step.ttl_us) } else { operation };
+                let operation =
+                    if is_attached { impact::undoable(operation, step.ttl.as_micros() as u64) } else { operation };
                 let undo = impact::undo_all(&operation);
                 let cannot = std::iter::once(&operation).chain(&undo).find_map(|one| {
                     match policy::support_for(one, capabilities) {
@@ -386,7 +387,7 @@ fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) 
     }
     for (number, step) in (1..).zip(&drill.steps) {
         lines.push(Vec::new());
-        let lasts = exact_duration(step.ttl_us);
+        let lasts = exact_duration(step.ttl);
         push_labeled(
             &mut lines,
             theme,
@@ -462,9 +463,9 @@ fn progress_lines(run: &DrillRun, theme: &Theme, columns: u16) -> Lines {
         push_labeled(&mut lines, theme, columns, &verdict.to_string(), reason, theme.style(verdict_slot(*verdict)));
     }
     let doing = if run.is_aborting { "healing its faults and stopping" } else { &progress.activity };
-    push_labeled(&mut lines, theme, columns, &duration(progress.at_us), doing, theme.style(Slot::Title));
+    push_labeled(&mut lines, theme, columns, &duration(progress.at), doing, theme.style(Slot::Title));
     for fault in &progress.faults {
-        let left = duration(progress.remaining_us);
+        let left = duration(progress.remaining);
         push_labeled(
             &mut lines,
             theme,

@@ -1,5 +1,7 @@
 //! Tests of selecting, previewing, running and aborting drills.
 
+use std::time::Duration;
+
 use super::snapshot;
 use crate::drill::DrillVerdict;
 use crate::drill::progress::DrillProgress;
@@ -29,14 +31,14 @@ fn progress() -> DrillProgress {
         activity: "kill whoever leads".into(),
         steps: vec![(DrillVerdict::Held, "cut a follower off: as expected".into())],
         faults: vec!["crash n3".into()],
-        remaining_us: 4_200_000,
+        remaining: Duration::from_millis(4_200),
         conditions: vec![
             condition("leader != target within 5s", Some(ConditionStatus::Held), true, "n1 after 600ms"),
             condition("writes > 0 within 5s", None, false, "0"),
             condition("elections == 0 always", Some(ConditionStatus::Failed), false, "1 after 500ms"),
         ],
         question: None,
-        at_us: 5_800_000,
+        at: Duration::from_millis(5_800),
     }
 }
 
